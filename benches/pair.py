@@ -44,12 +44,14 @@ THROUGHPUT: dict[str, tuple[int, str]] = {
     "c1000-get": (300_000, "-c 1000 -r 1000000 -d 64 -t get"),
 }
 
-# `{i}` counts, `{j}` counts tens, `{f}` is the last digit.
+# `{i}` counts, `{j}` counts tens, `{m}` thousands, `{f}` is the last digit, `{r}` a scattered number above 1000.
 MEMORY: dict[str, str] = {
     "string 16 B": "SET k:{i} " + "v" * 16,
     "string 16 B ttl": "SET k:{i} " + "v" * 16 + " EX 100000",
     "string 100 B": "SET k:{i} " + "v" * 100,
     "hash 10 fields": "HSET h:{j} f{f} value{i}",
+    "hash 1000 fields": "HSET h:{m} f{i} value{i}",
+    "hash 1000 with times": "HSETEX h:{m} EX {r} FIELDS 1 f{i} value{i}",
     "zset 1 key": "ZADD z {i} member:{i}",
     "set 1 key": "SADD s member:{i}",
     "hash 1 key": "HSET hh field:{i} value:{i}",
@@ -89,7 +91,8 @@ def fill(server: Server, template: str, count: int) -> None:
     """Sends as many commands, in pipelines."""
     for start in range(0, count, 10_000):
         numbers = range(start, min(count, start + 10_000))
-        server.send("".join(template.format(i=i, j=i // 10, f=i % 10) + "\r\n" for i in numbers).encode())
+        lines = (template.format(i=i, j=i // 10, m=i // 1000, f=i % 10, r=1000 + i * 7919 % 100_000) for i in numbers)
+        server.send("".join(line + "\r\n" for line in lines).encode())
 
 
 def memory(options: Options, servers: tuple[Server, Server], figures: Figures, name: str) -> None:

@@ -3,9 +3,11 @@
 
   benches/scripts.py PEERS OURS [--only get,limiter]
 
-A ratio above 1 means that we are better. The load comes in pipelines, first from one connection to a server with one thread, then from
-two, with keys of their own, to one with two ("2"). What counts is the time that the server's busiest thread has on a processor for a
-call: it sets the limit, and others who want a processor do not change it much.
+A ratio above 1 means that we are better. The load comes in pipelines, first from one connection to a server with one
+thread, then from two, with keys of their own, to one with two ("2"). What counts is the time that the server's busiest
+thread has on a processor for a call: it sets the limit, and others who want a processor do not change it much.
+
+The last row is ours alone: the waits of other clients beside a script of ten seconds, and beside another busy program.
 """
 
 from __future__ import annotations
@@ -13,6 +15,8 @@ from __future__ import annotations
 import copy
 import pathlib
 import statistics
+import subprocess
+import sys
 import threading
 import time
 
@@ -26,6 +30,8 @@ JSON = """local v = cjson.decode(ARGV[1]) v.count = v.count + 1 return #cjson.en
 SORT = """local t, x = {}, 42
 for i = 1, 10000 do x = (x * 16807) % 2147483647 t[i] = x end
 table.sort(t) return t[1]"""
+LONG = """local over = os.clock() + ARGV[1]
+while os.clock() < over do for i = 1, 1e4 do end redis.call('INCR', KEYS[1]) end"""
 DOCUMENT = '{"count":1,"items":[' + ",".join(f'{{"id":{i},"name":"item {i}","price":{i}.25}}' for i in range(45)) + "]}"
 
 # Text, keys and arguments with `{i}` for the number of the call, and how often.
@@ -92,6 +98,30 @@ def cached(server: Server, count: int) -> float:
     return (used() - before) / count
 
 
+def p99(server: Server, seconds: float) -> float:
+    """Milliseconds within which 99 of 100 requests of four clients are answered, who ask in turns."""
+    lines, waits, end = connect(server, 5)[1:], [], time.perf_counter() + seconds
+    while (began := time.perf_counter()) < end:
+        if (reply := lines[len(waits) % 4].say("SET", f"other:{len(waits)}", 1)) != b"+OK\r\n":
+            sys.exit(f"{server.name}: {reply.decode(errors='replace')}")
+        waits.append(time.perf_counter() - began)
+        time.sleep(0.001)
+    return statistics.quantiles(waits, n=100)[-1] * 1e3
+
+
+def beside(server: Server, seconds: float) -> tuple[float, float]:
+    """That beside a script that runs all the time on a key of its own, and beside a program that keeps one core busy."""
+    with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy:
+        try:
+            usual = p99(server, seconds)
+        finally:
+            busy.kill()
+    server.line.sendall(wire("EVAL", LONG, 1, "own", str(seconds)))
+    meanwhile = p99(server, seconds)
+    server.line.recv(100)
+    return meanwhile, usual
+
+
 def main() -> None:
     options = parser(__doc__).parse_args(namespace=Options())
     figures: dict[str, dict[str, float]] = {}
@@ -114,6 +144,8 @@ def main() -> None:
             if not options.only and threads == 1:
                 ours, peer = (cached(server, 10_000) for server in servers)
                 show("cached", ours, peer, "B")
+            if threads == 2 and (not options.only or "beside" in options.only):
+                show("p99 beside", *beside(servers[0], 10), "ms")
     keep(options, figures)
 
 

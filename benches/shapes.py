@@ -10,11 +10,13 @@ of names, `--below` prints only rows whose ratio of time or CPU is lower. The ro
 from __future__ import annotations
 
 import dataclasses
+import functools
 import pathlib
 import re
 import shlex
 import statistics
 import time
+from collections.abc import Callable
 
 from server import Options, Server, both, keep, parser, wire
 
@@ -58,10 +60,12 @@ class Commands:
             "{h}": str(number // 10),
             "{j}": str(number % 100),
             "{d}": str(number % 10),
+            "{t}": str(turn),
+            "{c}": str(turn % 100),
             "{r}": str(turn * 7919 % SPACE),
         }
         words = self.templates[number % len(self.templates)]
-        return wire(*(re.sub(r"\{[ihjdr]\}", lambda found: places[found[0]], word) if "{" in word else word for word in words))
+        return wire(*(re.sub(r"\{.\}", lambda found: places[found[0]], word) if "{" in word else word for word in words))
 
 
 def names(count: int) -> list[str]:
@@ -78,15 +82,15 @@ class Row:
     commands: Commands
 
 
-def read(path: pathlib.Path) -> tuple[dict[str, bytes], list[Row]]:
-    """The data by name, as requests, and the rows."""
-    data: dict[str, bytes] = {}
+def read(path: pathlib.Path) -> tuple[dict[str, Callable[[], bytes]], list[Row]]:
+    """The data by name, as requests that are made when they are first needed, and the rows."""
+    data: dict[str, Callable[[], bytes]] = {}
     rows: list[Row] = []
     for line in path.read_text().splitlines():
         if line.startswith("data "):
             _, name, count, text = line.split(maxsplit=3)
             commands = Commands(text)
-            data[name] = commands.batch(int(count) * len(commands.templates))
+            data[name] = functools.cache(functools.partial(commands.batch, int(count) * len(commands.templates)))
         elif line and not line.startswith("#"):
             name, count, needs, text = (part.strip() for part in line.split("|", 3))
             rows.append(Row(name, int(count), [need for need in needs.split() if need != "-"], Commands(text)))
@@ -122,7 +126,7 @@ def main() -> None:
         for row in rows:
             if options.only and not any(part in row.name for part in options.only):
                 continue
-            times, costs, note = measure(options, servers, row, b"".join(data[need] for need in row.data))
+            times, costs, note = measure(options, servers, row, b"".join(data[need]() for need in row.data))
             ratio, cpu = times[1] / times[0], costs[1] / costs[0]
             figures[row.name] = {"ours_us": times[0], "time": round(ratio, 3), "cpu": round(cpu, 3)}
             if min(ratio, cpu) < options.below:

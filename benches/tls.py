@@ -3,8 +3,8 @@
 
   benches/tls.py PEERS OURS [--ours-args '--threads 1']
 
-Both servers have the certificates of this repository's tests. The load generator shares the processors, so the server's processor time is
-told; above 1 we are better.
+Both servers have the certificates of this repository's tests. The load generator shares the processors, so the server's
+processor time is told; above 1 we are better.
 """
 
 from __future__ import annotations
