@@ -107,6 +107,17 @@ fn dense_get(registers: &[u8], index: usize) -> u8 {
     ((u16::from(registers[byte]) | u16::from(next) << 8) >> bit) as u8 & 63
 }
 
+/// All registers of a dense one, eight at a time.
+fn dense_eights(bytes: &[u8]) -> impl Iterator<Item = [u8; 8]> {
+    bytes[HEADER..].as_chunks().0.iter().map(|&[a, b, c, d, e, f]| {
+        // Halves, quarters and eighths move apart.
+        let word = u64::from_le_bytes([a, b, c, d, e, f, 0, 0]);
+        let word = word & 0xff_ffff | word >> 24 << 32;
+        let word = word & 0x0000_0fff_0000_0fff | (word & 0x00ff_f000_00ff_f000) << 4;
+        (word & 0x003f_003f_003f_003f | (word & 0x0fc0_0fc0_0fc0_0fc0) << 2).to_le_bytes()
+    })
+}
+
 fn dense_set(registers: &mut [u8], index: usize, value: u8) {
     let (byte, bit) = (index * 6 / 8, index * 6 % 8);
     let (mask, value) = (63u16 << bit, u16::from(value) << bit);
@@ -151,6 +162,20 @@ fn run_at(bytes: &[u8], at: usize) -> Option<Run> {
     })
 }
 
+/// How many registers eight bytes tell of, if each of them is a run.
+fn registers_of_eight(runs: &[u8; 8]) -> Option<usize> {
+    const ONES: u64 = 0x0101_0101_0101_0101;
+    const PAIRS: u64 = 0x0001_0001_0001_0001;
+    let word = u64::from_le_bytes(*runs);
+    let values = word >> 7 & ONES;
+    if word >> 6 & ONES & !values != 0 {
+        return None;
+    }
+    let lens = word & ((ONES * 0x3f) ^ (values * 0x3c));
+    let pairs = (lens + (lens >> 8)) & (PAIRS * 0xff);
+    Some((pairs.wrapping_mul(PAIRS) >> 48) as usize + 8)
+}
+
 fn put_zeros(out: &mut Vec<u8>, len: usize) {
     match len {
         0 => {}
@@ -182,6 +207,11 @@ fn raise(bytes: &mut Vec<u8>, index: usize, value: u8, most: usize) -> Result<bo
     }
     let (mut at, mut before, mut first) = (HEADER, None, 0);
     let run = loop {
+        while let Some(len) = bytes[at..].first_chunk().and_then(registers_of_eight)
+            && first + len <= index
+        {
+            (before, at, first) = (Some(at + 7), at + 8, first + len);
+        }
         let run = run_at(bytes, at).ok_or(Corrupt)?;
         if index < first + run.len {
             break run;
@@ -278,8 +308,9 @@ pub fn decode(bytes: &[u8]) -> String {
 /// Raises registers to those of a HyperLogLog where these are higher.
 pub fn merge(bytes: &[u8], into: &mut Registers) -> Result<(), Corrupt> {
     if is_dense(bytes) {
-        let registers = &bytes[HEADER..];
-        into.iter_mut().enumerate().for_each(|(index, value)| *value = (*value).max(dense_get(registers, index)));
+        let mut own = [[0; 8]; REGISTERS / 8];
+        own.iter_mut().zip(dense_eights(bytes)).for_each(|(place, eight)| *place = eight);
+        into.iter_mut().zip(own.as_flattened()).for_each(|(value, own)| *value = (*value).max(*own));
         return Ok(());
     }
     for_each_run(bytes, |from, run| {
@@ -316,25 +347,30 @@ pub fn keep_count(bytes: &mut [u8], count: u64) {
 
 /// Estimates the count from all registers.
 pub fn count(bytes: &[u8]) -> Result<u64, Corrupt> {
-    let mut how_many = [0u32; 64];
     if is_dense(bytes) {
-        (0..REGISTERS).for_each(|index| how_many[usize::from(dense_get(&bytes[HEADER..], index))] += 1);
-    } else {
-        let mut zeros = REGISTERS as u32;
-        for_each_run(bytes, |_, run| {
-            how_many[usize::from(run.value)] += run.len as u32;
-            zeros -= run.len as u32;
-        })?;
-        how_many[0] = zeros;
+        return Ok(estimate(&histogram(dense_eights(bytes))));
     }
+    let mut how_many = [0u32; 64];
+    how_many[0] = REGISTERS as u32;
+    for_each_run(bytes, |_, run| {
+        how_many[usize::from(run.value)] += run.len as u32;
+        how_many[0] -= run.len as u32;
+    })?;
     Ok(estimate(&how_many))
 }
 
 /// The same of registers that were merged.
 pub fn count_registers(registers: &Registers) -> u64 {
-    let mut how_many = [0u32; 64];
-    registers.iter().for_each(|value| how_many[usize::from(value & 63)] += 1);
-    estimate(&how_many)
+    estimate(&histogram(registers.as_chunks().0.iter().copied()))
+}
+
+/// How many registers have which value. Neighbours are often equal: counted apart, one need not wait for the other.
+fn histogram(eights: impl Iterator<Item = [u8; 8]>) -> [u32; 64] {
+    let mut apart = [[0u32; 64]; 8];
+    for eight in eights {
+        apart.iter_mut().zip(eight).for_each(|(how_many, value)| how_many[usize::from(value & 63)] += 1);
+    }
+    std::array::from_fn(|value| apart.iter().map(|how_many| how_many[value]).sum())
 }
 
 /// Otmar Ertl's estimator (arXiv:1702.01284), from how many registers have which value.
@@ -456,6 +492,17 @@ mod tests {
             let mut bytes = [&b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0"[..], &noise].concat();
             let _ = (count(&bytes), merge(&bytes, &mut [0; REGISTERS]), decode(&bytes));
             let _ = add(&mut bytes, &element.to_le_bytes(), 3000);
+        }
+    }
+
+    #[test]
+    fn eight_at_a_time_are_as_one_by_one() {
+        let noise: Vec<u8> = (0..DENSE_LEN as u32).map(|at| hash(&at.to_le_bytes()) as u8).collect();
+        let one_by_one = (0..REGISTERS).map(|index| dense_get(&noise[HEADER..], index));
+        assert!(dense_eights(&noise).flatten().eq(one_by_one));
+        for eight in noise.as_chunks().0.iter().chain([&[63; 8], &[255; 8]]) {
+            let lens = (0..8).map(|at| run_at(eight, at).filter(|run| run.size == 1).map(|run| run.len));
+            assert_eq!(registers_of_eight(eight), lens.sum(), "{eight:?}");
         }
     }
 }
