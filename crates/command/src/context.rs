@@ -211,6 +211,7 @@ impl<'a> Context<'a, '_> {
     }
 
     /// Records a keyspace event without a change of its own.
+    #[inline]
     pub fn notify(&mut self, key: &Key<'_>, class: u32, event: &'static str) {
         self.gather_notes();
         if self.env.notify & class != 0 {
@@ -220,7 +221,15 @@ impl<'a> Context<'a, '_> {
     }
 
     /// Makes events of what the keyspace has noted since the last one: keys that are new, keys that were missed.
+    #[inline]
     pub fn gather_notes(&mut self) {
+        if !self.space.notes.is_empty() {
+            self.make_events_of_notes();
+        }
+    }
+
+    #[cold]
+    fn make_events_of_notes(&mut self) {
         for (note, db, key) in self.space.notes.drain(..) {
             let (class, name) = match note {
                 Note::New => (class::NEW, "new"),
@@ -231,6 +240,7 @@ impl<'a> Context<'a, '_> {
     }
 
     /// Notes that a key for which clients wait may be served now.
+    #[inline]
     pub fn awaken(&mut self, key: &Key<'_>) {
         if self.space.awaited(key) {
             self.effects.ready.push((self.space.db, key.bytes.into()));

@@ -123,6 +123,7 @@ pub struct Effects {
 
 impl Effects {
     /// A command begins, with these arguments; `awake` is whether anybody reads the journal.
+    #[inline(always)]
     pub fn begin(&mut self, args: &Args<'_>, awake: bool) {
         self.first = self.unit.len();
         self.asleep = !awake;
@@ -132,6 +133,7 @@ impl Effects {
     }
 
     /// Forgets everything but what the unit logs, keeping the memory.
+    #[inline(always)]
     pub fn clear(&mut self) {
         self.dirty = 0;
         self.propagate = Propagate::Verbatim;
@@ -142,6 +144,7 @@ impl Effects {
     }
 
     /// Whether the command left no trace, not even a wish that would befall the next one.
+    #[inline(always)]
     pub fn is_empty(&self) -> bool {
         self.dirty == 0
             && self.propagate == Propagate::Verbatim
@@ -179,27 +182,31 @@ impl Effects {
     }
 
     /// The command has ended: the unit's log has what it propagates. Answers where that begins.
+    #[inline(always)]
     pub fn settle(&mut self, db: DbIndex, row: &Row, args: &Args<'_>) -> usize {
         match self.propagate {
             _ if self.asleep => {}
             Propagate::Nothing => self.unit.truncate(self.first),
             Propagate::Rewritten => {}
-            Propagate::Verbatim if self.dirty > 0 || self.forced => {
-                let name = row.parent().unwrap_or(row.fullname).as_bytes();
-                if args.at(0).eq_ignore_ascii_case(name) {
-                    self.unit.request(db, args);
-                } else {
-                    // It was renamed here, which a replica, and the next start, may not know.
-                    let words: Vec<&[u8]> = std::iter::once(name).chain(args.from(1).iter()).collect();
-                    self.unit.command(db, Kind::Command, &words, self.memory.as_ref());
-                }
-            }
+            Propagate::Verbatim if self.dirty > 0 || self.forced => self.record_verbatim(db, row, args),
             Propagate::Verbatim => {}
         }
         if self.memory.is_some() {
             self.memory = None;
         }
         self.first
+    }
+
+    #[inline(never)]
+    fn record_verbatim(&mut self, db: DbIndex, row: &Row, args: &Args<'_>) {
+        let is_called = |name: &str| args.at(0).eq_ignore_ascii_case(name.as_bytes());
+        if is_called(row.fullname) || row.parent().is_some_and(is_called) {
+            return self.unit.request(db, args);
+        }
+        // It was renamed here, which a replica, and the next start, may not know.
+        let name = row.parent().unwrap_or(row.fullname).as_bytes();
+        let words: Vec<&[u8]> = std::iter::once(name).chain(args.from(1).iter()).collect();
+        self.unit.command(db, Kind::Command, &words, self.memory.as_ref());
     }
 
     fn record(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {

@@ -202,12 +202,12 @@ impl Registry {
     }
 
     /// The command that answers to `name`, in any case. About 5 ns.
-    #[inline]
+    #[inline(always)]
     pub fn command(&self, name: &[u8]) -> Option<RowId> {
         self.find(TOP, name)
     }
 
-    #[inline]
+    #[inline(never)]
     pub fn subcommand(&self, container: RowId, name: &[u8]) -> Option<RowId> {
         self.find(container.0, name)
     }
@@ -252,7 +252,12 @@ impl Registry {
         self.slots = slots;
     }
 
-    #[inline]
+    #[inline(never)]
+    fn is_called(&self, id: usize, name: &[u8]) -> bool {
+        self.names[id].as_deref().is_some_and(|known| known.eq_ignore_ascii_case(name))
+    }
+
+    #[inline(always)]
     fn find(&self, parent: u16, name: &[u8]) -> Option<RowId> {
         let word = word(name);
         let mut at = place(parent, name, word);
@@ -265,7 +270,7 @@ impl Registry {
             if slot.word == word
                 && usize::from(slot.len) == name.len()
                 && self.parents[id] == parent
-                && (slot.is_exact || self.names[id].as_deref().is_some_and(|known| known.eq_ignore_ascii_case(name)))
+                && (slot.is_exact || self.is_called(id, name))
             {
                 return Some(RowId(slot.id));
             }

@@ -85,6 +85,29 @@ fn a_long_script_keeps_only_its_keys() {
 }
 
 #[test]
+fn a_killed_script_is_in_no_file_no_replica_and_no_local_cache() {
+    let mut server = Server::start(&["--busy-reply-threshold", "10", "--appendonly", "yes"]);
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &server.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    let (mut script, mut cache) = (server.connect(), server.connect());
+    script.expect("MSET touched old later old", "OK");
+    cache.run("HELLO 3");
+    cache.expect("CLIENT TRACKING ON", "OK");
+    cache.run("MGET touched later");
+    script.send(&["EVAL", "redis.call('SET', KEYS[1], 'new') while true do end", "1", "touched"]).unwrap();
+    let mut killer = server.connect();
+    wait::until("the script can be killed", || killer.run("SCRIPT KILL").to_string() == "OK");
+    assert!(script.receive().unwrap().to_string().contains("killed by user"));
+    script.expect("SET later new", "OK");
+    let first_heard = cache.receive().unwrap().to_string();
+    assert!(first_heard.contains("later") && !first_heard.contains("touched"), "{first_heard}");
+    assert_eq!(script.run("WAIT 1 0").integer(), 1);
+    assert_eq!(replica.run("GET touched").text(), "old");
+    server.kill_and_restart();
+    assert_eq!([server.run("GET touched").text(), server.run("GET later").text()], ["old", "new"]);
+}
+
+#[test]
 fn commands_that_waited_already_are_answered_too() {
     for threads in ["1", "3"] {
         let (server, spinner) = busy_server(threads);

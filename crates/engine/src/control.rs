@@ -68,29 +68,30 @@ impl<T> Reader<T> {
 
 /// One worker's copy of the value itself, of which references are counted within the thread.
 pub struct Copied<T> {
-    reader: Reader<T>,
-    /// The published value of which `own` is a copy.
-    source: Arc<T>,
+    epoch: u64,
     own: Rc<T>,
 }
 
 impl<T: Clone> Copied<T> {
     /// A copy of the present value.
     pub fn new(published: &Published<T>) -> Self {
-        // Loaded once: a value that is published in between must not pass for the one that was copied.
-        let source = published.load();
-        let own = Rc::new(T::clone(&source));
-        Copied { reader: published.reader(), source, own }
+        let Reader { value, epoch } = published.reader();
+        Copied { epoch, own: Rc::new(T::clone(&value)) }
     }
 
     /// The value that holds until the executor leaves the gate, which it has entered.
+    #[inline]
     pub fn get(&mut self, published: &Published<T>) -> &Rc<T> {
-        let newest = self.reader.get(published);
-        if !Arc::ptr_eq(newest, &self.source) {
-            self.own = Rc::new(T::clone(newest));
-            self.source = newest.clone();
+        if published.epoch.load(Ordering::Acquire) != self.epoch {
+            self.renew(published);
         }
         &self.own
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn renew(&mut self, published: &Published<T>) {
+        *self = Copied::new(published);
     }
 
     /// The value that was got last; it still holds if the executor has not left the gate since.

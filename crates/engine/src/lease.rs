@@ -38,6 +38,7 @@ pub struct Attempt {
 
 impl Attempt {
     /// Whether the unit stands in a queue, so that a wake will come for it.
+    #[inline]
     pub fn is_queued(&self) -> bool {
         self.turn.is_some() || self.at_gate || self.wants_world
     }
@@ -120,7 +121,19 @@ impl<'e> Lease<'e> {
     }
 
     /// Enters the gate. What may forbid a command is read after this, and holds until the lease lets go.
+    #[inline]
     pub fn enter(&mut self, attempt: &mut Attempt) -> Taken {
+        if self.stays() && !attempt.waits_for_all() { Taken::Yes } else { self.come_in(attempt) }
+    }
+
+    /// Whether the lease has entered, and may stay for one more unit: what was read behind the gate still holds then.
+    #[inline]
+    pub fn stays(&self) -> bool {
+        self.entered && !self.engine.gate.world_wanted()
+    }
+
+    #[inline(never)]
+    fn come_in(&mut self, attempt: &mut Attempt) -> Taken {
         if self.world.is_some() {
             return Taken::Yes;
         }
@@ -152,7 +165,22 @@ impl<'e> Lease<'e> {
     }
 
     /// Takes shards, in ascending order; the lease has entered, and has not left the gate when the answer is `Yes`.
+    #[inline(always)]
     pub fn take(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
+        if let ([id], Some(held)) = (ids, &mut self.held)
+            && self.entered
+            && attempt.turn.is_none()
+            && held.move_to(*id)
+        {
+            self.run = self.run.map(|_| RUN);
+            self.tick();
+            return Taken::Yes;
+        }
+        self.acquire(ids, attempt)
+    }
+
+    #[inline(never)]
+    fn acquire(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         if self.world.is_some() {
             if let Some(turn) = attempt.turn.take() {
                 self.engine.shards.cancel(turn);
@@ -161,7 +189,8 @@ impl<'e> Lease<'e> {
         }
         debug_assert!(self.entered, "shards are taken behind the gate");
         if let Some(held) = &self.held {
-            if held.covers(ids) && (self.run.is_some_and(|left| left > 0) || !held.contended()) {
+            // A unit that names no shard keeps none: a pipeline of scripts that take theirs as they go would gather them all.
+            if !ids.is_empty() && held.covers(ids) && (self.run.is_some_and(|left| left > 0) || !held.contended()) {
                 self.run = self.run.map(|left| left.saturating_sub(1));
                 if let Some(turn) = attempt.turn.take() {
                     self.engine.shards.cancel(turn);
@@ -302,6 +331,7 @@ impl<'e> Lease<'e> {
     }
 
     /// One shard that the lease holds.
+    #[inline]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
         self.held.as_mut()?.get_mut(id)
     }
@@ -312,12 +342,12 @@ impl<'e> Lease<'e> {
     }
 
     /// The shards held, as the keyspace of a unit. Fixes the unit's `now`.
-    #[inline]
+    #[inline(always)]
     pub fn space(&mut self, db: DbIndex) -> Space<'_> {
-        let mut shards = SmallVec::<[_; 4]>::new();
-        for held in self.held.iter_mut().flat_map(Held::iter_mut) {
-            shards.push(held);
-        }
+        let shards = match &mut self.held {
+            Some(held) => held.all_mut(),
+            None => SmallVec::new(),
+        };
         let mut space = Space::new(self.engine.map, shards, db, self.now);
         space.clock = self.engine.access_clock(self.now);
         space.tells_all = self.engine.tells_all();
@@ -342,6 +372,7 @@ impl<'e> Lease<'e> {
     }
 
     /// Ends a unit: the world is given back at once, single shards unless the lease keeps the only one or those of a pipeline.
+    #[inline]
     pub fn end_unit(&mut self) {
         if self.world.is_some() || self.engine.map.shards() > 1 && self.run.is_none() {
             self.release();
@@ -366,6 +397,7 @@ impl<'e> Lease<'e> {
     }
 
     /// Lets go of everything.
+    #[inline(never)]
     pub fn release(&mut self) {
         self.held = None;
         self.end_long();
@@ -376,16 +408,25 @@ impl<'e> Lease<'e> {
     }
 
     /// Forgets the places of a unit that will not come back (its client is gone).
+    #[inline]
     pub fn abandon(&mut self, attempt: &mut Attempt) {
+        if attempt.is_queued() {
+            self.leave_queues(attempt);
+        }
+        attempt.succeed();
+    }
+
+    #[cold]
+    fn leave_queues(&mut self, attempt: &mut Attempt) {
         if let Some(turn) = attempt.turn.take() {
             self.engine.shards.cancel(turn);
         }
         if attempt.at_gate || attempt.wants_world {
             self.engine.gate.cancel(attempt.ticket);
         }
-        *attempt = Attempt::new(attempt.ticket);
     }
 
+    #[inline(always)]
     fn tick(&mut self) {
         self.units += 1;
         if self.units >= UNITS_PER_CLOCK {

@@ -173,6 +173,7 @@ impl<T> Shards<T> {
 
     /// Shows a shard for a moment if it is free and nobody waits for it: for hints to the processor, not for commands.
     /// As an acquisition it is over in nanoseconds, and its release wakes like any other.
+    #[inline]
     pub fn glance(&self, id: ShardId, f: impl FnOnce(&T)) {
         let slot = &self.slots[id.index()];
         if slot.waiting.load(Ordering::Relaxed) != 0 {
@@ -186,7 +187,19 @@ impl<T> Shards<T> {
         }
     }
 
-    /// How many units wait for a shard; for INFO.
+    /// Takes a shard if it is free, and releases another for it.
+    #[inline(never)]
+    fn replace<'a>(&'a self, held: &mut (ShardId, MutexGuard<'a, T>), id: ShardId) -> bool {
+        let Some(guard) = self.slots[id.index()].take(None, false, &mut 0) else { return false };
+        let (former, guard) = std::mem::replace(held, (id, guard));
+        drop(guard);
+        fence(Ordering::SeqCst);
+        self.slots[former.index()].after_unlock();
+        true
+    }
+
+    /// How many units wait for a shard.
+    #[inline]
     pub fn waiting(&self, id: ShardId) -> usize {
         self.slots[id.index()].waiting.load(Ordering::Relaxed) as usize
     }
@@ -194,6 +207,7 @@ impl<T> Shards<T> {
 
 impl<T> Slot<T> {
     /// Takes the lock, pausing as long as `spins` lasts; `here`: the ticket is in this shard's FIFO.
+    #[inline]
     fn take(&self, ticket: Option<u64>, here: bool, spins: &mut u32) -> Option<MutexGuard<'_, T>> {
         loop {
             if ticket.is_none() && self.reserved() {
@@ -217,6 +231,7 @@ impl<T> Slot<T> {
     }
 
     /// The lock is ours; is it also our turn? `barges` is changed only by whoever holds the lock, or when nobody waits.
+    #[inline]
     fn admit<'a>(&'a self, guard: MutexGuard<'a, T>, ticket: Option<u64>, here: bool) -> Option<MutexGuard<'a, T>> {
         if self.waiting.load(Ordering::Relaxed) == 0 {
             return Some(guard);
@@ -241,6 +256,7 @@ impl<T> Slot<T> {
     }
 
     /// Takes a ticket out of the FIFO. A new head starts with all its barges before it.
+    #[cold]
     fn remove(&self, ticket: u64) -> bool {
         let mut fifo = self.fifo.lock();
         let Some(at) = fifo.iter().position(|entry| entry.ticket.id == ticket) else { return false };
@@ -253,6 +269,7 @@ impl<T> Slot<T> {
     }
 
     /// The second half of a release, after the unlock and a fence: whoever waits is told.
+    #[inline]
     fn after_unlock(&self) {
         if self.waiting.load(Ordering::SeqCst) != 0
             && let Some(head) = self.next()
@@ -262,6 +279,7 @@ impl<T> Slot<T> {
     }
 
     /// The head of the FIFO, unless it has been told already; it counts as told from now on.
+    #[cold]
     fn next(&self) -> Option<Ticket> {
         let mut fifo = self.fifo.lock();
         let head = fifo.front_mut()?;
@@ -287,6 +305,7 @@ pub struct Held<'a, T> {
 
 impl<'a, T> Held<'a, T> {
     /// The data of a shard, if it is held.
+    #[inline]
     pub fn get_mut(&mut self, id: ShardId) -> Option<&mut T> {
         let at = self.position(id).ok()?;
         Some(&mut self.guards[at].1)
@@ -301,6 +320,32 @@ impl<'a, T> Held<'a, T> {
     /// Every held shard, ascending; for units that need several at once.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut T)> {
         self.guards.iter_mut().map(|(id, guard)| (*id, &mut **guard))
+    }
+
+    /// The same as a list.
+    #[inline(always)]
+    pub fn all_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
+        // Nearly every unit has one shard: without a loop its list is made where it stays.
+        if self.guards.len() != 1 {
+            return self.several_mut();
+        }
+        let (id, guard) = &mut self.guards[0];
+        let mut one = SmallVec::new();
+        one.push((*id, &mut **guard));
+        one
+    }
+
+    #[inline(never)]
+    fn several_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
+        self.iter_mut().collect()
+    }
+
+    /// Who has one shard keeps it, or takes another in its place, if that is free and nobody waits for it. `false` leaves
+    /// everything as it is. Nothing is waited for, so the order of shards does not matter.
+    #[inline(always)]
+    pub fn move_to(&mut self, id: ShardId) -> bool {
+        let [held] = &mut self.guards[..] else { return false };
+        self.shards.waiting(id) == 0 && (held.0 == id || self.shards.replace(held, id))
     }
 
     /// The held shards, ascending.
@@ -335,6 +380,7 @@ impl<'a, T> Held<'a, T> {
     }
 
     /// Where a shard is in the list, or would have to be.
+    #[inline]
     fn position(&self, id: ShardId) -> Result<usize, usize> {
         if self.guards.len() == self.shards.count() {
             return Ok(id.index());

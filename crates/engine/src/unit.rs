@@ -48,23 +48,31 @@ pub struct Scratch {
 
 impl Scratch {
     /// Begins a unit.
+    #[inline(always)]
     pub fn begin(&mut self) {
         self.effects.unit.clear();
-        self.events.clear();
-        self.ready.clear();
         self.dirty = 0;
         self.logged = 0;
-        if self.later.is_some() {
-            self.later = None;
+        if !self.events.is_empty() || !self.ready.is_empty() || self.later.is_some() {
+            self.forget();
         }
     }
 
+    #[cold]
+    fn forget(&mut self) {
+        self.events.clear();
+        self.ready.clear();
+        self.later = None;
+    }
+
     /// What is left of the last command's reply. It needs no shard.
+    #[inline]
     pub fn take_later(&mut self) -> Option<Later> {
         self.later.take()
     }
 
     /// Whether the unit has nothing to commit so far.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.effects.unit.is_empty()
             && self.events.is_empty()
@@ -197,20 +205,21 @@ impl<'u> Unit<'u> {
     }
 
     /// Goes on with the unit that `scratch` holds.
-    #[inline]
+    #[inline(always)]
     pub fn resume(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
         let mut unit = Unit { space, sink, scratch, random };
         if unit.space.clock.lfu {
             unit.space.coin = unit.random.draw() as u32;
         }
         if unit.scratch.undo.is_some() {
-            unit.space.undo = unit.scratch.undo.take();
+            std::mem::swap(&mut unit.space.undo, &mut unit.scratch.undo);
         }
         unit
     }
 
     /// Interrupts the unit: what it has gathered stays in its scratch.
-    pub fn suspend(mut self, hooks: &mut dyn Hooks) {
+    #[inline(always)]
+    pub fn suspend(&mut self, hooks: &mut dyn Hooks) {
         if let Some(changes) = self.space.changes.take() {
             self.scratch.changes.get_or_insert_default().join(*changes);
         }
@@ -218,6 +227,7 @@ impl<'u> Unit<'u> {
     }
 
     /// Runs one command. A command that fails leaves its error in the reply; one that has to wait says so.
+    #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
         let Scratch { effects, events, ready, dirty, later, .. } = &mut *self.scratch;
         let mark = reply.mark();
@@ -265,8 +275,10 @@ impl<'u> Unit<'u> {
         }
         if !effects.is_empty() {
             *dirty += effects.dirty;
-            events.append(&mut effects.events);
-            ready.append(&mut effects.ready);
+            if !effects.events.is_empty() || !effects.ready.is_empty() {
+                events.append(&mut effects.events);
+                ready.append(&mut effects.ready);
+            }
             effects.clear();
         }
         result
@@ -368,6 +380,7 @@ impl<'u> Unit<'u> {
     }
 
     /// The same for a unit that is not to be moved; what it holds goes with it.
+    #[inline(always)]
     pub fn commit_in_place(&mut self, hooks: &mut dyn Hooks) -> Committed {
         if self.space.undo.is_some() {
             self.keep();
@@ -383,11 +396,15 @@ impl<'u> Unit<'u> {
     }
 
     /// Tells what has changed since the last time.
-    #[inline]
+    #[inline(always)]
     fn tell_changes(&mut self, hooks: &mut dyn Hooks, end: Option<u64>, by: Option<&WaitEntry>) {
-        if self.space.changes.is_none() && self.scratch.changes.is_none() {
-            return;
+        if self.space.changes.is_some() || self.scratch.changes.is_some() {
+            self.hand_changes_over(hooks, end, by);
         }
+    }
+
+    #[cold]
+    fn hand_changes_over(&mut self, hooks: &mut dyn Hooks, end: Option<u64>, by: Option<&WaitEntry>) {
         let mut changes = self.scratch.changes.take().unwrap_or_default();
         if let Some(latest) = self.space.changes.take() {
             changes.join(*latest);
@@ -396,26 +413,41 @@ impl<'u> Unit<'u> {
     }
 
     /// Gives away what the unit's view of the keyspace has gathered.
+    #[inline(always)]
     fn tidy(&mut self, hooks: &mut dyn Hooks) {
         if self.space.undo.is_some() {
-            self.scratch.undo = self.space.undo.take();
+            std::mem::swap(&mut self.scratch.undo, &mut self.space.undo);
         }
+        if !self.space.garbage.is_empty() || !self.space.detached.is_empty() || !self.scratch.effects.log.is_empty() {
+            self.hand_leftovers_over(hooks);
+        }
+        hooks.count(std::mem::take(&mut self.space.stats));
+    }
+
+    #[cold]
+    fn hand_leftovers_over(&mut self, hooks: &mut dyn Hooks) {
         if !self.space.garbage.is_empty() {
             hooks.free(std::mem::take(&mut self.space.garbage));
         }
         if !self.space.detached.is_empty() {
             hooks.free_dbs(std::mem::take(&mut self.space.detached));
         }
-        if !self.scratch.effects.log.is_empty() {
-            self.scratch.effects.log.drain(..).for_each(|line| hooks.log(&line));
-        }
-        hooks.count(std::mem::take(&mut self.space.stats));
+        self.scratch.effects.log.drain(..).for_each(|line| hooks.log(&line));
     }
 
+    #[inline(always)]
     fn append(&mut self, hooks: &mut dyn Hooks) -> Option<u64> {
         if self.scratch.dirty > 0 {
             hooks.dirty(std::mem::take(&mut self.scratch.dirty));
         }
+        if self.scratch.effects.unit.is_empty() && self.scratch.events.is_empty() {
+            return None;
+        }
+        self.log_and_publish(hooks)
+    }
+
+    #[inline(never)]
+    fn log_and_publish(&mut self, hooks: &mut dyn Hooks) -> Option<u64> {
         let unit = &mut self.scratch.effects.unit;
         let end = if unit.is_empty() {
             None
@@ -439,6 +471,7 @@ impl<'u> Unit<'u> {
     /// order in which they blocked, at most those that waited when serving it began. The whole command of each is run
     /// again, so that BLPOP looks at its keys in its own order. What they change may make further keys ready. For them the
     /// time is not the unit's but theirs: a key that has expired while a long transaction ran is no longer there.
+    #[inline(never)]
     fn serve(&mut self, hooks: &mut dyn Hooks, end: &mut Option<u64>) {
         let (db, lookup, now) = (self.space.db, self.space.lookup, self.space.now);
         self.space.now = now.max(hooks.now());
@@ -520,6 +553,7 @@ fn serves(row: &Row, kind: Option<&str>) -> bool {
 
 /// Puts the deletion of keys that had expired in front of what the command itself records. Who waits in a group of such a
 /// stream is told that it is gone.
+#[cold]
 fn note_expired(
     space: &mut Space<'_>,
     unit: &mut journal::Unit,
@@ -547,6 +581,7 @@ fn note_expired(
 }
 
 /// The policy for expired keys of a unit with these surroundings.
+#[inline]
 pub fn expiry_policy(env: &Env, replica: bool, paused: bool) -> OnExpired {
     if env.obey {
         OnExpired::Obey

@@ -94,9 +94,14 @@ impl Counts {
         let tally = Tally { keys: db.len(), expires: db.expires(), timed: db.timed() };
         match self.near.get(at.index()) {
             Some(count) => {
-                count.keys.store(tally.keys, Ordering::Release);
-                count.expires.store(tally.expires, Ordering::Release);
-                count.timed.store(tally.timed, Ordering::Release);
+                // Most writes change none of them: then other cores keep their copies of the line.
+                for (told, is) in
+                    [(&count.keys, tally.keys), (&count.expires, tally.expires), (&count.timed, tally.timed)]
+                {
+                    if told.load(Ordering::Relaxed) != is {
+                        told.store(is, Ordering::Release);
+                    }
+                }
             }
             None if tally.keys == 0 => drop(self.far.lock().remove(&at.0)),
             None => drop(self.far.lock().insert(at.0, tally)),
@@ -151,7 +156,7 @@ impl Counter {
             self.near &= self.near - 1;
             self.publish_one(DbIndex(at), dbs);
         }
-        for at in std::mem::take(&mut self.far) {
+        while let Some(at) = self.far.pop() {
             self.publish_one(at, dbs);
             dbs.tidy(at);
         }

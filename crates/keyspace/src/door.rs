@@ -377,18 +377,24 @@ impl Space<'_> {
     }
 
     /// Says that a key has changed: whoever watches it will know, and whoever keeps a copy of it.
+    #[inline]
     pub fn touch(&mut self, key: &Key<'_>) {
         self.has_changed(key, false);
     }
 
     /// The same; `by_itself`: nobody has done it.
+    #[inline]
     fn has_changed(&mut self, key: &Key<'_>, by_itself: bool) {
-        let (db, tells_all) = (self.db, self.tells_all);
-        let shard = self.shard(key);
-        if !tells_all && shard.watched.is_empty() && shard.watched.tracked.is_empty() {
-            return;
+        let watched = &self.shard(key).watched;
+        if !watched.is_empty() || !watched.tracked.is_empty() || self.tells_all {
+            self.tell_or_defer(key, by_itself);
         }
-        let exists = shard.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).is_some();
+    }
+
+    #[inline(never)]
+    fn tell_or_defer(&mut self, key: &Key<'_>, by_itself: bool) {
+        let db = self.db;
+        let exists = self.shard(key).dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).is_some();
         if !self.defers_touch(key, exists, by_itself) {
             self.tell_changed(key, exists, by_itself);
         }
@@ -416,6 +422,7 @@ impl Space<'_> {
     }
 
     /// Whether a blocked client waits for this key.
+    #[inline]
     pub fn awaited(&mut self, key: &Key<'_>) -> bool {
         let db = self.db;
         let shard = self.shard(key);
@@ -503,6 +510,7 @@ impl Space<'_> {
     }
 
     /// What a change by this unit leaves in the access word of an entry.
+    #[inline]
     fn access(&mut self, key: &Key<'_>) -> Access {
         let again = self.clock.lfu && self.counted.contains(&key.hash);
         Access { clock: self.clock, coin: self.toss(), moves: self.lookup == Lookup::Touch && !again }
@@ -510,6 +518,7 @@ impl Space<'_> {
 
     /// The table in which a key is about to change; what snapshots still need of it has been shown to them, and what is needed to
     /// take the change back is noted.
+    #[inline(always)]
     pub(crate) fn change(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
         if self.undo.is_some() {
             self.remember(key, Extent::Part);
@@ -517,6 +526,7 @@ impl Space<'_> {
         self.show(key)
     }
 
+    #[inline(always)]
     fn show(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
         let db = self.db;
         let shard = self.shard(key);
@@ -648,6 +658,7 @@ struct Access {
 
 impl Access {
     /// Moves the access clock of an entry that was there.
+    #[inline]
     fn note(self, found: &mut FoundMut<'_, Entry<Value>>) {
         if self.moves {
             let word = u32::from(found.get().mark()) << 16 | u32::from(found.access());

@@ -195,6 +195,7 @@ impl<'s> View<'s> {
     }
 
     /// The value.
+    #[inline]
     pub fn payload(&self) -> Payload<'s, Value> {
         self.0.payload()
     }
@@ -218,6 +219,7 @@ impl<'s> View<'s> {
     }
 
     /// The value as a string, or WRONGTYPE.
+    #[inline]
     pub fn string(&self) -> Result<StringRef<'s>, Error> {
         string_of(self.payload())
     }
@@ -260,6 +262,7 @@ fn word_of(found: &Found<'_, Entry<Value>>) -> u32 {
     u32::from(found.mark()) << 16 | u32::from(found.access())
 }
 
+#[inline]
 fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     match payload {
         Payload::Int(n) => Ok(StringRef::Int(n)),
@@ -293,7 +296,7 @@ pub struct Space<'a> {
     /// What was counted.
     pub stats: SpaceStats,
     /// Keys that were met after their time and deleted, in order; the engine propagates them in front of the unit.
-    pub expired: SmallVec<[(DbIndex, Box<[u8]>); 1]>,
+    pub expired: Vec<(DbIndex, Box<[u8]>)>,
     /// Which notes are wanted: none, unless somebody listens to these events.
     pub wanted: Wanted,
     /// The notes of the command in progress, in order.
@@ -311,6 +314,7 @@ pub struct Space<'a> {
 }
 
 impl Drop for Space<'_> {
+    #[inline]
     fn drop(&mut self) {
         for (_, shard) in &mut self.shards {
             shard.publish_counts();
@@ -320,7 +324,7 @@ impl Drop for Space<'_> {
 
 impl<'a> Space<'a> {
     /// A view of the given shards, which must be in ascending order.
-    #[inline]
+    #[inline(always)]
     pub fn new(map: ShardMap, shards: SmallVec<[(ShardId, &'a mut Shard); 4]>, db: DbIndex, now: UnixMillis) -> Self {
         debug_assert!(shards.is_sorted_by(|a, b| a.0 < b.0), "shards are held in ascending order");
         Space {
@@ -335,7 +339,7 @@ impl<'a> Space<'a> {
             coin: 1,
             counted: [0; 2],
             stats: SpaceStats::default(),
-            expired: SmallVec::new(),
+            expired: Vec::new(),
             wanted: Wanted::default(),
             notes: Vec::new(),
             tells_all: false,
@@ -347,6 +351,7 @@ impl<'a> Space<'a> {
     }
 
     /// A command begins: what it changes counts as a use again.
+    #[inline]
     pub fn begin_command(&mut self) {
         self.counted = [0; 2];
     }
@@ -386,22 +391,29 @@ impl<'a> Space<'a> {
 
     /// The place of a key's shard among those held. A unit that touches a key outside the shards it planned for has a
     /// wrong key specification: that is our fault, and going on could corrupt what another thread is changing.
+    #[inline(always)]
     fn position_of(&self, key: &Key<'_>) -> usize {
-        let Some(at) = self.position(self.map.of(key.hash)) else {
-            panic!(
-                "a command touched {:?}, which its key specification does not name",
-                key.bytes.escape_ascii().to_string()
-            );
-        };
-        at
+        match self.shards[..] {
+            [(only, _)] if only == self.map.of(key.hash) => 0,
+            _ => self.position_among_several(key),
+        }
     }
 
+    #[inline(never)]
+    fn position_among_several(&self, key: &Key<'_>) -> usize {
+        self.position(self.map.of(key.hash)).unwrap_or_else(|| {
+            panic!("a command touched \"{}\", which its key specification does not name", key.bytes.escape_ascii())
+        })
+    }
+
+    #[inline(always)]
     pub(crate) fn shard(&mut self, key: &Key<'_>) -> &mut Shard {
         let at = self.position_of(key);
         self.shards[at].1
     }
 
     /// Every shard held, for commands that work on the whole keyspace.
+    #[inline]
     pub fn shards_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut Shard)> {
         self.shards.iter_mut().map(|(id, shard)| (*id, &mut **shard))
     }
@@ -531,14 +543,20 @@ impl<'a> Space<'a> {
     }
 
     /// `None`: the key's time has come, and it is absent for this unit; then it is deleted if the policy says so.
+    #[inline(always)]
     pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
-        let (db, now, policy) = (self.db, self.now, self.on_expired);
-        let at = self.position_of(key);
-        let table = self.shards[at].1.dbs[db.index()].tables.of(key.hash);
+        let db = self.db;
         // Only a table with expiring keys pays for a look of its own; the second one then hits the cache.
-        if table.flagged() == 0 || policy == OnExpired::Obey {
+        if self.shard(key).dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
             return Some(());
         }
+        self.drop_if_due(key)
+    }
+
+    #[inline(never)]
+    fn drop_if_due(&mut self, key: &Key<'_>) -> Option<()> {
+        let (db, now, policy) = (self.db, self.now, self.on_expired);
+        let table = self.shard(key).dbs[db.index()].tables.of(key.hash);
         let Some(found) = table.find(key.hash, key.bytes) else { return Some(()) };
         if !found.flag() || found.expire().is_none_or(|at| !now.is_past(at)) {
             return Some(());

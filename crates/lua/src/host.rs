@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use crate::debug::Wish;
 use crate::image::Image;
 use crate::library::to_text;
-use crate::limits::{Cause, MOST_MEMORY, NEVER};
+use crate::limits::{Cause, MOST_MEMORY, NEVER, USUAL_DEPTH};
 use crate::run::{Arguments, Run, Storage, Thrown};
 use crate::script::{Script, Shelf};
 use crate::value::Value;
@@ -79,12 +79,14 @@ pub struct Task<'t> {
     pub interrupt: &'t AtomicBool,
     /// How many bytes the run may hold.
     pub memory: usize,
+    /// How many calls may lie inside each other.
+    pub depth: usize,
 }
 
 impl<'t> Task<'t> {
     /// Without a host and without bounds.
     pub fn new(image: &'t Image, script: &'t Script) -> Self {
-        Task { image, script, host: None, interrupt: &NEVER, memory: MOST_MEMORY }
+        Task { image, script, host: None, interrupt: &NEVER, memory: MOST_MEMORY, depth: USUAL_DEPTH }
     }
 }
 
@@ -98,6 +100,7 @@ impl Memory {
     pub fn run<T>(&mut self, task: Task, action: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let shelf = Shelf::default();
         let mut run = Run::start(task, &shelf, std::mem::take(&mut self.storage));
+        run.prepare();
         let result = action(&mut run);
         self.storage = run.finish();
         result
@@ -107,6 +110,7 @@ impl Memory {
     pub fn go_on<T>(&mut self, task: Task, action: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let before = task.script.functions.len();
         let mut run = Run::start(task, &self.shelf, std::mem::take(&mut self.storage));
+        run.prepare();
         let result = action(&mut run);
         let (storage, numbers) = run.keep();
         self.storage = storage;

@@ -32,6 +32,7 @@ pub const MAX_ERROR_CODES: usize = 128;
 const OTHER_CODES: &[u8] = b"ERRORSTATS_OVERFLOW";
 
 /// Adds to a counter that only its own thread writes.
+#[inline]
 pub fn add(counter: &AtomicU64, by: u64) {
     counter.store(counter.load(Ordering::Relaxed).wrapping_add(by), Ordering::Relaxed);
 }
@@ -80,6 +81,8 @@ macro_rules! counters {
 counters! {
     /// Commands executed.
     processed,
+    /// Changes of the data.
+    changes,
     /// Connections accepted.
     connections,
     /// Connections refused because of `maxclients`.
@@ -116,6 +119,12 @@ counters! {
     lazy_freed,
     /// Bytes that this thread keeps for scripts.
     script_memory,
+    /// Scripts that `lua-memory-limit` has ended.
+    scripts_out_of_memory,
+    /// Scripts that have ended because their calls lay too deep.
+    scripts_too_deep,
+    /// Scripts that `lua-kill-after` has ended.
+    scripts_out_of_time,
     /// Read events handled.
     reads,
     /// Write events handled.

@@ -151,6 +151,7 @@ impl<'a> Args<'a> {
     }
 
     /// The sum of the arguments' lengths, in bytes.
+    #[inline]
     pub fn payload_len(&self) -> usize {
         self.ranges.iter().map(|range| range.len as usize).sum()
     }

@@ -79,7 +79,7 @@ pub enum Parsed {
 pub struct Parser {
     /// Everything before this offset has been understood.
     at: usize,
-    /// Up to here no line end has been found; never before `at` while it matters.
+    /// From `at` up to here no line end has been found.
     searched: usize,
     /// Arguments still missing. Zero: the count has not been read.
     missing: u32,
@@ -160,19 +160,22 @@ impl Parser {
     #[inline]
     fn bulks(&mut self, buf: &[u8], limits: &RequestLimits, args: &mut Vec<ArgRange>) -> Parsed {
         loop {
+            if self.bulk_len.is_none() {
+                self.short_bulks(buf, args);
+            }
+            if self.missing == 0 {
+                let Parser { at, found, .. } = std::mem::take(self);
+                return Parsed::Complete { consumed: at, argc: found as usize, kind: RequestKind::Multibulk };
+            }
             let len = match self.bulk_len {
                 Some(len) => len as usize,
                 None => {
-                    let len = match buf.get(self.at..).unwrap_or(&[]) {
-                        [b'$', d @ b'0'..=b'9', b'\r', b'\n', ..] => {
-                            self.at += 4;
-                            u32::from(d - b'0')
+                    let len = match short_len(buf, self.at) {
+                        Some((start, len)) => {
+                            self.at = start;
+                            len as u32
                         }
-                        [b'$', t @ b'1'..=b'9', d @ b'0'..=b'9', b'\r', b'\n', ..] => {
-                            self.at += 5;
-                            u32::from(t - b'0') * 10 + u32::from(d - b'0')
-                        }
-                        _ => match self.bulk_len(buf, limits) {
+                        None => match self.bulk_len(buf, limits) {
                             Ok(len) => len,
                             Err(stop) => return self.stop(stop, args),
                         },
@@ -193,13 +196,22 @@ impl Parser {
             self.searched = self.at;
             self.found += 1;
             self.missing -= 1;
-            if self.missing == 0 {
-                let parsed =
-                    Parsed::Complete { consumed: self.at, argc: self.found as usize, kind: RequestKind::Multibulk };
-                *self = Self::default();
-                return parsed;
-            }
         }
+    }
+
+    /// Takes arguments for as long as they are short, whole and well formed: most requests have no others.
+    #[inline(always)]
+    fn short_bulks(&mut self, buf: &[u8], args: &mut Vec<ArgRange>) {
+        let (mut at, mut missing) = (self.at, self.missing);
+        while missing > 0
+            && let Some((start, len)) = short_len(buf, at)
+            && let Some([b'\r', b'\n', ..]) = buf.get(start + len..)
+        {
+            args.push(ArgRange { start: start as u32, len: len as u32 });
+            (at, missing) = (start + len + 2, missing - 1);
+        }
+        self.found += self.missing - missing;
+        (self.at, self.missing) = (at, missing);
     }
 
     /// Reads `$<length>\r\n` with every check, in the peer's order.
@@ -276,6 +288,18 @@ impl Parser {
             args.truncate(args.len().saturating_sub(self.found as usize));
         }
         parsed
+    }
+}
+
+/// Reads `$<length>\r\n` at `at` if the length is below 100, which no limit forbids: where the bytes begin, and how many they are.
+#[inline(always)]
+fn short_len(buf: &[u8], at: usize) -> Option<(usize, usize)> {
+    match *buf.get(at..)? {
+        [b'$', d @ b'0'..=b'9', b'\r', b'\n', ..] => Some((at + 4, usize::from(d - b'0'))),
+        [b'$', t @ b'1'..=b'9', d @ b'0'..=b'9', b'\r', b'\n', ..] => {
+            Some((at + 5, usize::from(t - b'0') * 10 + usize::from(d - b'0')))
+        }
+        _ => None,
     }
 }
 

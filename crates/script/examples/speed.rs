@@ -56,7 +56,7 @@ fn main() {
     let product = Product { redis_version: "7.2.4", valkey_version: "9.1.2", server_name: "valkey" };
     let scripts = Scripts::new(Arc::new(Engine::new(&product)));
     let request = OwnedArgs::from_slices(&["user:1234", "60", "1700000000"]);
-    let call = Call { arguments: request.as_args(), keys: 1, memory: 1 << 30 };
+    let call = Call { arguments: request.as_args(), keys: 1, memory: 1 << 30, depth: 20_000 };
     let (mut runner, mut reply) = (Runner::default(), Reply::new(Proto::Resp2));
     for (name, body) in SCRIPTS {
         let sha = scripts.evaluate(body.as_bytes()).map(|script| script.sha.text()).expect("it compiles");

@@ -14,7 +14,7 @@ pub fn write(run: &mut Run<'_>, reply: &mut Reply) -> Result<Outcome, Ended> {
         Cause::Host | Cause::Interrupt => return Err(Ended),
         Cause::Memory => {
             reply.error(&script::failed(run.error_text().as_bytes()));
-            return Ok(Outcome::Failed { is_counted: false });
+            return Ok(Outcome::OutOfMemory);
         }
         Cause::Error | Cause::Depth => {}
     }
@@ -27,7 +27,7 @@ pub fn write(run: &mut Run<'_>, reply: &mut Reply) -> Result<Outcome, Ended> {
         Some((chunk, line)) => reply.error(&script::failed_at(&message, &source(&chunk), line)),
         None => reply.error_bytes(&message),
     }
-    Ok(Outcome::Failed { is_counted })
+    Ok(if failure.cause == Cause::Depth { Outcome::TooDeep } else { Outcome::Failed { is_counted } })
 }
 
 /// What Lua calls the source of a chunk: a name after `@`, or the text of what was compiled by `loadstring`.

@@ -19,7 +19,7 @@
 //! let mut runner = Runner::default();
 //! // EVAL: finds or compiles. `script.flags` says what has to be judged before it begins. EVALSHA: `scripts.find(sha)`.
 //! let script = scripts.evaluate(b"return redis.call('GET', KEYS[1])")?;
-//! let call = Call { arguments, keys: 1, memory: 1 << 30 };
+//! let call = Call { arguments, keys: 1, memory: 1 << 30, depth: 20_000 };
 //! // Appends one reply in the client's protocol, or none with `Ended`, which is what `host` wanted.
 //! let outcome = runner.run(&script, call, &mut host, &mut reply)?;
 //! // FCALL.

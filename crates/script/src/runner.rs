@@ -23,6 +23,8 @@ pub struct Call<'c> {
     pub keys: usize,
     /// How many bytes the script may hold.
     pub memory: usize,
+    /// How many of its calls may lie inside each other.
+    pub depth: usize,
 }
 
 /// How a run ended that wrote a reply.
@@ -33,6 +35,10 @@ pub enum Outcome {
     Failed {
         is_counted: bool,
     },
+    /// The reply is an error: the script wanted more memory than it may hold.
+    OutOfMemory,
+    /// The reply is an error: its calls lay too deep inside each other.
+    TooDeep,
 }
 
 /// The memory of a thread's scripts.
@@ -93,7 +99,7 @@ impl Runner {
         };
         let task = Task { host: Some(&mut session), ..Task::new(script.image(), &script.program) };
         let mut first = None;
-        let result = self.memory.run(Task { memory: call.memory, ..task }, |run| {
+        let result = self.memory.run(Task { memory: call.memory, depth: call.depth, ..task }, |run| {
             script.engine.random.begin(run);
             run.random = known.unwrap_or(run.random);
             first = Some(run.random);
@@ -134,7 +140,7 @@ impl Runner {
             reply.error(&script::CALL_NOT_ALLOWED);
             return Ok(Outcome::Failed { is_counted: false });
         };
-        memory.go_on(Task { memory: call.memory, ..task }, |run| {
+        memory.go_on(Task { memory: call.memory, depth: call.depth, ..task }, |run| {
             library.engine.random.begin(run);
             let (keys, arguments) = call.tables(run);
             let callback = run.kept_value(function.registered().callback);

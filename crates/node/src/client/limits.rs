@@ -27,7 +27,7 @@ use session::{Client, ClientCard, ClientKind, Flag};
 use crate::client::line;
 use crate::control::Control;
 use crate::run::Executor;
-use crate::server::LogLevel;
+use crate::server::{LogLevel, Server};
 use crate::stats::add;
 
 /// Output up to this counts for no limit.
@@ -134,16 +134,13 @@ pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
     }
 }
 
-/// The same between the commands of a pipeline: only what closes the client at once is looked at, and the clock is left alone.
+/// Whether that is due between the commands of a pipeline: only what closes the client at once is looked at, and the clock is left alone.
 #[inline]
-pub fn check_growing_output(executor: &mut Executor<'_>, client: &mut Client) {
+pub fn may_have_too_much(server: &Server, client: &Client) -> bool {
     let (len, limit) = (client.out.len(), client.out.limit);
-    if client.out.is_cut
+    client.out.is_cut
         || len > STATIC_OUTPUT && (limit > 0 && len >= limit || !client.known)
-        || executor.server.life.switches.large_replies.load(Ordering::Relaxed)
-    {
-        check_output(executor, client);
-    }
+        || server.life.switches.large_replies.load(Ordering::Relaxed)
 }
 
 /// The limit of a client's output, if there is one.

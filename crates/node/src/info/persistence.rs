@@ -21,7 +21,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("current_fork_perc", format_args!("{:.2}", done as f64 * 100.0 / keys.max(1) as f64));
     page.field("current_save_keys_processed", done);
     page.field("current_save_keys_total", keys);
-    page.field("rdb_changes_since_last_save", server.persistence.dirty.load(Ordering::Relaxed));
+    page.field("rdb_changes_since_last_save", server.unsaved_changes());
     let snapshot = current.filter(|current| current.is_snapshot());
     page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.replication.transfer.lock().is_some());
     page.field("rdb_last_save_time", saving.last_save);

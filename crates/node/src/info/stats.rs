@@ -36,6 +36,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("evicted_keys", totals.evicted);
     page.field("evicted_clients", totals.evicted_clients);
     page.field("evicted_scripts", server.scripts.evicted() - server.stats.baseline.lock().evicted_scripts);
+    page.field("scripts_out_of_memory", totals.scripts_out_of_memory);
+    page.field("scripts_too_deep", totals.scripts_too_deep);
+    page.field("scripts_out_of_time", totals.scripts_out_of_time);
     let (total, current) = server.stats.exceeded.millis(server.engine.now().0);
     page.field("total_eviction_exceeded_time", total);
     page.field("current_eviction_exceeded_time", current);

@@ -8,7 +8,7 @@ pub mod saving;
 pub(crate) mod snapshot_version;
 pub mod users;
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -16,6 +16,7 @@ use self::aof::Aof;
 use self::jobs::Jobs;
 use self::loading::Progress;
 use self::saving::Saving;
+use crate::server::Server;
 
 /// What a server keeps on disk, and how far it is with that.
 pub struct Persistence {
@@ -27,8 +28,8 @@ pub struct Persistence {
     pub snapshots: Jobs,
     /// How far a load is.
     pub loading: Progress,
-    /// Changes since the last save.
-    pub dirty: AtomicU64,
+    /// How many of all changes are in a file.
+    saved_changes: AtomicU64,
     /// What was to be loaded at the start could not be: the server has no data and must write none.
     pub unrecovered: AtomicBool,
 }
@@ -42,8 +43,26 @@ impl Persistence {
             saving: Mutex::new(saving),
             snapshots: Jobs::default(),
             loading: Progress::default(),
-            dirty: AtomicU64::new(0),
+            saved_changes: AtomicU64::new(0),
             unrecovered: AtomicBool::new(false),
         }
+    }
+}
+
+impl Server {
+    /// How many changes there have been since the start. Each thread counts its own: a common number would pass from core to core
+    /// with every write.
+    pub(crate) fn changes(&self) -> u64 {
+        self.stats.counters.iter().map(|counters| counters.changes.load(Ordering::Relaxed)).sum()
+    }
+
+    /// How many of them are in no file.
+    pub(crate) fn unsaved_changes(&self) -> u64 {
+        self.changes().saturating_sub(self.persistence.saved_changes.load(Ordering::Relaxed))
+    }
+
+    /// The first so many are in a file.
+    pub(crate) fn count_saved(&self, changes: u64) {
+        self.persistence.saved_changes.fetch_max(changes, Ordering::Relaxed);
     }
 }

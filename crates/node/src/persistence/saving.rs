@@ -92,8 +92,8 @@ pub struct Current {
     pub(crate) target: Target,
     /// When it began, in seconds.
     pub since: i64,
-    /// Changes that it contains.
-    dirty: u64,
+    /// How many changes there had been at its cut.
+    changes: u64,
     /// How many keys it holds.
     pub keys: u64,
     /// What has become of them so far.
@@ -272,7 +272,7 @@ fn begin_for(executor: &mut Executor<'_>, target: Target) -> Result<(), Error> {
     saving.current = Some(Current {
         target: target.clone(),
         since: now.0 / 1000,
-        dirty: server.persistence.dirty.load(Ordering::Relaxed),
+        changes: server.changes(),
         keys: snapshot.keys(),
         spool: snapshot.spool(),
         cancelled: cancelled.clone(),
@@ -340,7 +340,7 @@ pub fn save_alone(executor: &mut Executor<'_>) -> Result<(), String> {
         return Err(log_text::snapshot::lacking(missing.count(), &missing.to_string()));
     }
     replaced?;
-    server.persistence.dirty.store(0, Ordering::Relaxed);
+    server.count_saved(server.changes());
     let mut saving = server.persistence.saving.lock();
     saving.last_save = now;
     saving.last_ok = true;
@@ -466,7 +466,7 @@ pub fn finished(server: &Server, failure: Option<&str>) {
             if sync.kept && outcome.is_ok() {
                 saving.last_save = now;
                 saving.last_ok = true;
-                count_saved(server, current.dirty);
+                server.count_saved(current.changes);
             }
         }
         drop(saving);
@@ -483,7 +483,7 @@ pub fn finished(server: &Server, failure: Option<&str>) {
     match failure {
         None => {
             saving.last_save = now;
-            count_saved(server, current.dirty);
+            server.count_saved(current.changes);
             server.complaints.save.ends();
             server.host.log(LogLevel::Notice, log_text::snapshot::BACKGROUND_DONE);
         }
@@ -515,12 +515,6 @@ fn take_sync_file(disk: &dyn Disk, file: &[u8], keep_as: Option<&[u8]>) -> Resul
     }
     let len = opened.size()?;
     Ok((Arc::from(opened), len))
-}
-
-/// So many changes are in a file; others may have been counted out meanwhile.
-fn count_saved(server: &Server, dirty: u64) {
-    let less = |now: u64| Some(now.saturating_sub(dirty));
-    let _ = server.persistence.dirty.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
 }
 
 fn answer(server: &Server, waiters: &[(u64, usize)], error: Option<Error>) {
@@ -661,7 +655,7 @@ fn due(executor: &mut Executor<'_>, now: i64) -> Option<Due> {
     if saving.scheduled || saving.then_exit.is_some() {
         return Some(Due::Asked);
     }
-    let dirty = executor.server.persistence.dirty.load(Ordering::Relaxed);
+    let dirty = executor.server.unsaved_changes();
     let waited = saving.last_ok || saving.saves == 0 || now - saving.last_try > RETRY_SECONDS;
     let point = control
         .config
@@ -689,7 +683,10 @@ mod tests {
             cancelled.set();
         }
         let spool = Spool::new(Records::Commands, Accesses::default());
-        Saving { current: Some(Current { target, since: 0, dirty: 0, keys: 0, spool, cancelled }), ..Saving::default() }
+        Saving {
+            current: Some(Current { target, since: 0, changes: 0, keys: 0, spool, cancelled }),
+            ..Saving::default()
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use ::cluster::Slot;
 use command::registry::RowId;
 use command::row::{Flags, Row};
+use command::traits::Traits;
 use keyspace::WaitEntry;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -45,7 +46,7 @@ impl Executor<'_> {
         if !row.accepts(args.len()) {
             return None;
         }
-        let is_exec = row.name() == "exec";
+        let is_exec = row.is(Traits::RUNS_QUEUE);
         let slot = match &client.multi {
             Some(multi) if is_exec => multi.queue.iter().find_map(|queued| queued.slot),
             _ => route::slot_of(row, args).ok()?,
@@ -103,6 +104,7 @@ impl Executor<'_> {
     }
 
     /// The moment at which a command begins: the end of the one before it if both come from one pipeline.
+    #[inline]
     pub(crate) fn start_clock(&mut self) -> u64 {
         let now = self.last_end.take().unwrap_or_else(|| self.server.engine.clock().nanos());
         self.turn.begin.get_or_insert(now);
@@ -129,8 +131,9 @@ impl Executor<'_> {
 
     /// A command has run: counts it, and takes it into the command logs if it was slow or large.
     /// `start`: when it has begun; `from`: where its reply begins.
+    #[inline(always)]
     pub(crate) fn account(&mut self, client: &Client, ready: &Ready<'_>, start: u64, from: usize, failed: bool) {
-        let Ready { id, args, .. } = *ready;
+        let (id, args) = (ready.id, &ready.args);
         let end = self.server.engine.clock().nanos();
         self.last_end = Some(end);
         self.turn.end = end;
@@ -158,7 +161,7 @@ impl Executor<'_> {
             self.ran = Some(nanos);
         }
         if self.server.stats.hot_keys.runs() {
-            super::hotkeys::consider(self, id, nanos, reply, &args);
+            super::hotkeys::consider(self, id, nanos, reply, args);
         }
         super::commandlog::consider(self, id, nanos, reply, client, args);
     }
@@ -166,7 +169,7 @@ impl Executor<'_> {
     /// A client that waited for a key has its reply. How long that took was part of the unit that served it.
     pub(crate) fn note_served(&mut self, client: &Client, args: Args<'_>, reply: usize) {
         let id = RowId(client.card.last_command.load(Ordering::Relaxed) as u16);
-        super::commandlog::consider(self, id, 0, reply, client, args);
+        super::commandlog::consider(self, id, 0, reply, client, &args);
     }
 
     /// What a client sent is no request: the log shows a piece of it, unless it is to show nothing of users.

@@ -19,7 +19,7 @@
 //!
 //! Fetching needs the shard that holds the table. With one shard the thread has it from the first command of a turn to its
 //! end, and fetches only then. With several it takes each for a glance, and goes without the hint when another thread has
-//! it: the two short locks cost less than the two waits for memory (with two threads, GET 0.70 instead of 1.0 us of CPU).
+//! it: the two short locks cost less than the two waits for memory.
 
 use std::ops::Range;
 
@@ -40,6 +40,9 @@ use crate::run::Executor;
 /// An argument of this length is worth a buffer of its own.
 pub const LONG: usize = 32 * 1024;
 
+/// So few keys stay in the cache by themselves.
+const CACHED_KEYS: usize = 1024;
+
 /// The requests of one look, in order.
 #[derive(Default)]
 pub struct Ahead {
@@ -59,6 +62,7 @@ pub struct Request {
 
 impl Request {
     /// Its arguments; `None` for an empty line, which is not answered.
+    #[inline]
     pub fn args<'i>(&self, input: &'i [u8], ranges: &'i [ArgRange]) -> Option<Args<'i>> {
         let is_request = self.kind == RequestKind::Multibulk;
         (!self.args.is_empty()).then(|| Args::new(&input[self.bytes.clone()], &ranges[self.args.clone()], is_request))
@@ -91,6 +95,7 @@ pub enum Stop {
 impl Ahead {
     /// Understands at most `most` requests of `input`, from `at` on. `ranges` holds what an earlier look has found of the
     /// first.
+    #[inline(never)]
     pub fn look(
         &mut self,
         parser: &mut Parser,
@@ -170,9 +175,10 @@ impl Executor<'_> {
     /// Begins a run of commands: looks them up and fetches their keys, if there are several.
     pub(crate) fn fetch(&mut self, db: DbIndex, ahead: &mut Ahead, input: &[u8], ranges: &[ArgRange]) {
         self.begin_run();
-        if ahead.requests.len() < 2 {
-            return;
-        }
+        let engine = &self.server.engine;
+        // Keys are spread evenly: one shard tells of all.
+        let is_worth =
+            ahead.requests.len() > 1 && engine.count_in(ShardId(0), db).keys * engine.map.shards() > CACHED_KEYS;
         ahead.hashes.clear();
         for request in &mut ahead.requests {
             let Some(args) = request.args(input, ranges) else { continue };
@@ -180,8 +186,13 @@ impl Executor<'_> {
                 && self.server.handlers.has(id)
             {
                 request.row = Some(id);
-                add_keys(self.server.engine.map, self.server.registry.row(id), args, &mut ahead.hashes);
+                if is_worth {
+                    add_keys(engine.map, self.server.registry.row(id), args, &mut ahead.hashes);
+                }
             }
+        }
+        if ahead.hashes.is_empty() {
+            return;
         }
         // A pipeline often works on one key.
         ahead.hashes.dedup();
@@ -206,8 +217,9 @@ fn add_keys(map: ShardMap, row: &Row, args: Args<'_>, hashes: &mut Vec<u64>) {
         Some((index, _)) if index < args.len() => hashes.push(map.key(args.at(index)).hash),
         Some(_) => {}
         None => {
-            let keys = row.keys_of(&args).into_iter().flatten();
-            hashes.extend(keys.map(|at| map.key(args.at(at.index as usize)).hash));
+            if let Ok(keys) = &row.keys_of(&args) {
+                hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
+            }
         }
     }
 }

@@ -197,13 +197,13 @@ pub struct Stopwatch<'s> {
 impl<'s> Stopwatch<'s> {
     /// Begins to measure.
     pub fn start(executor: &mut Executor<'s>) -> Self {
-        let threshold = executor.control().config.scripting.busy_reply_threshold.saturating_mul(1_000_000);
+        let threshold = executor.present().config.scripting.busy_reply_threshold.saturating_mul(1_000_000);
         let (server, began) = (executor.server, executor.server.engine.clock().nanos());
         Stopwatch {
             server,
             began,
             served: 0,
-            looked: 0,
+            looked: began,
             steps: 0,
             stepped: began,
             makes_way: false,
@@ -215,6 +215,11 @@ impl<'s> Stopwatch<'s> {
     /// For how many half milliseconds or more the unit has run.
     pub fn steps(&self) -> u32 {
         self.steps
+    }
+
+    /// For how many milliseconds it had run at the latest look.
+    pub fn millis(&self) -> u64 {
+        self.looked.saturating_sub(self.began) / 1_000_000
     }
 
     /// From now on others run beside the unit.

@@ -50,7 +50,9 @@ impl Executor<'_> {
             }
             return;
         }
-        (client.unpacked, client.rerun) = (None, None);
+        if client.unpacked.is_some() || client.rerun.is_some() {
+            (client.unpacked, client.rerun) = (None, None);
+        }
         if let Some((slot, is_exec)) = slot {
             self.charge(client, slot, &args, is_exec, client.out.len().saturating_sub(start));
         }
@@ -70,6 +72,7 @@ impl Executor<'_> {
     }
 
     /// A replica has caused a reply. On its link only the stream may stand, so it is closed.
+    #[cold]
     fn disown(&mut self, client: &mut Client, start: usize, args: &Args<'_>) {
         let name = match self.server.registry.lookup(args) {
             Lookup::Found(id) => self.server.registry.row(id).fullname,
@@ -138,13 +141,19 @@ impl Executor<'_> {
                 _ => self.run_alone(client, &control, &ready, class, meanwhile),
             };
             if let Some(outcome) = done {
-                self.lease.end_unit();
-                if outcome == Outcome::Done {
-                    // One that was parked and has ended without what it had waited for gives its place up.
-                    self.lease.abandon(&mut client.attempt);
-                }
+                self.end_request(client, outcome);
                 return outcome;
             }
+        }
+    }
+
+    /// Ends the unit of a request, or its attempt to become one.
+    #[inline(always)]
+    pub(super) fn end_request(&mut self, client: &mut Client, outcome: Outcome) {
+        self.lease.end_unit();
+        if outcome == Outcome::Done {
+            // One that was parked and has ended without what it had waited for gives its place up.
+            self.lease.abandon(&mut client.attempt);
         }
     }
 
@@ -189,13 +198,12 @@ impl Executor<'_> {
             client.close_after_reply = true;
             return Err(self.refuse(client, Some(id), error::client::MAX_CLIENTS));
         }
-        client.card.args_bytes.store(args.iter().map(|arg| arg.len() as u64).sum(), Ordering::Relaxed);
-        client.card.last_command.store(id.index() as u32, Ordering::Relaxed);
+        show_command(client, id, args);
         Ok(id)
     }
 
     /// Judges a command behind the gate, which is left again if it may not run now.
-    fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
+    pub(super) fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
         let Ready { id, row, args, .. } = *ready;
         let how = Circumstances {
             out_of_memory: self.is_out_of_memory(control),
@@ -244,33 +252,19 @@ impl Executor<'_> {
         class: Class,
         meanwhile: &mut dyn Meanwhile,
     ) -> Option<Outcome> {
-        let Ready { id, row, args, bound } = *ready;
+        let Ready { row, bound, .. } = *ready;
         if self.beside != 0
             && row.is(Traits::RUNS_SCRIPT)
-            && self.find_script(row, &args).is_some_and(|script| script.runs_long())
+            && self.find_script(row, &ready.args).is_some_and(|script| script.runs_long())
             && self.waits_for(client, self.beside)
         {
             return Some(Outcome::Parked);
         }
-        let commands = [(row, args)];
         let touches_keys = matches!(bound, Bound::Data(..)) || row.is(Traits::RUNS_SCRIPT);
-        if touches_keys || matches!(class, Class::Keys | Class::Slot) {
-            let mut shards = self.plan(row, class, args);
-            if let Some(rerun) = &client.rerun {
-                shards.extend(rerun.shards.iter().copied());
-                shards.sort_unstable();
-                shards.dedup();
-            }
-            match self.take(client, &mut shards, &commands) {
-                Taken::Yes => {}
-                Taken::Parked => return Some(Outcome::Parked),
-                Taken::Again => return None,
-            }
-            if control.cluster.is_some()
-                && let Err(e) = route::open_slot(&mut self.lease, control, client, &commands, &mut self.rests_on_nodes)
-            {
-                return Some(self.redirect(client, id, &e));
-            }
+        if (touches_keys || matches!(class, Class::Keys | Class::Slot))
+            && let Err(outcome) = self.take_shards(client, control, ready, class)
+        {
+            return outcome;
         }
         self.perform(client, control, ready, meanwhile);
         if std::mem::take(&mut self.begins_again) {
@@ -279,6 +273,36 @@ impl Executor<'_> {
             return (keeper != 0 && self.waits_for(client, keeper)).then_some(Outcome::Parked);
         }
         Some(Outcome::Done)
+    }
+
+    /// Takes the shards of a command that is a unit of its own. The error is what has become of it instead; `None`: it has to begin
+    /// again.
+    #[inline(always)]
+    pub(super) fn take_shards(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+        class: Class,
+    ) -> Result<(), Option<Outcome>> {
+        let commands = [(ready.row, ready.args)];
+        let mut shards = self.plan(ready.row, class, ready.args);
+        if let Some(rerun) = &client.rerun {
+            shards.extend(rerun.shards.iter().copied());
+            shards.sort_unstable();
+            shards.dedup();
+        }
+        match self.take(client, &mut shards, &commands) {
+            Taken::Yes => {}
+            Taken::Parked => return Err(Some(Outcome::Parked)),
+            Taken::Again => return Err(None),
+        }
+        if control.cluster.is_some()
+            && let Err(e) = route::open_slot(&mut self.lease, control, client, &commands, &mut self.rests_on_nodes)
+        {
+            return Err(Some(self.redirect(client, ready.id, &e)));
+        }
+        Ok(())
     }
 
     /// Lets a client's script wait for the end of another's; false if that is over.
@@ -291,6 +315,7 @@ impl Executor<'_> {
         goes_on
     }
 
+    #[inline(never)]
     fn enqueue(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) {
         let Ready { id, row, args, .. } = *ready;
         let flags = self.flags_of(row, &args);
@@ -313,6 +338,7 @@ impl Executor<'_> {
         client.out.queued();
     }
 
+    #[cold]
     pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, e: Error) -> Outcome {
         if let Some(id) = id {
             add(&self.counters.commands[id.index()].rejected, 1);
@@ -343,6 +369,7 @@ impl Executor<'_> {
     }
 
     /// Sends a client to another node, or away for now. A transaction is over, or cannot come to its end.
+    #[cold]
     pub(crate) fn redirect(&mut self, client: &mut Client, id: RowId, e: &Error) -> Outcome {
         add(&self.counters.commands[id.index()].rejected, 1);
         self.note_error(e.code());
@@ -356,6 +383,13 @@ impl Executor<'_> {
     }
 }
 
+/// Lets CLIENT LIST see which command a client is at.
+#[inline]
+pub(super) fn show_command(client: &Client, id: RowId, args: &Args<'_>) {
+    client.card.args_bytes.store(args.payload_len() as u64, Ordering::Relaxed);
+    client.card.last_command.store(id.index() as u32, Ordering::Relaxed);
+}
+
 /// What a browser sends that was made to talk to us: a page must not reach a data store through its reader's machine.
 fn is_browser(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
@@ -363,5 +397,5 @@ fn is_browser(name: &[u8]) -> bool {
 
 /// Commands that are executed although a transaction is open.
 fn runs_in_multi(row: &Row) -> bool {
-    matches!(row.name(), "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
+    matches!(row.fullname, "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
 }

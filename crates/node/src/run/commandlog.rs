@@ -103,19 +103,19 @@ impl CommandLogs {
 }
 
 /// Notes a command that took so long, and answered so many bytes, wherever it exceeds a threshold.
-#[inline]
+#[inline(always)]
 pub(super) fn consider(
     executor: &mut Executor<'_>,
     id: RowId,
     nanos: u64,
     reply: usize,
     client: &Client,
-    args: Args<'_>,
+    args: &Args<'_>,
 ) {
     let config = &executor.present().config.commandlog;
     // A threshold that is not set (-1) is the greatest of all.
-    if Kind::ALL.iter().any(|kind| kind.value(nanos, reply, &args) >= kind.limits(config).0 as u64) {
-        note(executor, id, nanos, reply, client, args);
+    if Kind::ALL.iter().any(|kind| kind.value(nanos, reply, args) >= kind.limits(config).0 as u64) {
+        note(executor, id, nanos, reply, client, *args);
     }
 }
 

@@ -17,7 +17,7 @@ use engine::lease::{Attempt, Lease, Taken};
 use engine::ticket::Wake;
 use engine::unit::Scratch;
 use keyspace::WaitEntry;
-use script::{Runner, Script};
+use script::Runner;
 use session::{Letter, Mailbox};
 
 use super::Purpose;
@@ -29,6 +29,7 @@ use crate::data::eviction::Candidates;
 use crate::migrate::Migration;
 use crate::replication::primary::Feeds;
 use crate::run::script::debug::Debugging;
+use crate::run::script::recent::Recent;
 use crate::server::{LogLevel, Server};
 use crate::stats::Counters;
 
@@ -77,8 +78,8 @@ pub struct Executor<'s> {
     pub feeds: Feeds,
     /// Somebody has begun to wait for replicas in this turn.
     pub wants_acks: bool,
-    /// The script that was looked up last, and how often all had been forgotten until then.
-    pub(crate) latest_script: Option<(u64, Arc<Script>)>,
+    /// The scripts that it has run last.
+    pub(crate) recent_scripts: Recent,
     /// Runs scripts; out on loan while it does.
     pub(crate) runner: Option<Box<Runner>>,
     /// The script that has just ended was taken back, to begin again with what its client says.
@@ -197,7 +198,7 @@ impl<'s> Executor<'s> {
             migrate_attempt: own_attempt(OwnTask::EndMigrations, me),
             feeds: Feeds::default(),
             wants_acks: false,
-            latest_script: None,
+            recent_scripts: Recent::default(),
             runner: None,
             begins_again: false,
             debugging: BTreeMap::new(),
@@ -232,6 +233,7 @@ impl<'s> Executor<'s> {
     }
 
     /// The control value in force.
+    #[inline]
     pub fn control(&mut self) -> Rc<Control> {
         self.seen.get(&self.server.control).clone()
     }

@@ -2,7 +2,6 @@
 //! the background, counts to the thread's counters.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use acl::Asked;
 use bytes::Bytes;
@@ -56,8 +55,9 @@ impl Hooks for NodeHooks<'_> {
         }
     }
 
+    #[inline]
     fn dirty(&mut self, changes: u64) {
-        self.server.persistence.dirty.fetch_add(changes, Ordering::Relaxed);
+        add(&self.counters.changes, changes);
     }
 
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted> {
@@ -127,6 +127,7 @@ impl Hooks for NodeHooks<'_> {
         self.server.host.log(LogLevel::Warning, line);
     }
 
+    #[inline]
     fn count(&mut self, stats: SpaceStats) {
         if stats != SpaceStats::default() {
             add(&self.counters.hits, stats.hits);

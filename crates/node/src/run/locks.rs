@@ -22,20 +22,29 @@ pub(crate) type Name = (DbIndex, Box<[u8]>);
 
 impl Executor<'_> {
     /// The shards of a command, ascending.
+    #[inline(always)]
     pub(crate) fn plan(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
+        let map = self.server.engine.map;
+        let only = match (class, row.only_key()) {
+            (Class::World | Class::Free, _) => return Shards::new(),
+            _ if map.shards() == 1 => ShardId(0),
+            (Class::Keys, Some((index, _))) if index < args.len() => map.of_key(args.at(index)),
+            _ => return self.plan_several(row, class, args),
+        };
+        Shards::from_buf_and_len([only; 8], 1)
+    }
+
+    #[inline(never)]
+    fn plan_several(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
         let map = self.server.engine.map;
         let mut shards = Shards::new();
         match class {
             Class::World | Class::Free => {}
-            _ if map.shards() == 1 => shards.push(ShardId(0)),
             Class::Slot => {
                 let slot = args.get(2).and_then(number::parse_i64).and_then(|n| u16::try_from(n).ok());
                 shards.extend(slot.filter(|_| map.is_by_slot()).map(|slot| map.of_slot(slot)));
             }
-            Class::Keys if row.only_key().is_some_and(|(index, _)| index < args.len()) => {
-                shards.extend(row.only_key().map(|(index, _)| map.of_key(args.at(index))));
-            }
-            Class::Keys | Class::Patterns | Class::Cursor => match row.keys_of(&args) {
+            Class::Keys | Class::Patterns | Class::Cursor => match &row.keys_of(&args) {
                 Ok(keys) => {
                     shards.extend(keys.iter().map(|at| map.of_key(args.at(at.index as usize))));
                     if shards.len() > 1 {
@@ -54,7 +63,21 @@ impl Executor<'_> {
 
     /// Takes the shards, and those of every blocked client that the commands may serve: when the unit has run, whoever can
     /// be served must be servable under the locks held, or a third client could steal the element in between.
+    #[inline(always)]
     pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
+        let taken = self.lease.take(shards, &mut client.attempt);
+        let server = self.server;
+        if taken == Taken::Yes
+            && (self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.keepers.is_empty())
+        {
+            return self.mind_others(client, shards, commands);
+        }
+        taken
+    }
+
+    /// The shards are held, and somebody may wait for one of the keys, move it, or keep it.
+    #[inline(never)]
+    fn mind_others(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.take_wide(client, shards, commands);
         if taken == Taken::Yes && self.meets_frozen(client.db, commands) {
             self.lease.abandon(&mut client.attempt);
@@ -73,22 +96,20 @@ impl Executor<'_> {
     }
 
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
-        for _ in 0..2 {
+        let mut widened = 0;
+        while self.widen(client.db, shards, commands) {
+            if widened == 2 {
+                return self.lease.take_world_after_all(&mut client.attempt);
+            }
+            widened += 1;
+            // The gate is not left: the command has been judged behind it.
+            self.lease.drop_shards();
             match self.lease.take(shards, &mut client.attempt) {
                 Taken::Yes => {}
                 other => return other,
             }
-            if !self.widen(client.db, shards, commands) {
-                return Taken::Yes;
-            }
-            // The gate is not left: the command has been judged behind it.
-            self.lease.drop_shards();
         }
-        match self.lease.take(shards, &mut client.attempt) {
-            Taken::Yes if !self.widen(client.db, shards, commands) => Taken::Yes,
-            Taken::Yes => self.lease.take_world_after_all(&mut client.attempt),
-            other => other,
-        }
+        Taken::Yes
     }
 
     /// The databases in which commands may touch their keys: the selected one, and all that MOVE, COPY, or SELECT inside a
@@ -119,6 +140,7 @@ impl Executor<'_> {
     }
 
     /// Whether clients wait for keys of these shards, which are held, and serving them may need others.
+    #[inline(always)]
     pub(crate) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
         self.server.engine.map.shards() > 1
             && self.lease.world().is_none()

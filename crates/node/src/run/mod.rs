@@ -12,6 +12,7 @@
 //! |---|---|
 //! | what a thread needs to run commands | `executor.rs` |
 //! | requests that are understood before the first of them runs | `ahead.rs` |
+//! | ordinary requests in a row, for which much is asked only once | `streak.rs` |
 //! | what serves a command | `handlers.rs` |
 //! | whether a command may run | `admission.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
@@ -21,6 +22,8 @@
 //! Whoever begins a unit says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
 //! which surroundings a command has, whether its log is kept, and whether it ends the unit.
 
+use std::sync::Arc;
+
 use command::binding::Class;
 use command::context::{Env, Handler};
 use command::registry::RowId;
@@ -28,7 +31,7 @@ use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::id::ShardId;
 use engine::unit::{Call as UnitCall, Committed, Hooks, Sink, Unit, expiry_policy};
-use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space};
+use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space, WaitEntry};
 use resp::args::Args;
 use session::{Client, Flag, Waiting};
 use smallvec::SmallVec;
@@ -60,6 +63,7 @@ mod lookup;
 pub mod replay;
 mod scan;
 pub(crate) mod script;
+mod streak;
 pub mod transaction;
 mod unpack;
 
@@ -142,16 +146,32 @@ impl<'s> Executor<'s> {
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
     ) -> bool {
-        let Ready { row, args, bound, .. } = *ready;
-        let purpose = self.purpose;
+        self.perform_for(self.purpose, client, control, ready, meanwhile)
+    }
+
+    /// The same for who knows the unit's purpose, so that only its steps are compiled in.
+    #[inline(always)]
+    fn perform_for(
+        &mut self,
+        purpose: Purpose,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> bool {
+        debug_assert_eq!(purpose, self.purpose);
+        let Ready { row, bound, .. } = *ready;
         if !control.monitors.is_empty() && purpose != Purpose::Replay {
-            self.feed_monitors(control, client, row, args);
+            self.feed_monitors(control, client, row, ready.args);
         }
         let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
         let from = client.out.len();
         let failed = match bound {
             Bound::Data(handler, _) => {
-                self.run_data(client, control, ready, handler);
+                if let Some(committed) = self.run_data(purpose, client, control, ready, handler) {
+                    self.settle(client, committed);
+                }
+                self.answer_later(client);
                 self.note_failure(client, from)
             }
             Bound::Control(handler, _) => {
@@ -159,7 +179,7 @@ impl<'s> Executor<'s> {
                     self.scratch.begin();
                 }
                 let mark = client.out.mark();
-                let result = handler(&mut Call { executor: self, client, args, row, meanwhile });
+                let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
                 if client.rerun.is_some() && self.begins_again {
                     client.out.truncate(mark);
                     return false;
@@ -183,7 +203,7 @@ impl<'s> Executor<'s> {
         if let Some(tracks) = &client.tracks
             && row.has(Flags::READONLY)
         {
-            self.remember(client, tracks, row, &args);
+            self.remember(client, tracks, row, &ready.args);
         }
         // One that waits is counted when its wait ends.
         if !matches!(client.waiting, Waiting::Keys(..)) {
@@ -196,21 +216,26 @@ impl<'s> Executor<'s> {
         failed
     }
 
-    fn run_data(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>, handler: Handler) {
-        let Ready { id, row, args, .. } = *ready;
-        let purpose = self.purpose;
+    /// Runs a data command, and commits if it is a unit.
+    #[inline(always)]
+    fn run_data(
+        &mut self,
+        purpose: Purpose,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+        handler: Handler,
+    ) -> Option<Committed> {
+        let Ready { row, args, .. } = *ready;
         let obeys = purpose.obeys();
         let usual = match purpose {
             _ if obeys => &control.env_obeying,
             Purpose::Client => &control.env,
             _ => &control.env_no_block,
         };
-        let own = match client.unpacked.take() {
-            Some(unpacked) => Some(Env { unpacked: Some(unpacked), ..Env::clone(usual) }),
-            None if obeys => None,
-            None => narrowed(control, client, id, row, args, usual),
-        };
-        let env: &Env = own.as_ref().unwrap_or(usual);
+        let is_usual = client.unpacked.is_none() && (obeys || !row.is(Traits::READS_BY_PATTERN));
+        let own = if is_usual { None } else { own_env(control, client, ready, usual) };
+        let env: &Env = own.as_deref().unwrap_or(usual);
         let writes = row.has(Flags::WRITE);
         let sink = self.sink(control);
         let mut space = self.lease.space(client.db);
@@ -227,30 +252,22 @@ impl<'s> Executor<'s> {
         if !purpose.is_one_command() {
             debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
             unit.suspend(&mut hooks);
-            self.answer_later(client);
-            return;
+            return None;
         }
         if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
             unit.unframed();
         }
-        let committed = match result {
+        Some(match result {
             Ok(()) => unit.commit_in_place(&mut hooks),
             Err(block) => {
                 let entry = waiting::entry(client, self.me, args, row, &block, unit.space.now);
-                unit.wait(&entry);
-                let committed = unit.commit_in_place(&mut hooks);
-                *client.card.wait.lock() = Some(entry.clone());
-                client.waiting = Waiting::Keys(entry);
-                client.card.set(Flag::Blocked, true);
-                committed
+                begin_wait(client, entry, &mut unit, &mut hooks)
             }
-        };
-        drop(unit);
-        self.settle(client, committed);
-        self.answer_later(client);
+        })
     }
 
     /// Works out a reply that a command has left for later. Nobody waits for shards meanwhile that are not needed any more.
+    #[inline(always)]
     fn answer_later(&mut self, client: &mut Client) {
         if let Some(later) = self.scratch.take_later() {
             if self.purpose.is_one_command() && self.lease.world().is_none() {
@@ -274,10 +291,10 @@ impl<'s> Executor<'s> {
         // A command of it may have published another value.
         let control = self.control();
         let sink = self.sink(&control);
-        let unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
+        let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
         let hooks: &mut dyn Hooks =
             &mut NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.actor };
-        let committed = unit.commit(hooks);
+        let committed = unit.commit_in_place(hooks);
         self.purpose = Purpose::Client;
         committed
     }
@@ -299,6 +316,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Where the log of the unit in progress goes: a replica's journal is its primary's, and what is obeyed stands in one.
+    #[inline]
     pub(crate) fn sink(&self, control: &Control) -> &'s dyn Sink {
         match self.purpose.obeys() || control.is_replica() {
             true => &self.server.quiet,
@@ -308,6 +326,7 @@ impl<'s> Executor<'s> {
 
     /// Takes note of what a committed unit means for its client: what must be durable before this turn's replies leave, and
     /// what WAIT waits for.
+    #[inline]
     pub fn settle(&mut self, client: &mut Client, committed: Committed) {
         self.hold(committed.hold);
         self.logged += committed.logged;
@@ -317,6 +336,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Whether what a command has answered from `start` on is an error; then it is counted.
+    #[inline(always)]
     pub(crate) fn note_failure(&self, client: &Client, start: usize) -> bool {
         let text = client.out.error_at(start);
         if let Some(text) = text {
@@ -326,7 +346,29 @@ impl<'s> Executor<'s> {
     }
 }
 
+/// The surroundings of a command for which the usual ones may not do.
+#[cold]
+fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &Env) -> Option<Box<Env>> {
+    let own = match client.unpacked.take() {
+        Some(unpacked) => Some(Env { unpacked: Some(unpacked), ..usual.clone() }),
+        None => narrowed(control, client, ready.id, ready.row, ready.args, usual),
+    };
+    own.map(Box::new)
+}
+
+/// Commits the unit of a command that has to wait for keys.
+#[inline(never)]
+fn begin_wait(client: &mut Client, entry: Arc<WaitEntry>, unit: &mut Unit<'_>, hooks: &mut dyn Hooks) -> Committed {
+    unit.wait(&entry);
+    let committed = unit.commit_in_place(hooks);
+    *client.card.wait.lock() = Some(entry.clone());
+    client.waiting = Waiting::Keys(entry);
+    client.card.set(Flag::Blocked, true);
+    committed
+}
+
 /// Puts the policies of the control value into a unit's view of the keyspace.
+#[inline(always)]
 pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
     let replica = control.is_replica();
     let imports = !replica && control.config.replication.import_mode;

@@ -94,6 +94,9 @@ pub const UNKNOWN_ERROR: Error = Error::fixed("ERR unknown error");
 pub const REPLY_DEPTH: Error = Error::fixed("ERR reached lua stack limit");
 /// Ours: a table that holds another many times can stand for a reply of any length.
 pub const REPLY_TOO_LONG: Error = Error::fixed("ERR The reply of the script is too long");
+/// Ours.
+pub const OUT_OF_TIME: Error =
+    Error::fixed("ERR Script killed: it ran for longer than lua-kill-after. Its changes were taken back.");
 pub const KILLED: Error = Error::fixed("ERR Script killed by user with SCRIPT KILL.");
 pub const FUNCTION_KILLED: Error = Error::fixed("ERR Script killed by user with FUNCTION KILL.");
 

@@ -260,7 +260,7 @@ pub fn engine() -> Arc<Engine> {
 /// Runs a script and shows its reply.
 pub fn run(script: &Script, arguments: &[&[u8]], keys: usize, host: &mut Map, proto: Proto) -> (String, Outcome) {
     let (mut reply, arguments) = (Reply::new(proto), OwnedArgs::from_slices(arguments));
-    let call = Call { arguments: arguments.as_args(), keys, memory: 64 << 20 };
+    let call = Call { arguments: arguments.as_args(), keys, memory: 64 << 20, depth: 20_000 };
     let outcome = Runner::default().run(script, call, host, &mut reply).unwrap();
     (shown(&reply.bytes.into_vec()), outcome)
 }

@@ -17,7 +17,7 @@ fn names(libraries: &Libraries) -> Vec<String> {
 
 fn call(libraries: &Libraries, name: &[u8]) -> Option<String> {
     let (mut reply, arguments) = (Reply::new(Proto::Resp2), OwnedArgs::from_slices::<&[u8]>(&[]));
-    let call = Call { arguments: arguments.as_args(), keys: 0, memory: 64 << 20 };
+    let call = Call { arguments: arguments.as_args(), keys: 0, memory: 64 << 20, depth: 20_000 };
     _ = Runner::default().call(&libraries.find(name)?, call, &mut Map::default(), &mut reply);
     Some(shown(&reply.bytes.into_vec()))
 }

@@ -8,7 +8,7 @@ use crate::host::{Map, engine, shown};
 fn run(text: &str, memory: usize, host: &mut Map) -> Result<String, Ended> {
     let script = Scripts::new(engine()).evaluate(text.as_bytes()).unwrap();
     let (mut reply, arguments) = (Reply::new(Proto::Resp2), OwnedArgs::from_slices(&["k"]));
-    let call = Call { arguments: arguments.as_args(), keys: 1, memory };
+    let call = Call { arguments: arguments.as_args(), keys: 1, memory, depth: 20_000 };
     let outcome = Runner::default().run(&script, call, host, &mut reply);
     assert_eq!(reply.is_empty(), outcome.is_err());
     outcome.map(|_| shown(&reply.bytes.into_vec()))
@@ -72,7 +72,7 @@ fn a_run_leaves_nothing_to_the_next() {
     let mut run = |text: &[u8]| {
         let script = scripts.evaluate(text).unwrap();
         let mut reply = Reply::new(Proto::Resp3);
-        let call = Call { arguments: arguments.as_args(), keys: 1, memory: 64 << 20 };
+        let call = Call { arguments: arguments.as_args(), keys: 1, memory: 64 << 20, depth: 20_000 };
         let outcome = runner.run(&script, call, &mut host, &mut reply);
         (shown(&reply.bytes.into_vec()), outcome)
     };

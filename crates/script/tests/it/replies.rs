@@ -106,7 +106,7 @@ fn ask_peer(case: &Case, peers: &mut [Connection; 2]) -> Vec<String> {
 fn ask_us(case: &Case) -> Vec<String> {
     let (engine, mut runner) = (engine(), Runner::default());
     let arguments = OwnedArgs::from_slices(&ARGUMENTS);
-    let call = Call { arguments: arguments.as_args(), keys: 2, memory: 1 << 30 };
+    let call = Call { arguments: arguments.as_args(), keys: 2, memory: 1 << 30, depth: 20_000 };
     let text = |reply: Reply| shown(&reply.bytes.into_vec());
     if !case.is_library {
         return both(|proto| {

@@ -19,7 +19,7 @@ fn a_server_runs_scripts_and_functions() {
 
     // EVAL "…" 1 k v: what follows the number of keys is handed on as it came.
     let request = OwnedArgs::from_slices(&["EVAL", "", "1", "k", "v"]);
-    let call = Call { arguments: request.as_args().from(3), keys: 1, memory: 1 << 30 };
+    let call = Call { arguments: request.as_args().from(3), keys: 1, memory: 1 << 30, depth: 20_000 };
     let script = scripts
         .evaluate(b"#!lua flags=allow-oom\nredis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])")
         .unwrap();

@@ -127,38 +127,39 @@ impl<'s> Worker<'s> {
             let most = self.executor.look_ahead(&control, client);
             let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most);
             let long = ahead.take_long(&mut input, &ranges);
-            lent.as_deref_mut().unwrap_or(&mut self.executor).fetch(client.db, &mut ahead, &input, &ranges);
-            let mut ran = 0;
-            for request in ahead.requests() {
-                if !client.is_ready() {
-                    break;
-                }
-                ran += 1;
-                at = request.end();
+            let bytes = long.as_deref().unwrap_or(&input);
+            lent.as_deref_mut().unwrap_or(&mut self.executor).fetch(client.db, &mut ahead, bytes, &ranges);
+            let mut left = ahead.requests();
+            while let [request, ..] = left
+                && client.is_ready()
+            {
                 let args = match &long {
                     Some(request) => Some(Args::shared(request, &ranges)),
                     None => request.args(&input, &ranges),
                 };
-                let Some(args) = args else {
-                    crate::replication::primary::heard(self.executor.server, client);
-                    continue;
-                };
-                match (&mut lent, &mut turn) {
-                    (Some(executor), Some(turn)) => {
-                        executor.execute(client, request.row(), args, &mut Others::new(self, &mut **turn));
+                let mut streak = 0;
+                match (args, &mut lent, &mut turn) {
+                    (None, ..) => crate::replication::primary::heard(self.executor.server, client),
+                    (Some(args), Some(executor), Some(turn)) => {
+                        if long.is_none() {
+                            streak = executor.run_streak(client, left, &input, &ranges);
+                        }
+                        if streak == 0 {
+                            executor.execute(client, request.row(), args, &mut Others::new(self, &mut **turn));
+                        }
                         if self.is_behind_a_busy_unit(client) {
                             self.answer_parked_command(client);
                         }
                     }
-                    _ => self.answer(client, args),
+                    (Some(args), ..) => self.answer(client, args),
                 }
-                limits::check_growing_output(&mut self.executor, client);
-                if limits::has_enough(client) && !client.is_heedless && client.is_ready() {
-                    let now = self.executor.server.engine.now();
-                    client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
+                let ran = streak.max(1);
+                (at, left) = (left[ran - 1].end(), &left[ran..]);
+                if args.is_some() {
+                    self.mind_output(client);
                 }
             }
-            if ran < ahead.requests().len() || matches!(stop, Stop::Error(_)) && !client.is_ready() {
+            if !left.is_empty() || matches!(stop, Stop::Error(_)) && !client.is_ready() {
                 // The client waits: what was understood of its later requests is forgotten until they are due.
                 client.parser = Parser::new();
                 ranges.clear();
@@ -205,6 +206,18 @@ impl<'s> Worker<'s> {
             limits::check_input(&mut self.executor, &control, client);
         }
         self.note_wait(client);
+    }
+
+    /// Between two requests: a client with too much output is closed, one with enough waits until it has read.
+    #[inline]
+    fn mind_output(&mut self, client: &mut Client) {
+        if limits::may_have_too_much(self.executor.server, client) {
+            limits::check_output(&mut self.executor, client);
+        }
+        if limits::has_enough(client) && !client.is_heedless && client.is_ready() {
+            let now = self.executor.server.engine.now();
+            client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
+        }
     }
 
     /// Whether a client's command has parked behind a unit that runs for long.

@@ -3,8 +3,6 @@
 //! The command has the world from the beginning to the end, so nobody sees half of the data, and no change falls between
 //! what is written and what is read. The stream goes on where it was: replicas notice nothing.
 
-use std::sync::atomic::Ordering;
-
 use resp::error;
 
 use super::{MANY, Sub, sub};
@@ -71,7 +69,7 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason);
         return Err(error::debug::RELOAD_AOF);
     }
-    server.persistence.dirty.store(0, Ordering::Relaxed);
+    server.count_saved(server.changes());
     server.host.log(LogLevel::Notice, log_text::aof::RELOADED);
     call.client.out.ok();
     Ok(())

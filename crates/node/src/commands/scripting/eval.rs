@@ -2,19 +2,17 @@
 
 use std::sync::atomic::Ordering;
 
-use ::script::{Call as Arguments, Ended, Flags, Function, Outcome, Script};
-use command::row::{Flags as RowFlags, Row};
-use command::traits::Traits;
+use ::script::{Ended, Flags, Function, Outcome, Script};
 use resp::args::Args;
 use resp::error::{self, Error, script as text};
 use structures::number;
 
 use crate::cluster::route;
 use crate::commands::{Call, ControlBinding, Done, world};
-use crate::run::Executor;
 use crate::run::busy::About;
-use crate::run::script::rules::{MOST_MEMORY, rules};
+use crate::run::script::rules::{arguments, rules};
 use crate::run::script::{Calls, End, debug};
+use crate::stats::add;
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
     world("eval", eval),
@@ -36,10 +34,10 @@ fn eval(call: &mut Call<'_, '_>) -> Done {
     if call.client.debugs && !call.executor.in_exec() {
         return debug::run(call, keys);
     }
-    let script = match call.executor.find_script(call.row, &call.args) {
-        Some(script) => script,
-        None => call.executor.server.scripts.evaluate(call.args.at(1))?,
-    };
+    if let Some(script) = call.executor.find_script(call.row, &call.args) {
+        return run(call, keys, script.flags, &Callee::Script(&script));
+    }
+    let script = call.executor.server.scripts.evaluate(call.args.at(1))?;
     run(call, keys, script.flags, &Callee::Script(&script))
 }
 
@@ -85,23 +83,24 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         ..About::default()
     };
     let mut runner = call.executor.runner.take().unwrap_or_default();
-    let arguments = Arguments { arguments: args.from(3), keys, memory: MOST_MEMORY };
-    let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
-    if in_cluster {
-        calls.stay_in(route::slot_of(call.row, &args).ok().flatten());
-    }
-    if let Callee::Script(script) = callee
-        && script.runs_long()
-    {
-        calls.expect_long();
-    }
-    let out = &mut call.client.out;
-    let start = out.len();
-    let outcome = match callee {
-        Callee::Script(script) => runner.run(script, arguments, &mut calls, out),
-        Callee::Function(function) => runner.call(function, arguments, &mut calls, out),
+    let arguments = arguments(call, keys);
+    let start = call.client.out.len();
+    let is_long = matches!(callee, Callee::Script(script) if script.runs_long())
+        || call.client.rerun.as_ref().is_some_and(|rerun| rerun.keeps);
+    let (outcome, ended) = {
+        let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
+        if in_cluster {
+            calls.stay_in(route::slot_of(call.row, &args).ok().flatten());
+        }
+        if is_long {
+            calls.expect_long();
+        }
+        let outcome = match callee {
+            Callee::Script(script) => runner.run(script, arguments, &mut calls, &mut call.client.out),
+            Callee::Function(function) => runner.call(function, arguments, &mut calls, &mut call.client.out),
+        };
+        (outcome, calls.finish())
     };
-    let ended = calls.finish();
     call.executor.counters.script_memory.store(runner.bytes() as u64, Ordering::Relaxed);
     call.executor.runner = Some(runner);
     match ended {
@@ -117,41 +116,13 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
             return Ok(());
         }
     }
-    match outcome {
-        Ok(Outcome::Done | Outcome::Failed { is_counted: true }) => Ok(()),
-        Ok(Outcome::Failed { is_counted: false }) => {
-            call.executor.note_failure(call.client, start);
-            Ok(())
-        }
-        Err(Ended) => Err(text::KILLED),
+    let counters = call.executor.counters;
+    match outcome.map_err(|Ended| text::KILLED)? {
+        Outcome::Done | Outcome::Failed { is_counted: true } => return Ok(()),
+        Outcome::Failed { is_counted: false } => {}
+        Outcome::OutOfMemory => add(&counters.scripts_out_of_memory, 1),
+        Outcome::TooDeep => add(&counters.scripts_too_deep, 1),
     }
-}
-
-impl Executor<'_> {
-    /// The flags of a command, or of the script that it is to run, if that says something of itself.
-    pub(crate) fn flags_of(&mut self, row: &Row, args: &Args<'_>) -> RowFlags {
-        if !row.is(Traits::RUNS_SCRIPT) {
-            return row.flags;
-        }
-        let server = self.server;
-        let name = args.at(1);
-        let flags = match row.fullname {
-            "fcall" | "fcall_ro" => server.functions.libraries.find(name).map(|function| function.flags()),
-            "evalsha" | "evalsha_ro" => self.find_script(row, args).map(|script| script.flags),
-            _ => Some(Flags::of_script(name)),
-        };
-        let Some(flags) = flags.filter(|flags| flags.is_declared()) else { return row.flags };
-        let told = RowFlags::STALE.union(RowFlags::DENYOOM).union(RowFlags::WRITE).union(RowFlags::MAY_REPLICATE);
-        let mut all = row.flags.without(told);
-        for (flag, is_so) in [
-            (RowFlags::DENYOOM, !flags.may_begin_when_full()),
-            (RowFlags::WRITE, flags.may_write()),
-            (RowFlags::STALE, flags.has(Flags::ALLOW_STALE)),
-        ] {
-            if is_so {
-                all = all.union(flag);
-            }
-        }
-        all
-    }
+    call.executor.note_failure(call.client, start);
+    Ok(())
 }

@@ -79,7 +79,7 @@ fn restore(call: &mut Call<'_, '_>) -> Done {
 
 /// Files and replicas are to have the libraries, too.
 fn changed(call: &mut Call<'_, '_>) {
-    call.executor.server.persistence.dirty.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    crate::stats::add(&call.executor.counters.changes, 1);
     let words: Vec<&[u8]> = call.args.iter().collect();
     call.executor.log(call.client.db, &words, false);
 }

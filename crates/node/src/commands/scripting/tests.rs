@@ -291,3 +291,42 @@ fn the_clock_of_a_script_goes_on() {
     node.looks_take(10);
     assert_eq!(node.say(a, "EVAL \"local began = os.clock() return os.clock() > began\" 0"), ":1\r\n");
 }
+
+#[test]
+fn each_limit_ends_a_script_and_is_counted() {
+    both("lua-memory-limit 1mb\nlua-depth-limit 100\nlua-kill-after 200", |mut node| {
+        let a = node.connect();
+        let long = "EVAL \"return #string.rep('x', 2e6)\" 0";
+        let deep = "EVAL \"local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(200)\" 0";
+        assert!(node.say(a, long).contains("not enough memory"));
+        assert!(node.say(a, deep).contains("stack overflow"));
+        node.looks_take(10);
+        let endless =
+            "EVAL \"redis.call('SET', KEYS[1], 1) while true do pcall(function() while true do end end) end\" 1 k";
+        assert!(node.say(a, endless).contains("lua-kill-after"));
+        assert_eq!(node.say(a, "EXISTS k"), ":0\r\n");
+        // What cannot be taken back is not left half done.
+        assert_eq!(node.say(a, "EVAL \"redis.call('FLUSHALL') for i = 1, 1e5 do end return 7\" 0"), ":7\r\n");
+        node.looks_take(0);
+        let stats = node.say(a, "INFO stats");
+        assert!(
+            stats.contains("scripts_out_of_memory:1\r\nscripts_too_deep:1\r\nscripts_out_of_time:1\r\n"),
+            "{stats}"
+        );
+        node.say(a, "CONFIG SET lua-memory-limit 8mb lua-depth-limit 300");
+        assert_eq!([node.say(a, long), node.say(a, deep)], [":2000000\r\n", ":200\r\n"]);
+    });
+}
+
+#[test]
+fn a_thread_tells_its_recent_scripts_apart_and_forgets_them_with_the_server() {
+    let mut node = Node::with_threads("", 2, 8);
+    let (a, b) = (node.connect(), node.connect_to(1, "127.0.0.1:7000"));
+    let names: Vec<String> =
+        (0..12).map(|n| node.say(b, &format!("SCRIPT LOAD \"return {n}\""))[5..45].to_owned()).collect();
+    for n in (0..12).chain((0..12).rev()).chain([3, 1, 3]) {
+        assert_eq!(node.say(a, &format!("EVALSHA {} 1 k", names[n])), format!(":{n}\r\n"));
+    }
+    node.say(b, "SCRIPT FLUSH");
+    assert!(node.say(a, &format!("EVALSHA {} 1 k", names[1])).starts_with("-NOSCRIPT"));
+}

@@ -9,13 +9,13 @@
 //! that may forbid it or make it wait. What it does is taken back each time. With SYNC that of the last time stays, and everybody else
 //! waits from the beginning to the end, so that it is what the user has seen.
 
-use ::script::{Call as Arguments, Debugger, Script};
+use ::script::{Debugger, Script};
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::error::script as text;
 use session::Client;
 
-use super::rules::{MOST_MEMORY, rules};
+use super::rules::{arguments, rules};
 use super::{Calls, End};
 use crate::control::{Change, Pause, PauseReason};
 use crate::run::Executor;
@@ -146,7 +146,7 @@ fn pass(
         ..About::default()
     };
     let mut runner = call.executor.runner.take().unwrap_or_default();
-    let arguments = Arguments { arguments: args.from(3), keys, memory: MOST_MEMORY };
+    let arguments = arguments(call, keys);
     let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
     calls.try_out();
     let outcome = runner.debug(script, arguments, &mut calls, debugger, reply);

@@ -231,7 +231,7 @@ impl Calls<'_, '_> {
         let is_long = self.watch.steps() >= EXPECTED;
         if self.keeping.is_some()
             && !is_long
-            && let Some((_, script)) = &self.executor.latest_script
+            && let Some(script) = self.executor.recent_scripts.latest()
         {
             script.note_length(false);
         }
@@ -261,7 +261,7 @@ impl Calls<'_, '_> {
     }
 
     fn begin_again_to_keep(&mut self) -> Result<(), Ended> {
-        if let Some((_, script)) = &self.executor.latest_script {
+        if let Some(script) = self.executor.recent_scripts.latest() {
             script.note_length(true);
         }
         let mut rerun = self.rerun();

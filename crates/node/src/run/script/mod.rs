@@ -18,17 +18,16 @@
 pub(crate) mod debug;
 mod judge;
 pub(crate) mod keeping;
+pub(crate) mod recent;
 pub(crate) mod rules;
 mod shards;
 
-use std::sync::Arc;
-
 use command::binding::Class;
-use command::row::{Flags, Row};
+use command::row::Flags;
 use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
-use script::{Ended, Host, Script};
+use script::{Ended, Host};
 use session::{Client, Rerun, Waiting};
 
 use self::keeping::Keeping;
@@ -90,6 +89,7 @@ pub(crate) enum End {
 
 impl<'c, 's> Calls<'c, 's> {
     /// Begins a script, which `caller` has called. The lease has the shards of the keys that were declared.
+    #[inline(always)]
     pub(crate) fn begin(
         executor: &'c mut Executor<'s>,
         caller: &Client,
@@ -113,7 +113,7 @@ impl<'c, 's> Calls<'c, 's> {
             executor.scratch.open();
         }
         let watch = Stopwatch::start(executor);
-        let mut calls = Calls {
+        Calls {
             executor,
             meanwhile,
             rules,
@@ -125,15 +125,11 @@ impl<'c, 's> Calls<'c, 's> {
             has_written: false,
             is_final,
             is_trial: false,
-            lines: (0, client.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
+            lines: (0, caller.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
             client,
             is_logged: true,
             ended: None,
-        };
-        if calls.client.rerun.as_ref().is_some_and(|rerun| rerun.keeps) {
-            calls.expect_long();
         }
-        calls
     }
 
     /// Names the slot of the keys that were declared: others may not be touched, unless the script crosses slots.
@@ -159,7 +155,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
-    pub(crate) fn finish(mut self) -> Result<(), End> {
+    pub(crate) fn finish(&mut self) -> Result<(), End> {
         self.come_home();
         if self.ended.is_none() && !self.is_final && !self.watch.settles() {
             // Killed after its last look.
@@ -207,6 +203,9 @@ impl<'c, 's> Calls<'c, 's> {
 
     /// Sends what it has published.
     fn send(&mut self) {
+        if self.executor.unsent.is_empty() {
+            return;
+        }
         for unsent in std::mem::take(&mut self.executor.unsent) {
             unsent.send(self.executor, &self.client);
         }
@@ -217,11 +216,17 @@ impl<'c, 's> Calls<'c, 's> {
         self.make_way()?;
         let is_final = self.is_final && self.has_written;
         let about = || About { is_final, is_obeyed: self.outer.obeys(), ..(self.about)() };
-        if self.watch.look(self.executor, self.meanwhile, &about) {
-            return Ok(());
+        if !self.watch.look(self.executor, self.meanwhile, &about) {
+            self.note_kill();
+            return Err(Ended);
         }
-        self.note_kill();
-        Err(Ended)
+        let limit = self.executor.present().config.scripting.lua_kill_after;
+        if limit > 0 && self.watch.millis() >= limit && !is_final && !self.outer.obeys() && self.ended.is_none() {
+            add(&self.executor.counters.scripts_out_of_time, 1);
+            self.ended = Some(End::Killed(text::OUT_OF_TIME));
+            return Err(Ended);
+        }
+        Ok(())
     }
 
     fn note_kill(&mut self) {
@@ -311,28 +316,6 @@ impl Host for Calls<'_, '_> {
 
     fn go_on(&mut self) -> Result<(), Ended> {
         self.look()
-    }
-}
-
-impl Executor<'_> {
-    /// The script that EVAL or EVALSHA names, if it is known. Most clients send the same one again and again.
-    pub(crate) fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Arc<Script>> {
-        let (scripts, name) = (&self.server.scripts, args.at(1));
-        let by_text = matches!(row.fullname, "eval" | "eval_ro");
-        if !by_text && !matches!(row.fullname, "evalsha" | "evalsha_ro") {
-            return None;
-        }
-        scripts.open(self.seen.latest().config.scripting.lua_enable_insecure_api);
-        let flushes = scripts.flushes();
-        if let Some((since, latest)) = &self.latest_script
-            && *since == flushes
-            && if by_text { *latest.body == *name } else { latest.sha.text() == *name }
-        {
-            return Some(latest.clone());
-        }
-        let found = if by_text { scripts.find_text(name) } else { scripts.find(name) };
-        self.latest_script = found.clone().map(|script| (flushes, script));
-        found
     }
 }
 

@@ -102,7 +102,7 @@ impl Calls<'_, '_> {
         rerun.shards.extend(self.executor.lease.shards().chain(lacks.iter().copied()));
         rerun.shards.sort_unstable();
         rerun.shards.dedup();
-        if alone && let Some((_, script)) = &self.executor.latest_script {
+        if alone && let Some(script) = self.executor.recent_scripts.latest() {
             script.note_wants_all();
         }
         self.ended = Some(End::Again(rerun));

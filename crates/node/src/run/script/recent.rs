@@ -1,0 +1,77 @@
+//! The scripts that a thread has run last.
+//!
+//! An application sends the same few again and again. Found here, they cost neither a SHA-1 nor a write to anything that threads
+//! share: not to the lock of the server's cache, not to a count of references.
+
+use std::ops::Deref;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use command::row::Row;
+use resp::args::Args;
+use script::Script;
+
+use crate::run::Executor;
+
+/// So many are remembered.
+const MOST: usize = 8;
+
+/// A script, of which references are counted within one thread.
+pub(crate) struct Known {
+    script: Arc<Script>,
+    name: [u8; 40],
+}
+
+impl Deref for Known {
+    type Target = Script;
+
+    fn deref(&self) -> &Script {
+        &self.script
+    }
+}
+
+/// See the head of this file.
+#[derive(Default)]
+pub(crate) struct Recent {
+    /// The latest first.
+    scripts: Vec<Rc<Known>>,
+    /// How often the server had forgotten scripts when these were found.
+    flushes: u64,
+}
+
+impl Recent {
+    /// The one that was looked for last, if it was found.
+    pub(crate) fn latest(&self) -> Option<&Known> {
+        self.scripts.first().map(Rc::as_ref)
+    }
+}
+
+impl Executor<'_> {
+    /// The script that EVAL or EVALSHA names, if it is known.
+    pub(crate) fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Rc<Known>> {
+        let (all, name) = (&self.server.scripts, args.at(1));
+        let by_text = match row.fullname {
+            "eval" | "eval_ro" => true,
+            "evalsha" | "evalsha_ro" => false,
+            _ => return None,
+        };
+        all.open(self.seen.latest().config.scripting.lua_enable_insecure_api);
+        let Recent { scripts, flushes } = &mut self.recent_scripts;
+        if std::mem::replace(flushes, all.flushes()) != *flushes {
+            scripts.clear();
+        }
+        match scripts.iter().position(|known| if by_text { *known.body == *name } else { known.name == *name }) {
+            Some(0) => {}
+            Some(at) => scripts[..=at].rotate_right(1),
+            None => match if by_text { all.find_text(name) } else { all.find(name) } {
+                Some(script) => {
+                    scripts.truncate(MOST - 1);
+                    scripts.insert(0, Rc::new(Known { name: script.sha.text(), script }));
+                }
+                // New scripts push old ones out of the server's cache: it has to hear again which are in use.
+                None => scripts.clear(),
+            },
+        }
+        scripts.first().cloned()
+    }
+}

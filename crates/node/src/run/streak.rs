@@ -1,0 +1,191 @@
+//! A streak: ordinary requests of an ordinary client, one right after the other.
+//!
+//! ```text
+//!   one by one   client? ─ gate ─ judge ─ shards ─ perform │ client? ─ gate ─ judge ─ shards ─ perform │ …
+//!   a streak     client? ─ gate ─ judge ─ shards ─ perform │ shards ─ perform │ shards ─ perform │ …
+//! ```
+//!
+//! A data command cannot change its client, and the control value stays the same while the gate is not left. So what was asked
+//! of those two need not be asked again. Each command is still a unit of its own, and takes the steps of `client.rs`; whatever
+//! is not ordinary ends the streak and goes the whole way there.
+
+use command::binding::Class;
+use command::traits::Traits;
+use engine::lease::Taken;
+use resp::args::ArgRange;
+use session::{Client, Flag, ReplyMode, Waiting};
+
+use super::admission::goes_by_row;
+use super::ahead::Request;
+use super::busy::Nobody;
+use super::client::show_command;
+use super::handlers::Bound;
+use super::{Executor, Outcome, Purpose, Ready};
+use crate::client::limits;
+use crate::control::Control;
+
+impl Executor<'_> {
+    /// Executes requests for as long as they are ordinary, and answers how many those were. The last one may have made its client wait.
+    #[inline]
+    pub(crate) fn run_streak(
+        &mut self,
+        client: &mut Client,
+        requests: &[Request],
+        input: &[u8],
+        ranges: &[ArgRange],
+    ) -> usize {
+        let Some(first) = requests.first().and_then(|request| self.ordinary(request, input, ranges)) else { return 0 };
+        if !is_ordinary(client) {
+            return 0;
+        }
+        if self.lease.enter(&mut client.attempt) != Taken::Yes {
+            show_command(client, first.id, &first.args);
+            client.waiting = Waiting::Parked(first.args.to_owned_args());
+            return 1;
+        }
+        let control = self.control();
+        if control.cluster.is_some() && control.config.cluster.slot_stats_enabled {
+            return 0;
+        }
+        self.actor = client.id();
+        let ran = self.run_behind_gate(client, &control, requests, input, ranges);
+        self.actor = 0;
+        ran
+    }
+
+    #[inline(never)]
+    fn run_behind_gate(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        requests: &[Request],
+        input: &[u8],
+        ranges: &[ArgRange],
+    ) -> usize {
+        let by_row = goes_by_row(control, client);
+        let mut admitted = None;
+        for (before, request) in requests.iter().enumerate() {
+            let Some(ready) = self.ordinary(request, input, ranges) else { return before };
+            show_command(client, ready.id, &ready.args);
+            let verdict = if admitted == Some(ready.id) { Ok(()) } else { self.admit(client, control, &ready) };
+            admitted = by_row.then_some(ready.id);
+            let held = match verdict {
+                Ok(()) => self.take_shards(client, control, &ready, Class::Keys),
+                Err(outcome) => Err(Some(outcome)),
+            };
+            match held {
+                Ok(()) => {}
+                Err(None) => return before,
+                Err(Some(outcome)) => {
+                    self.end_request(client, outcome);
+                    if outcome == Outcome::Parked {
+                        client.waiting = Waiting::Parked(ready.args.to_owned_args());
+                    }
+                    return before + 1;
+                }
+            }
+            self.perform_for(Purpose::Client, client, control, &ready, &mut Nobody);
+            self.end_request(client, Outcome::Done);
+            let has_output = limits::has_enough(client) || limits::may_have_too_much(self.server, client);
+            if has_output || !client.is_ready() || !self.lease.stays() {
+                return before + 1;
+            }
+        }
+        requests.len()
+    }
+
+    /// A request that is a data command on the keys that it names, and nothing more.
+    #[inline(always)]
+    fn ordinary<'i>(&self, request: &Request, input: &'i [u8], ranges: &'i [ArgRange]) -> Option<Ready<'i>> {
+        let id = request.row()?;
+        let Bound::Data(handler, Class::Keys) = self.server.handlers.alone[id.index()] else { return None };
+        let (row, args) = (self.server.registry.row(id), request.args(input, ranges)?);
+        let is_ordinary = row.accepts(args.len()) && !row.is(Traits::UNPACKS);
+        is_ordinary.then_some(Ready { id, row, args, bound: Bound::Data(handler, Class::Keys) })
+    }
+}
+
+/// Whether there is nothing to be done for a client before its commands and behind them.
+#[inline]
+fn is_ordinary(client: &Client) -> bool {
+    client.authenticated
+        && client.multi.is_none()
+        && client.tracks.is_none()
+        && client.fieldsets.is_none()
+        && client.reply_mode == ReplyMode::On
+        && !client.asking
+        && !client.debugs
+        && !client.attempt.is_queued()
+        && !client.card.is(Flag::Replica)
+        && !client.card.is(Flag::Surplus)
+}
+
+#[cfg(test)]
+mod tests {
+    use command::context::Random;
+
+    use crate::testing::Node;
+
+    const REQUESTS: &[&str] = &[
+        "SET a 1",
+        "SET b 2",
+        "GET a",
+        "GET b",
+        "INCR a",
+        "GET",
+        "LPUSH a x",
+        "MGET a b",
+        "DEL a b",
+        "RENAME a b",
+        "MULTI",
+        "EXEC",
+        "SELECT 1",
+        "CLIENT REPLY SKIP",
+        "AUTH few x",
+        "SUBSCRIBE c",
+        "NOTHING",
+        "CONFIG SET min-replicas-to-write 1",
+        "CONFIG SET min-replicas-to-write 0",
+    ];
+
+    /// What is answered and counted. A client with names of fields is not ordinary: it has no streaks.
+    fn outcome(pipelines: &[Vec<u8>], shards: usize, streaks: bool) -> (Vec<String>, Vec<String>) {
+        let mut node = Node::with_threads("", 1, shards);
+        let observer = node.connect();
+        assert_eq!(node.say(observer, "ACL SETUSER few on >x ~a +@all -incr"), "+OK\r\n");
+        let mut heard = Vec::new();
+        for pipeline in pipelines {
+            let client = node.connect();
+            if !streaks {
+                assert_eq!(node.say(client, "HIMPORT PREPARE names f"), "+OK\r\n");
+            }
+            node.send(client, pipeline);
+            heard.push(node.heard(client));
+        }
+        let stats = node.say(observer, "INFO commandstats errorstats");
+        let lines = stats.lines().skip(1).filter(|line| !line.contains("himport"));
+        (
+            heard,
+            lines.flat_map(|line| line.split(',')).filter(|part| !part.starts_with("usec")).map(String::from).collect(),
+        )
+    }
+
+    #[test]
+    fn a_streak_cannot_be_told_from_requests_one_by_one() {
+        let mut random = Random::new(1);
+        let pipeline = |_| {
+            let mut bytes = Vec::new();
+            for _ in 0..24 {
+                let among = if random.below(3) == 0 { REQUESTS.len() } else { 5 };
+                resp::encode::command(&mut bytes, &REQUESTS[random.below(among)].split(' ').collect::<Vec<_>>());
+            }
+            bytes
+        };
+        let pipelines: Vec<Vec<u8>> = (0..100).map(pipeline).collect();
+        for shards in [1, 8] {
+            let with_streaks = outcome(&pipelines, shards, true);
+            assert!(["NOPERM", "NOREPLICAS", "QUEUED"].iter().all(|word| with_streaks.0.concat().contains(word)));
+            assert_eq!(with_streaks, outcome(&pipelines, shards, false));
+        }
+    }
+}
