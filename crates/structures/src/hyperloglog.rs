@@ -308,14 +308,49 @@ pub fn decode(bytes: &[u8]) -> String {
 /// Raises registers to those of a HyperLogLog where these are higher.
 pub fn merge(bytes: &[u8], into: &mut Registers) -> Result<(), Corrupt> {
     if is_dense(bytes) {
-        let mut own = [[0; 8]; REGISTERS / 8];
-        own.iter_mut().zip(dense_eights(bytes)).for_each(|(place, eight)| *place = eight);
-        into.iter_mut().zip(own.as_flattened()).for_each(|(value, own)| *value = (*value).max(*own));
+        merge_dense(bytes, into);
         return Ok(());
     }
     for_each_run(bytes, |from, run| {
         into[from..from + run.len].iter_mut().for_each(|value| *value = (*value).max(run.value));
     })
+}
+
+fn merge_dense(bytes: &[u8], into: &mut Registers) {
+    #[cfg(all(target_arch = "x86_64", not(miri)))]
+    if is_x86_feature_detected!("ssse3") {
+        // SAFETY: the processor has these instructions.
+        return unsafe { merge_wide(bytes, into) };
+    }
+    merge_plain(bytes, into);
+}
+
+fn merge_plain(bytes: &[u8], into: &mut Registers) {
+    for (values, eight) in into.as_chunks_mut::<8>().0.iter_mut().zip(dense_eights(bytes)) {
+        *values = std::array::from_fn(|at| values[at].max(eight[at]));
+    }
+}
+
+/// Sixteen registers at a time: each three bytes get a word, in which their four registers move apart.
+#[cfg(all(target_arch = "x86_64", not(miri)))]
+#[target_feature(enable = "ssse3")]
+fn merge_wide(bytes: &[u8], into: &mut Registers) {
+    use std::arch::x86_64::*;
+    // Twelve bytes are read with the four before them, so that the last read ends with the string.
+    let spread = _mm_setr_epi8(4, 5, 6, -1, 7, 8, 9, -1, 10, 11, 12, -1, 13, 14, 15, -1);
+    let bytes = &bytes[HEADER - 4..DENSE_LEN];
+    for (at, values) in into.as_chunks_mut::<16>().0.iter_mut().enumerate() {
+        // SAFETY: the slice has 16 bytes.
+        let packed = unsafe { _mm_loadu_si128(bytes[at * 12..at * 12 + 16].as_ptr().cast()) };
+        let words = _mm_shuffle_epi8(packed, spread);
+        let part = |words, mask| _mm_and_si128(words, _mm_set1_epi32(mask));
+        let pairs = _mm_or_si128(part(words, 0x0000_0fff), part(_mm_slli_epi32::<4>(words), 0x0fff_0000));
+        let own = _mm_or_si128(part(pairs, 0x003f_003f), part(_mm_slli_epi32::<2>(pairs), 0x3f00_3f00));
+        // SAFETY: the array has 16 bytes.
+        let former = unsafe { _mm_loadu_si128(values.as_ptr().cast()) };
+        // SAFETY: as above.
+        unsafe { _mm_storeu_si128(values.as_mut_ptr().cast(), _mm_max_epu8(former, own)) };
+    }
 }
 
 /// Raises a HyperLogLog to these registers. Its count is unknown then.
@@ -499,7 +534,12 @@ mod tests {
     fn eight_at_a_time_are_as_one_by_one() {
         let noise: Vec<u8> = (0..DENSE_LEN as u32).map(|at| hash(&at.to_le_bytes()) as u8).collect();
         let one_by_one = (0..REGISTERS).map(|index| dense_get(&noise[HEADER..], index));
-        assert!(dense_eights(&noise).flatten().eq(one_by_one));
+        assert!(dense_eights(&noise).flatten().eq(one_by_one.clone()));
+        for merge in [merge_dense, merge_plain] {
+            let mut merged = [20; REGISTERS];
+            merge(&noise, &mut merged);
+            assert!(merged.into_iter().eq(one_by_one.clone().map(|value| value.max(20))));
+        }
         for eight in noise.as_chunks().0.iter().chain([&[63; 8], &[255; 8]]) {
             let lens = (0..8).map(|at| run_at(eight, at).filter(|run| run.size == 1).map(|run| run.len));
             assert_eq!(registers_of_eight(eight), lens.sum(), "{eight:?}");

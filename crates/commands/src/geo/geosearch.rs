@@ -183,6 +183,7 @@ impl Query {
         let Some(shape) = &self.shape else { return Vec::new() };
         let enough = self.count.filter(|_| self.any).unwrap_or(usize::MAX);
         let mut found = Vec::new();
+        let measure = shape.ruler();
         for cell in shape.cells() {
             let (from, to) = cell.scores();
             let bound = |value, exclusive| ScoreBound { value, exclusive };
@@ -191,7 +192,7 @@ impl Query {
                     break;
                 }
                 let place = place_of(score);
-                if let Some(metres) = shape.measure(place) {
+                if let Some(metres) = measure(place) {
                     found.push(Found { member, score, place, distance: metres / shape.unit });
                 }
             }

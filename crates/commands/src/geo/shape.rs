@@ -14,6 +14,11 @@ const RADIAN: f64 = std::f64::consts::PI / 180.0;
 
 /// The distance of two places on a sphere, in metres (haversine).
 pub(super) fn distance(from: Place, to: Place) -> f64 {
+    distance_by((from.latitude * RADIAN).cos(), from, to)
+}
+
+/// The same where the cosine of the first one's latitude is known.
+fn distance_by(cosine: f64, from: Place, to: Place) -> f64 {
     let v = ((to.longitude * RADIAN - from.longitude * RADIAN) / 2.0).sin();
     // Some nanometres: what follows would only lose digits.
     if v.abs() <= 1e-15 {
@@ -21,7 +26,7 @@ pub(super) fn distance(from: Place, to: Place) -> f64 {
     }
     let (from, to) = (from.latitude * RADIAN, to.latitude * RADIAN);
     let u = ((to - from) / 2.0).sin();
-    2.0 * EARTH * (u * u + from.cos() * to.cos() * v * v).sqrt().asin()
+    2.0 * EARTH * (u * u + cosine * to.cos() * v * v).sqrt().asin()
 }
 
 fn latitude_distance(from: f64, to: f64) -> f64 {
@@ -59,11 +64,22 @@ impl Shape {
         Self { form: Form::Polygon(corners), center: Place { longitude, latitude }, unit: 1.0 }
     }
 
-    /// How far a place is from the centre, in metres, if it lies inside.
-    pub(super) fn measure(&self, place: Place) -> Option<f64> {
+    /// Tells how far a place is from the centre, in metres, if it lies inside.
+    pub(super) fn ruler(&self) -> impl Fn(Place) -> Option<f64> {
+        let cosine = (self.center.latitude * RADIAN).cos();
+        move |place| self.measure(cosine, place)
+    }
+
+    fn measure(&self, cosine: f64, place: Place) -> Option<f64> {
         let Self { form, center, unit } = self;
         let is_inside = match form {
-            Form::Circle { radius } => return Some(distance(*center, place)).filter(|metres| *metres <= radius * unit),
+            // Too far north or south, by more than any rounding: no sine is needed for that.
+            Form::Circle { radius } if latitude_distance(center.latitude, place.latitude) > radius * unit + 1.0 => {
+                false
+            }
+            Form::Circle { radius } => {
+                return Some(distance_by(cosine, *center, place)).filter(|metres| *metres <= radius * unit);
+            }
             Form::Box { width, height } => {
                 // At the place's own latitude, where the box may be narrower than in its middle.
                 let beside = Place { longitude: center.longitude, latitude: place.latitude };
@@ -72,7 +88,7 @@ impl Shape {
             }
             Form::Polygon(corners) => encloses(corners, place),
         };
-        is_inside.then(|| distance(*center, place))
+        is_inside.then(|| distance_by(cosine, *center, place))
     }
 
     /// What the shape reaches.
