@@ -33,6 +33,8 @@ mod reshard;
 mod show;
 mod words;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fs;
 
 use arguments::number::leading_int;
@@ -67,6 +69,8 @@ struct Manager {
     has_colours: bool,
     /// Standard output is for a program: nothing but the plan goes there.
     is_silent: bool,
+    /// Nodes that were given a password and have none, by host and port.
+    without_password: RefCell<BTreeSet<(String, u16)>>,
 }
 
 /// That the subcommand has failed and said so.
@@ -132,7 +136,15 @@ pub fn run(mut options: Options, vocabulary: Vocabulary) -> Result<i32, Failure>
     }
     let is_silent = request.dry_run && matches!(options.style, Style::Json | Style::QuotedJson);
     let words = Words::of(&vocabulary);
-    let manager = Manager { options, request, vocabulary, words, has_colours: screen::has_colours(), is_silent };
+    let manager = Manager {
+        options,
+        request,
+        vocabulary,
+        words,
+        has_colours: screen::has_colours(),
+        is_silent,
+        without_password: RefCell::default(),
+    };
     (command.run)(&manager).map(|()| 0)
 }
 

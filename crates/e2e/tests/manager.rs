@@ -454,3 +454,19 @@ fn keys_come_from_elsewhere_and_go_to_a_backup() {
         assert_eq!(scene.slots(0), 5461);
     }
 }
+
+#[test]
+fn a_password_that_no_node_needs_stops_neither_the_manager_nor_the_keys() {
+    let scene = Scene::with_cluster(&Program::ours(), 3, 0, 0);
+    // The empty key has slot 0, which a reshard moves first.
+    let from = scene.servers.iter().position(|node| !node.run("SET \"\" v").is_error()).expect("its owner");
+    let to = (from + 1) % 3;
+    let line = format!(
+        "reshard localhost:{} --cluster-from {} --cluster-to {} --cluster-slots 1 --cluster-yes -a needless",
+        scene.servers[to].port(),
+        scene.id(from),
+        scene.id(to)
+    );
+    scene.must(&line.split(' ').collect::<Vec<_>>());
+    scene.servers[to].connect().expect("GET \"\"", "\"v\"");
+}

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::thread;
 use std::time::Duration;
 
+use arguments::Login;
 use client::{Address, Client, Family, Value};
 use cluster_admin::{Node, NodeId, Picture, Slot};
 
@@ -70,13 +71,29 @@ impl Manager {
                 return None;
             }
         };
-        if let Some(words) = self.options.server.authentication()
-            && let Err(refusal) = call(&mut link, &words)
-        {
-            let _ = self.error(&refused(&format!("{host}:{port}"), refusal.text()));
-            return None;
+        match self.options.server.log_in(&mut link).unwrap_or_else(|error| Login::Refused(error.to_string())) {
+            Login::Done => {}
+            Login::Needless(_) => {
+                if self.without_password.borrow_mut().insert((host.to_owned(), port)) {
+                    complain!("Warning: {host}:{port} asks for no password.");
+                }
+            }
+            Login::Refused(text) => {
+                let _ = self.error(&refused(&format!("{host}:{port}"), &text));
+                return None;
+            }
         }
         Some(link)
+    }
+
+    /// How `MIGRATE` shall authenticate at the receiver: as we do. A password that the receiver does not need would make it fail.
+    pub fn credentials(&self, receiver: &Node) -> Vec<Vec<u8>> {
+        let is_needless = self.without_password.borrow().contains(&(receiver.host.clone(), receiver.port));
+        match (&self.options.server.user, self.options.server.password.as_ref().filter(|_| !is_needless)) {
+            (Some(user), Some(password)) => vec![b"AUTH2".to_vec(), user.clone(), password.clone()],
+            (None, Some(password)) => vec![b"AUTH".to_vec(), password.clone()],
+            (_, None) => Vec::new(),
+        }
     }
 
     /// The address that `CLUSTER MEET` wants in place of a host name.
@@ -341,6 +358,7 @@ mod tests {
             words: Words::of(&vocabulary),
             has_colours: false,
             is_silent: false,
+            without_password: Default::default(),
         };
         let patience = |link: &Client| link.stream().read_timeout().unwrap();
         let port = listener.local_addr().unwrap().port();

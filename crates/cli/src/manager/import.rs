@@ -6,7 +6,6 @@ use client::{Address, Client, Value};
 use cluster_admin::{Node, Slot};
 
 use super::cluster::{Cluster, Refusal, call, info_field};
-use super::keys::credentials;
 use super::{FAILED, Manager, address_of};
 use crate::failure::{Failure, fatal};
 use crate::screen;
@@ -97,7 +96,7 @@ fn migrate(manager: &Manager, target: &Node, key: &[u8]) -> Vec<Vec<u8>> {
     let (port, timeout) = (target.port.to_string(), manager.request.timeout_ms.to_string());
     let mut words: Vec<Vec<u8>> = vec![b"MIGRATE".to_vec(), target.host.clone().into_bytes(), port.into_bytes()];
     words.extend([key.to_vec(), b"0".to_vec(), timeout.into_bytes()]);
-    words.extend(credentials(&manager.options));
+    words.extend(manager.credentials(target));
     if manager.request.copy {
         words.push(b"COPY".to_vec());
     }

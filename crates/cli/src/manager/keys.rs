@@ -102,7 +102,7 @@ impl Cluster<'_> {
         if replaces {
             words.push(b"REPLACE".to_vec());
         }
-        words.extend(credentials(&self.manager.options));
+        words.extend(self.manager.credentials(target));
         words.push(b"KEYS".to_vec());
         words.extend(keys.iter().cloned());
         self.ask(from, &words).map(|_| ())
@@ -179,13 +179,4 @@ impl Cluster<'_> {
 
 fn is_forbidden(text: &str) -> bool {
     text.starts_with("ERR DEBUG command not allowed.")
-}
-
-/// How `MIGRATE` shall authenticate at the receiver: as we do.
-pub fn credentials(options: &crate::options::Options) -> Vec<Vec<u8>> {
-    match (&options.server.user, &options.server.password) {
-        (Some(user), Some(password)) => vec![b"AUTH2".to_vec(), user.clone(), password.clone()],
-        (None, Some(password)) => vec![b"AUTH".to_vec(), password.clone()],
-        (_, None) => Vec::new(),
-    }
 }
