@@ -191,8 +191,8 @@ impl Board {
         News { found: self.neighbours(now, place), is_over: false }
     }
 
-    /// How many elections there were until the server at `place` won one: each takes the next epoch, as does a slot that moves, so what
-    /// the others have reached by now is no election. 0 where nobody counts.
+    /// How many elections there were at most until the server at `place` won one: each takes the next epoch. So does a slot that moves,
+    /// and each replica of a new cluster has one that no line shows. 0 where nobody counts.
     fn elections(&self, place: &str) -> u64 {
         let Some(own) = self.nodes.get(place).and_then(Node::myself) else { return 0 };
         let others = self.nodes.values().flat_map(|node| &node.cluster).filter(|other| other.id != own.id);
@@ -218,7 +218,7 @@ impl Board {
     }
 
     fn role(&self, info: &Fields) -> Role {
-        if info.text("redis_mode") == "sentinel" {
+        if info.is_sentinel() {
             return Role::Sentinel;
         }
         match info.text("role") {

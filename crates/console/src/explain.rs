@@ -99,7 +99,7 @@ fn cluster(board: &Board, found: &mut Vec<Finding>) {
 fn silence(node: &Node, add: &mut Add<'_>) {
     if let State::Down { why, .. } = &node.state {
         let weight = if node.role == Role::Sentinel { Weight::Warning } else { Weight::Bad };
-        add(weight, format!("{} does not answer: {why}.", node.place), "");
+        add(weight, format!("{} cannot be asked: {why}.", node.place), "");
     }
 }
 

@@ -85,7 +85,7 @@ pub struct TakeOver {
     pub seen: Option<u64>,
     /// What the new one was.
     pub before: String,
-    /// How many elections there were; 0 where nobody counts them.
+    /// How many elections there were at most; 0 where nobody counts them.
     pub elections: u64,
     /// The setting that says how long servers wait until they suspect one, with its milliseconds.
     pub patience: Option<(&'static str, u64)>,
@@ -264,15 +264,17 @@ fn account(seen: u64, suspected: Option<u64>, failed: Option<u64>, end: u64, it:
     // Who closes its connections is suspected at once.
     let patience = it.patience.filter(|(_, time)| suspected.saturating_sub(seen) >= time - time / 5);
     let patience = patience.map(|(name, time)| format!(" ({name} is {})", seconds(time))).unwrap_or_default();
-    let elections = match it.elections {
-        0 | 1 => "for the election and the change of roles".to_owned(),
-        2 => "for the change of roles and two elections: the first had no majority".to_owned(),
-        more => format!("for the change of roles and {more} elections: only the last had a majority"),
+    // Epochs that were skipped prove nothing by themselves. An election is given up after twice the node timeout.
+    let had_time = it.patience.is_some_and(|(_, time)| end.saturating_sub(failed) >= time.saturating_mul(2));
+    let elections = if it.elections > 1 && had_time {
+        "for the election, which probably had to be repeated for want of a majority"
+    } else {
+        "for the election and the change of roles"
     };
     let parts = [
         (suspected.saturating_sub(seen), format!("until somebody suspected {}{patience}", it.old)),
         (failed.saturating_sub(suspected), "until a majority agreed".to_owned()),
-        (end.saturating_sub(failed), elections),
+        (end.saturating_sub(failed), elections.to_owned()),
     ];
     let told = parts.iter().filter(|(time, _)| *time >= 100).map(|(time, what)| format!("{} {what}", seconds(*time)));
     match told.collect::<Vec<_>>().join(", ") {
@@ -316,7 +318,7 @@ mod tests {
         assert_eq!(
             event.after,
             "primary after 6.1 s: 5.0 s until somebody suspected a (cluster-node-timeout is 5.0 s), 0.5 s until a majority \
-             agreed, 0.6 s for the change of roles and two elections: the first had no majority"
+             agreed, 0.6 s for the election and the change of roles"
         );
         let witness = |place: &str, suspected, failed| Witness { place: place.to_owned(), suspected, failed };
         assert_eq!(event.witnesses, [witness("c", Some(7000), None), witness("d", None, None)]);

@@ -204,7 +204,7 @@ impl Probe {
         }
         let info = Fields::of_lines(&String::from_utf8_lossy(info.as_bytes().unwrap_or_default()));
         let mut asked: Vec<(Subject, Vec<&str>)> = Vec::new();
-        let is_sentinel = info.text("redis_mode") == "sentinel";
+        let is_sentinel = info.is_sentinel();
         self.refused.retain(|(_, at)| at.elapsed() < AGAIN);
         let may_ask = |subject| self.refused.iter().all(|(refused, _)| *refused != subject);
         if is_sentinel {

@@ -74,6 +74,11 @@ impl Fields {
         self.numbered("db").fold(0, |sum, (_, db)| sum.saturating_add(db.number("keys")))
     }
 
+    /// Of INFO. Redis and Valkey have different names for the field.
+    pub fn is_sentinel(&self) -> bool {
+        self.is("redis_mode", "sentinel") || self.is("server_mode", "sentinel")
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

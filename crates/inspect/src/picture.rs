@@ -117,7 +117,7 @@ impl Server {
     }
 
     pub fn is_sentinel(&self) -> bool {
-        self.info.is("redis_mode", "sentinel") || self.info.is("server_mode", "sentinel")
+        self.info.is_sentinel()
     }
 
     pub fn is_replica(&self) -> bool {

@@ -93,7 +93,7 @@ function clients({ count: all, list }) {
     table([['Client'], ['Does'], ['Idle', 'number'], ['Memory', 'number'], ['Unread', 'number']],
       list.map(one => [
         [one.name || one.address, ' ', h('span', { class: 'faint' }, [one.name ? one.address : '', one.library, one.user === 'default' ? '' : one.user].filter(Boolean).join(' '))],
-        [one.command, one.kind ? h('span', { class: 'tag' }, one.kind) : null],
+        [one.command === 'NULL' ? '–' : one.command, ' ', one.kind ? h('span', { class: 'tag' }, one.kind) : null],
         lasting(one.idle), size(one.memory), one.unread > 0 ? size(one.unread) : '–'
       ]), 'None.'),
     all > list.length ? h('p', { class: 'faint' }, `${list.length} of ${all}: those that take the most memory`) : null

@@ -42,12 +42,15 @@ function place(address) {
 export function bar(stretches, moving, label, room = $('slots').clientWidth) {
   const width = Math.max(room, 200)
   const scale = width / SLOTS
+  const silent = new Set(known.state.nodes.filter(node => node.state === 'down').map(node => node.place))
   const bands = stretches.map(([first, last, owner]) => {
     const length = (last - first + 1) * scale
-    const text = owner === null ? 'nobody' : owner.slice(owner.lastIndexOf(':') + 1)
-    const band = h('g', {},
+    const isLost = owner === null || silent.has(owner)
+    const name = owner === null ? 'nobody' : owner.slice(owner.lastIndexOf(':') + 1)
+    const text = silent.has(owner) && length > 120 ? `✕ ${name} is silent` : name
+    const band = h('g', { class: isLost ? 'lost' : null },
       h('title', {}, `slots ${first} to ${last}: ${owner ?? 'nobody'}`),
-      h('rect', { class: owner === null ? 'nobody' : `c${colour(owner)}`, x: (first * scale).toFixed(2), y: 0, width: Math.max(length, 0.5).toFixed(2), height: 26 }),
+      h('rect', { class: isLost ? 'nobody' : `c${colour(owner)}`, x: (first * scale).toFixed(2), y: 0, width: Math.max(length, 0.5).toFixed(2), height: 26 }),
       length > 40 ? h('text', { x: ((first + last) / 2 * scale).toFixed(1), y: 18, 'text-anchor': 'middle' }, text) : null)
     return band
   })
@@ -87,9 +90,10 @@ function link(node) {
 /** The button that changes who is primary, where somebody could do that and tell the clients: nodes of a cluster, and Sentinels. */
 function promotion(node, state) {
   if (!known.about?.write || node.state !== 'up') return null
-  const button = (text, question) => h('button', { type: 'button', class: 'small', 'data-promote': node.place, 'data-question': question }, text)
+  const button = (text, question) => h('button', { type: 'button', class: 'small', 'aria-label': `${text}: ${short(node.place)}`, 'data-promote': node.place, 'data-question': question }, text)
   if (state.cluster) {
-    return node.role === 'replica' && node.link
+    // Without its primary's help a replica is elected by the cluster, or not at all.
+    return node.role === 'replica' && node.link && state.nodes.some(one => one.place === node.of && one.state === 'up')
       ? button('Make primary', `${node.place} takes over from ${node.of}, which becomes its replica. Nothing is lost; clients wait for a moment.`)
       : null
   }
@@ -134,7 +138,9 @@ function shards(state) {
   }
   const rank = node => (node.role === 'replica' ? 1 : 0)
   const isEmpty = ([head, nodes]) => state.cluster && nodes.length === 1 && nodes[0].slots === 0
-  const ordered = [...groups].sort((one, other) => isEmpty(one) - isEmpty(other))
+  // A shard keeps its colour through a failover, and by it its place on the page.
+  const seat = ([head]) => colours.get(head) ?? COLOURS
+  const ordered = [...groups].sort((one, other) => isEmpty(one) - isEmpty(other) || seat(one) - seat(other))
   const cards = ordered.map(([name, nodes]) => {
     const head = byPlace.get(name)
     const has = head?.slots ?? 0
@@ -160,7 +166,7 @@ function witnesses(one) {
     const failed = who.failed ?? one.until
     const suspected = Math.min(who.suspected ?? one.until, failed)
     const said = [who.suspected !== null && who.suspected < failed ? `suspected it after ${after(suspected)}` : null,
-      who.failed !== null ? `knew after ${after(failed)} that a majority held it for dead` : null].filter(Boolean).join(', ') || 'had not noticed'
+      who.failed !== null ? `knew after ${after(failed)} that a majority held it for dead` : null].filter(Boolean).join(', ') || 'had not noticed when it was last asked'
     const band = (kind, from, to, y, height) => to > from ? h('rect', { class: kind, x: part(from), width: part(to) - part(from), y, height }) : null
     return h('li', { title: `${who.node} ${said}` }, h('b', {}, short(who.node)), h('span', { class: 'hidden' }, ` ${said}`),
       h('svg', { viewBox: '0 0 100 12', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
@@ -169,9 +175,10 @@ function witnesses(one) {
   const order = who => who.suspected ?? who.failed ?? Infinity
   const key = (kind, text) => h('span', {}, h('i', { class: kind }), text)
   return h('div', { class: 'witnesses' },
-    h('p', { class: 'faint' }, 'What the others knew: ', key('well', 'nothing'), key('suspected', 'suspected it'), key('failed', 'held it for dead')),
+    h('p', { class: 'faint' }, 'What the others knew:'),
+    h('p', { class: 'faint', 'aria-hidden': 'true' }, key('well', 'nothing'), key('suspected', 'suspected it'), key('failed', 'held it for dead')),
     h('ul', {}, [...one.witnesses].sort((a, b) => order(a) - order(b)).slice(0, 12).map(row)),
-    h('p', { class: 'scale' }, h('span', {}, 'last answer'), h('span', {}, `new primary, ${after(one.until)}`)))
+    h('p', { class: 'scale', 'aria-hidden': 'true' }, h('span', {}, 'last answer'), h('span', {}, `new primary, ${after(one.until)}`)))
 }
 
 function event(one) {
@@ -197,6 +204,8 @@ export function draw(state) {
   show($('slots'), slots(state))
   plans.draw(state)
   show($('shards'), shards(state))
+  // Who hears the page is told of the latest event that matters.
+  show($('news'), short(state.events.find(one => one.weight !== 'note')?.title ?? ''))
   show($('timeline'), state.events.length > 0 ? state.events.map(event) : h('li', { class: 'faint' }, 'Nothing yet, since the console was started.'))
 }
 
