@@ -127,7 +127,7 @@ fn same_folder(record: &Record) -> String {
 fn go_on(request: &Request, record: Record) -> Result<(), String> {
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
-    let words = same_folder(&work.record);
+    let words = format!("{}{}", same_folder(&work.record), request.access.flags);
     let result = ours::revive(&mut work).and_then(|()| step::forward(&mut work, &steps));
     result.map_err(|line| {
         format!("{line}\nWhat was done so far stays: --apply goes on, `rubellite adopt back {words}` takes it back")

@@ -3,6 +3,7 @@
 use client::Address;
 use cluster_admin::check::strangers;
 use cluster_admin::{Node, NodeId};
+use inspect::text::several;
 
 use super::members::{self, Side};
 use crate::compare;
@@ -52,7 +53,11 @@ impl Step for Join {
             }
             // Who votes for it has to know whose replica it is.
             let unknown = strangers(&beliefs(work)).into_iter().filter(|(about, _)| *about == own.id).count();
-            Ok(if unknown == 0 { Seen::Is(()) } else { Seen::NotYet(format!("{unknown} nodes have to hear of it")) })
+            Ok(if unknown == 0 {
+                Seen::Is(())
+            } else {
+                Seen::NotYet(format!("is not yet known to {}", several(unknown as i64, "node")))
+            })
         })
     }
 
