@@ -1,11 +1,13 @@
-//! TLS with real processes: who gets in, what each side hears when nobody does, and certificates that are exchanged.
+//! TLS with real processes: who gets in, what each side hears when nobody does, certificates that are exchanged, and failovers
+//! together with a peer.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use client::{Address, Caller, Client, Options, Value};
-use e2e::{Server, wait};
+use e2e::{Program, Server, absent, wait};
 use tls::Flags;
 
 fn certificate(name: &str) -> PathBuf {
@@ -17,7 +19,7 @@ fn text(name: &str) -> String {
 }
 
 /// A server with a port for TLS beside the plain one, which it tells as the second value.
-fn server(more: &[&str]) -> (Server, u16) {
+pub fn server(more: &[&str]) -> (Server, u16) {
     let port = e2e::ports::claim();
     let number = port.to_string();
     let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(text);
@@ -108,4 +110,111 @@ fn a_replica_follows_over_tls() {
     // Where TLS is not spoken, the log names the cause.
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
     replica.wait_for_log("the other side does not speak TLS on this connection");
+}
+
+fn connect(port: u16) -> Client {
+    Client::connect(&Address::tcp("127.0.0.1", port), &options(Some("client"))).unwrap()
+}
+
+#[test]
+fn no_command_fails_while_certificates_are_exchanged() {
+    let (server, port) = server(&[]);
+    let (mut lasting, mut sent, mut serials) = (connect(port), 0, BTreeSet::new());
+    std::thread::scope(|scope| {
+        let exchanges = scope.spawn(|| {
+            let mut admin = server.connect();
+            for name in ["client", "server"].repeat(3) {
+                let [certificate, key] = ["crt", "key"].map(|kind| text(&format!("{name}.{kind}")));
+                admin.expect(&format!("CONFIG SET tls-cert-file '{certificate}' tls-key-file '{key}'"), "OK");
+                let before = admin.run("INCRBY n 0").integer();
+                wait::until("new clients", || admin.run("INCRBY n 0").integer() >= before + 4);
+            }
+        });
+        while !exchanges.is_finished() {
+            let mut new = connect(port);
+            for client in [&mut lasting, &mut new] {
+                sent += 1;
+                assert_eq!(client.call(&["INCR", "n"]).unwrap(), Value::Integer(sent));
+            }
+            serials.insert(new.stream().peer_validity().unwrap().serial);
+        }
+    });
+    assert_eq!(serials.len(), 2);
+}
+
+/// CVE-2026-56684 of Valkey, CVE-2026-81934 of Redis.
+#[test]
+fn clients_with_unread_records_may_end_each_other() {
+    let (server, port) = server(&[]);
+    let filler = "x".repeat(20_000);
+    let requests = [vec!["SET", "k", &filler], vec!["CLIENT", "KILL", "TYPE", "normal"], vec!["SET", "k", &filler]];
+    let mut clients: Vec<Client> = (0..8).map(|_| connect(port)).collect();
+    clients.iter_mut().for_each(|client| drop(client.call(&["PING"]).unwrap()));
+    std::thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| client.pipeline(&requests));
+        }
+    });
+    assert!(clients.iter_mut().filter_map(|client| client.call(&["PING"]).ok()).count() <= 1);
+    assert_eq!(server.read("STRLEN k").integer(), 20_000);
+}
+
+/// The file of a server or Sentinel that speaks mutual TLS and nothing else.
+fn only_tls(more: &str) -> String {
+    let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(text);
+    format!(
+        "bind 127.0.0.1\nport 0\ntls-port PORT\ntls-replication yes\ntls-auth-clients yes\ntls-cert-file '{certificate}'\n\
+         tls-key-file '{key}'\ntls-ca-cert-file '{authority}'\n{more}\n"
+    )
+}
+
+/// Valkey, or else Redis, if it was built with TLS: then it gets as far as to miss a certificate.
+fn peer_with_tls() -> Option<Program> {
+    let found = Program::peers().into_iter().rev().find(|peer| {
+        let mut server = Server::prepare(peer, &["--tls-port", &e2e::ports::claim().to_string()]);
+        server.spawn();
+        server.wait_for_end();
+        server.log().contains("tls-cert-file")
+    });
+    if found.is_none() {
+        absent("no peer speaks TLS");
+    }
+    found
+}
+
+fn wait_for_info(server: &Server, part: &str) {
+    wait::until(part, || {
+        call(server.port(), Some("client"), &["INFO"])
+            .is_ok_and(|info| info.as_str().is_some_and(|info| info.contains(part)))
+    });
+}
+
+/// Two Sentinels, which must agree, replace a primary that was killed.
+fn fail_over(servers: &Program, sentinels: &Program) {
+    let mut primary = Server::configured(servers, "server.conf", &only_tls("repl-diskless-sync-delay 0"));
+    let port = primary.port();
+    assert_eq!(call(port, Some("client"), &["SET", "k", "v"]), simple("OK"));
+    let replica = Server::configured(servers, "server.conf", &only_tls(&format!("replicaof 127.0.0.1 {port}")));
+    wait_for_info(&replica, "master_link_status:up");
+    let watches = only_tls(&format!(
+        "sentinel monitor m 127.0.0.1 {port} 2\nsentinel down-after-milliseconds m 2000\nsentinel failover-timeout m 3000"
+    ));
+    let watchers = [(); 2].map(|()| Server::sentinel(sentinels, &watches));
+    watchers.iter().for_each(|sentinel| wait_for_info(sentinel, "slaves=1,sentinels=2"));
+    assert!(call(watchers[0].port(), None, &["PING"]).is_err() && call(port, None, &["PING"]).is_err());
+    primary.kill();
+    watchers.iter().for_each(|sentinel| wait_for_info(sentinel, &format!("address=127.0.0.1:{}", replica.port())));
+    assert_eq!(call(replica.port(), Some("client"), &["APPEND", "k", "w"]), Ok(Value::Integer(2)));
+}
+
+#[test]
+fn the_sentinels_of_a_peer_fail_over_our_servers() {
+    let Some(peer) = peer_with_tls() else { return };
+    fail_over(&Program::ours(), &peer);
+}
+
+#[test]
+fn our_sentinels_fail_over_the_servers_of_a_peer() {
+    let Some(peer) = peer_with_tls() else { return };
+    fail_over(&peer, &Program::ours());
 }

@@ -142,6 +142,14 @@ mod tests {
     }
 
     #[test]
+    fn a_name_does_not_end_at_a_zero_byte() {
+        let mut der = certificates(CLIENT)[0].to_vec();
+        let at = der.windows(11).position(|name| name == b"Client-only").unwrap();
+        der[at + 6] = 0;
+        assert_eq!(names(&der).common.as_deref(), Some(&b"Client\0only"[..]));
+    }
+
+    #[test]
     fn any_cut_is_survived() {
         let der = &certificates(CLIENT)[0];
         for len in 0..der.len() {
