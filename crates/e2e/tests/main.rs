@@ -16,6 +16,7 @@ mod cluster;
 mod cluster_moves;
 mod console;
 mod create_cluster;
+mod dashboard;
 mod disks;
 mod doctor;
 mod durability;

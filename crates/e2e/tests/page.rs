@@ -15,7 +15,7 @@ fn ask(port: u16, request: &str) -> String {
     text
 }
 
-fn get(port: u16, path: &str) -> String {
+pub fn get(port: u16, path: &str) -> String {
     ask(port, &format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n"))
 }
 

@@ -309,3 +309,22 @@ fn what_cannot_be_done_is_one_line_and_leaves_nothing() {
         assert!(output.stdout.is_empty() && !topology.path().exists(), "{words:?}");
     }
 }
+
+#[test]
+fn prometheus_is_told_where_each_node_serves_metrics() {
+    let Some(topology) = Topology::new() else { return };
+    let first = ports::claim_row(3);
+    let [base, metrics] = [topology.base_port, first].map(|port| port.to_string());
+    let up = || topology.run(&["up", "primary-replica", "--base-port", &base, "--metrics-port", &metrics]);
+    let taken = std::net::TcpListener::bind(("127.0.0.1", first + 1)).expect("a free port");
+    let refused = up();
+    assert!(refused.stderr.contains("choose others with --metrics-port") && !topology.path().exists(), "{refused:?}");
+    drop(taken);
+    let output = up();
+    assert!(output.stdout.contains("prometheus --config.file '"), "{output:?}");
+    let targets = std::fs::read_to_string(topology.path().join("monitoring/targets.yml")).expect("the targets");
+    for port in first..first + 3 {
+        assert!(targets.contains(&format!("[\"127.0.0.1:{port}\"]")), "{targets}");
+        assert!(crate::page::get(port, "/metrics").contains("\nredis_up 1\n"));
+    }
+}

@@ -11,14 +11,15 @@
 //! has an ordinary file, and could be started by hand with it.
 //!
 //! Invariants
-//! 1. A file that exists is never written again: `up` on an existing folder starts what does not run, as it is
+//! 1. A configuration that exists is never written again: `up` on an existing folder starts what does not run, as it is
 //!    configured now.
 //! 2. A process is signalled only after it was seen to be ours: it says so itself (its process id and configuration
 //!    file in INFO), or the system does (its working folder).
 //! 3. Waiting is for a state, seen by asking, and ends when nothing has changed for a while (`PATIENCE`).
 //! 4. What `up` started and could not bring to health, it stops again; so it does when it is interrupted.
 //!
-//! With `--tls` the folder has an authority of its own (`certificates.rs`), and its nodes speak nothing but TLS.
+//! With `--tls` the folder has an authority of its own (`certificates.rs`), and its nodes speak nothing but TLS. With
+//! `--metrics-port` it has what Prometheus and Grafana need (`monitoring.rs`).
 //!
 //! A shape is a recipe (`shape.rs`): which nodes, how they become one thing, when they are well, what to try next.
 //!
@@ -33,6 +34,7 @@ mod folder;
 pub mod group;
 mod grow;
 pub mod interrupt;
+mod monitoring;
 pub mod node;
 pub mod process;
 mod screen;

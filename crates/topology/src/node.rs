@@ -27,6 +27,7 @@ pub struct Node {
     pub directives: Vec<String>,
     /// It speaks TLS, and nothing else.
     pub is_secure: bool,
+    pub metrics_port: Option<u16>,
 }
 
 /// Where a node's files are.
@@ -40,7 +41,14 @@ pub struct Files {
 
 impl Node {
     pub fn new(name: &str, port: u16) -> Node {
-        Node { name: name.to_owned(), port, program: Program::Server, directives: Vec::new(), is_secure: false }
+        Node {
+            name: name.to_owned(),
+            port,
+            program: Program::Server,
+            directives: Vec::new(),
+            is_secure: false,
+            metrics_port: None,
+        }
     }
 
     pub fn sentinel(name: &str, port: u16) -> Node {
@@ -94,6 +102,7 @@ impl Node {
             format!("pidfile {}", quoted(&files.pid)),
             format!("logfile {}", quoted(&files.log)),
         ]);
+        lines.extend(self.metrics_port.map(|port| format!("metrics-port {port}")));
         if self.program == Program::Server {
             lines.extend([
                 "appendonly yes".to_owned(),
@@ -115,8 +124,16 @@ impl Files {
 
     /// The port that the configuration says, if it says one.
     pub fn port(&self) -> Option<u16> {
-        let number = |name| String::from_utf8(self.directive(name)?).ok()?.parse().ok();
-        number("port").filter(|port| *port != 0).or_else(|| number("tls-port"))
+        self.number("port").filter(|port| *port != 0).or_else(|| self.number("tls-port"))
+    }
+
+    /// Where the node serves metrics, if it does.
+    pub fn metrics_port(&self) -> Option<u16> {
+        self.number("metrics-port").filter(|port| *port != 0)
+    }
+
+    fn number(&self, name: &str) -> Option<u16> {
+        String::from_utf8(self.directive(name)?).ok()?.parse().ok()
     }
 
     /// How the node is called with TLS, if it speaks that alone.

@@ -22,15 +22,13 @@ pub const LAST_WORDS: usize = 5;
 
 /// Whether a node's port is free. The error is a line for people.
 pub fn check_port(node: &Node) -> Result<(), String> {
-    let bound = TcpListener::bind(("127.0.0.1", node.port));
-    bound.map(|_| ()).map_err(|error| {
-        format!(
-            "port {} of {} cannot be used: {}; choose others with --base-port",
-            node.port,
-            node.name,
-            os_text(&error)
-        )
-    })
+    let check = |port: u16, flag: &str| {
+        TcpListener::bind(("127.0.0.1", port)).map(drop).map_err(|error| {
+            format!("port {port} of {} cannot be used: {}; choose others with {flag}", node.name, os_text(&error))
+        })
+    };
+    check(node.port, "--base-port")?;
+    node.metrics_port.map_or(Ok(()), |port| check(port, "--metrics-port"))
 }
 
 /// Starts a node in the background, in a session of its own. The error is a line for people.

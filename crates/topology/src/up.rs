@@ -20,7 +20,7 @@ use crate::node::{Files, Node, Program};
 use crate::screen::{self, Progress};
 use crate::shape::{Recipe, Shape, Sizes};
 use crate::words::Up;
-use crate::{INTERVAL, PATIENCE, certificates, grow, process, status};
+use crate::{INTERVAL, PATIENCE, certificates, grow, monitoring, process, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -46,13 +46,15 @@ pub fn run(up: &Up) -> Result<(), String> {
         None => {
             let sizes = up.wish.over(&recipe.sizes);
             // Before anything is written, so that the next try may choose other ports.
-            let nodes = (recipe.nodes)(&sizes)?;
+            let mut nodes = (recipe.nodes)(&sizes)?;
+            monitoring::assign(&mut nodes, &up.folder, up.metrics_port)?;
             nodes.iter().try_for_each(process::check_port)?;
             nodes.iter().try_for_each(|node| check_configured(node, &node.files(&up.folder)))?;
             Folder::create(&up.folder, up.shape, sizes)?
         }
     };
     let mut nodes = (recipe.nodes)(&folder.sizes)?;
+    monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
     if up.is_secure {
         let is_plain =
             |node: &Node| node.files(&folder.path).config.exists() && node.files(&folder.path).tls().is_none();
@@ -96,9 +98,10 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
     }
     let is_more =
         wished.base_port == is.base_port && wished.primaries >= is.primaries && wished.replicas >= is.replicas;
-    let (before, nodes) = ((up.shape.recipe().nodes)(&is)?.len(), (up.shape.recipe().nodes)(&wished)?);
+    let (before, mut nodes) = ((up.shape.recipe().nodes)(&is)?.len(), (up.shape.recipe().nodes)(&wished)?);
     let is_whole = folder.is_formed && folder.members.is_none_or(|members| members >= before);
     if is_more && folder.shape == Shape::Cluster && is_whole {
+        monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
         nodes[before..].iter().try_for_each(process::check_port)?;
         folder.grow(wished, before)?;
         return Ok(folder);
@@ -132,7 +135,7 @@ impl Topology {
             node.configure(files).map_err(failed)?;
             check_configured(node, files)?;
         }
-        Ok(())
+        monitoring::write(&self.folder.path, &self.nodes)
     }
 
     fn lacks(&self, at: usize, facts: &Answers) -> Option<String> {
@@ -168,6 +171,10 @@ impl Topology {
         for hint in (self.recipe.hints)(&self.nodes, facts) {
             text.push_str(&format!("  rubellite cli {secure}{hint}\n"));
         }
+        // Where there are Sentinels, they come last, and know everybody.
+        let known = self.nodes.last().filter(|node| node.program == Program::Sentinel).or(self.nodes.first());
+        text.extend(known.map(|node| format!("  rubellite console {secure}127.0.0.1:{}\n", node.port)));
+        text.extend(monitoring::hint(&self.folder.path, &self.nodes).map(|hint| format!("  {hint}\n")));
         text.push_str(&format!("  rubellite down --dir {}\n", screen::shell_word(&self.folder.path)));
         screen::print(&text)
     }

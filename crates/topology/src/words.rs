@@ -20,6 +20,8 @@ cluster grows there when more primaries or replicas are asked for.
   --primaries <count>  primaries of a cluster (default 3)
   --replicas <count>   replicas of each primary (default 2; in a cluster 1)
   --tls                nodes speak TLS only, with certificates made for this folder (needs openssl)
+  --metrics-port <p>   the first node serves metrics on this port, the others on the next ones; files for
+                       Prometheus and Grafana are written to monitoring/ in the folder
 
 Ctrl-C stops what was started so far. Exit code: 0 when the topology is healthy, else 1, and standard error says why.
 ";
@@ -57,6 +59,8 @@ pub struct Up {
     pub wish: Wish,
     /// Nodes speak TLS.
     pub is_secure: bool,
+    /// Where the first node serves metrics.
+    pub metrics_port: Option<u16>,
 }
 
 /// What `down` and `status` are about.
@@ -69,8 +73,13 @@ impl Up {
     /// The error is a line for people.
     pub fn parse(words: &[OsString]) -> Result<Request<Up>, String> {
         let mut shape = None;
-        let mut up =
-            Up { shape: Shape::PrimaryReplica, folder: PathBuf::from(FOLDER), wish: Wish::default(), is_secure: false };
+        let mut up = Up {
+            shape: Shape::PrimaryReplica,
+            folder: PathBuf::from(FOLDER),
+            wish: Wish::default(),
+            is_secure: false,
+            metrics_port: None,
+        };
         let mut words = words.iter();
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or(format!("{} needs a value", word.display()));
@@ -79,6 +88,7 @@ impl Up {
                 Some("--dir") => up.folder = folder(words.next())?,
                 Some("--tls") => up.is_secure = true,
                 Some("--base-port") => up.wish.base_port = Some(number("--base-port", value()?)?),
+                Some("--metrics-port") => up.metrics_port = Some(number("--metrics-port", value()?)?),
                 Some("--primaries") => up.wish.primaries = Some(number("--primaries", value()?)?),
                 Some("--replicas") => up.wish.replicas = Some(number("--replicas", value()?)?),
                 Some(name) if shape.is_none() && !name.starts_with('-') => shape = Some(Shape::named(name)?),

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   INFO everything ─► lines "name:value" ─► TABLE ─► # HELP, # TYPE, redis_<name> <value>
-//!                                        └─► commands, errors, databases, replicas: one metric, a label for each
+//!   CLUSTER INFO ───────┘                └─► commands, errors, databases, replicas, certificates, what a Sentinel watches:
+//!                                            one metric, a label for each
 //! ```
 //!
 //! Names are those under which dashboards for Redis know these figures (redis_exporter's), so they draw what this page tells. What
@@ -10,6 +11,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+
+use crate::server::Server;
 
 /// How a figure behaves.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +40,7 @@ use Is::{Ok, Same, Up};
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("uptime_in_seconds", "uptime_in_seconds", Gauge, Same, "Seconds since the start."),
+    ("threads", "threads", Gauge, Same, "Threads that run commands."),
     ("connected_clients", "connected_clients", Gauge, Same, "Clients that are connected, replicas aside."),
     ("maxclients", "max_clients", Gauge, Same, "Clients that may be connected."),
     ("blocked_clients", "blocked_clients", Gauge, Same, "Clients that wait for a key or for replicas."),
@@ -112,6 +116,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("keyspace_hits", "keyspace_hits_total", Counter, Same, "Reads that found their key."),
     ("keyspace_misses", "keyspace_misses_total", Counter, Same, "Reads that found none."),
     ("total_error_replies", "total_error_replies_total", Counter, Same, "Replies that were errors."),
+    ("acl_access_denied_auth", "acl_access_denied_auth_total", Counter, Same, "Logins that were refused."),
     ("pubsub_channels", "pubsub_channels", Gauge, Same, "Channels with subscribers."),
     ("pubsub_patterns", "pubsub_patterns", Gauge, Same, "Patterns with subscribers."),
     ("connected_slaves", "connected_slaves", Gauge, Same, "Replicas."),
@@ -128,6 +133,17 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("used_cpu_sys", "cpu_sys_seconds_total", Counter, Same, "Processor time in the kernel."),
     ("used_cpu_user", "cpu_user_seconds_total", Counter, Same, "Processor time of its own."),
     ("cluster_enabled", "cluster_enabled", Gauge, Same, "Whether it is a node of a cluster."),
+    ("cluster_state", "cluster_state", Gauge, Ok, "Whether the cluster serves, as this node sees it."),
+    ("cluster_slots_assigned", "cluster_slots_assigned", Gauge, Same, "Slots that have a primary."),
+    ("cluster_slots_ok", "cluster_slots_ok", Gauge, Same, "Slots whose primary answers."),
+    ("cluster_slots_pfail", "cluster_slots_pfail", Gauge, Same, "Slots whose primary this node suspects."),
+    ("cluster_slots_fail", "cluster_slots_fail", Gauge, Same, "Slots whose primary has failed."),
+    ("cluster_slots_owned", "cluster_slots_owned", Gauge, Same, "Slots of which this node is the primary."),
+    ("cluster_known_nodes", "cluster_known_nodes", Gauge, Same, "Nodes of the cluster."),
+    ("cluster_nodes_pfail", "cluster_nodes_pfail", Gauge, Same, "Nodes that this one suspects."),
+    ("cluster_nodes_fail", "cluster_nodes_fail", Gauge, Same, "Nodes that a majority takes for dead."),
+    ("cluster_size", "cluster_size", Gauge, Same, "Primaries that have slots."),
+    ("cluster_current_epoch", "cluster_current_epoch", Gauge, Same, "The epoch, which each election raises."),
     (
         "cluster_keys_set_aside",
         "cluster_keys_set_aside",
@@ -135,6 +151,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
         Same,
         "Keys of slots that were taken away by gossip alone.",
     ),
+    ("sentinel_masters", "sentinel_masters", Gauge, Same, "Primaries that this Sentinel watches."),
+    ("sentinel_tilt", "sentinel_tilt", Gauge, Same, "Whether it distrusts its clock, and does not act."),
 ];
 
 type Figure = (&'static str, &'static str, Kind, f64, &'static str);
@@ -184,13 +202,32 @@ const FAMILIES: &[(&str, &str, &[Figure])] = &[
             ("lag", "connected_slave_lag_seconds", Gauge, 1.0, "Seconds since it did."),
         ],
     ),
+    (
+        "master",
+        "master_name",
+        &[
+            ("status", "sentinel_master_status", Gauge, 1.0, "Whether a primary that is watched answers."),
+            ("slaves", "sentinel_master_slaves", Gauge, 1.0, "Its replicas."),
+            ("sentinels", "sentinel_master_sentinels", Gauge, 1.0, "Sentinels that watch it."),
+        ],
+    ),
 ];
 
 /// What a server says of itself, as labels of a metric that is always 1.
 const SELF: [&str; 6] = ["role", "redis_version", "rubellite_version", "redis_mode", "maxmemory_policy", "run_id"];
 
-/// The page that is scraped, made of the text of INFO. `open`: in the words of OpenMetrics.
-pub fn render(info: &str, open: bool) -> String {
+/// The page that is scraped. `open`: in the words of OpenMetrics.
+pub fn page(server: &Server, open: bool) -> String {
+    let mut info = super::everything(server);
+    if let Some(node) = &server.cluster {
+        info.push_str(&String::from_utf8_lossy(&node.ask(::cluster::Cluster::info_text)));
+        let view = node.view();
+        let _ = write!(info, "cluster_slots_owned:{}\r\n", view.slots_of(view.my_index()).len());
+    }
+    render(&info, open)
+}
+
+fn render(info: &str, open: bool) -> String {
     let fields: Vec<(&str, &str)> = info.lines().filter_map(|line| line.trim_end().split_once(':')).collect();
     let known: BTreeMap<&str, &str> = fields.iter().copied().collect();
     let mut page = Page { text: String::with_capacity(2 * info.len()), open };
@@ -212,17 +249,22 @@ pub fn render(info: &str, open: bool) -> String {
         let members = fields.iter().filter_map(|(field, value)| Some((field.strip_prefix(prefix)?, *value)));
         let members: Vec<(String, &str)> = members
             .filter(|(_, value)| value.contains('='))
-            .map(|(rest, value)| match *prefix {
+            .filter_map(|(rest, value)| match *prefix {
                 // Databases are told as they are called elsewhere.
-                "db" => (label(name, &format!("db{rest}")), value),
-                _ => (label(name, rest), value),
+                "db" => Some((label(name, &format!("db{rest}")), value)),
+                // The name of a primary may have commas in it, so its end is looked for from behind.
+                "master" => {
+                    let (primary, figures) = value.split_at(value.rfind(",status=")?);
+                    Some((label(name, primary.strip_prefix("name=")?), figures))
+                }
+                _ => Some((label(name, rest), value)),
             })
             .collect();
         for (part, metric, kind, divisor, help) in *parts {
             let mut told = false;
             for (label, value) in &members {
                 let mut pairs = value.split(',').filter_map(|pair| pair.split_once('='));
-                let Some(number) = pairs.find(|(name, _)| name == part).and_then(|(_, n)| n.parse::<f64>().ok()) else {
+                let Some(number) = pairs.find(|(name, _)| name == part).and_then(|(_, n)| number(n)) else {
                     continue;
                 };
                 if !std::mem::replace(&mut told, true) {
@@ -232,10 +274,36 @@ pub fn render(info: &str, open: bool) -> String {
             }
         }
     }
+    certificates(&mut page, &known);
     if open {
         page.text.push_str("# EOF\n");
     }
     page.text
+}
+
+/// A part of a field's value: digits, or what a Sentinel thinks of a primary.
+fn number(text: &str) -> Option<f64> {
+    match text {
+        "ok" => Some(1.0),
+        "sdown" | "odown" => Some(0.0),
+        digits => digits.parse().ok(),
+    }
+}
+
+/// Only those in use: INFO says 0 seconds for the others, which an alarm would take for expired.
+fn certificates(page: &mut Page, known: &BTreeMap<&str, &str>) {
+    const NAME: &str = "tls_certificate_expires_in_seconds";
+    let in_use = ["server", "client", "ca"].into_iter().filter_map(|which| {
+        let field = |name: &str| known.get(format!("tls_{which}_cert_{name}").as_str()).copied();
+        field("serial").filter(|serial| *serial != "none")?;
+        Some((which, field("expires_in_seconds")?))
+    });
+    for (at, (which, seconds)) in in_use.enumerate() {
+        if at == 0 {
+            page.head(NAME, Gauge, "How long a certificate is still valid.");
+        }
+        page.line(NAME, &label("certificate", which), seconds);
+    }
 }
 
 struct Page {
@@ -268,7 +336,10 @@ mod tests {
     const INFO: &str = "# Server\r\nredis_version:7.2.4\r\nrun_id:ab\r\n# Stats\r\nkeyspace_hits:7\r\nexpired_stale_perc:1.50\r\n\
         rdb_last_bgsave_status:err\r\ndbsize:3\r\ncmdstat_get:calls=2,usec=30,rejected_calls=0,failed_calls=1\r\n\
         errorstat_MY\"\\CODE:count=4\r\ndb3:keys=5,expires=1,avg_ttl=1500\r\n\
-        slave0:ip=127.0.0.1,port=7001,state=online,offset=99,lag=1,type=replica\r\n";
+        slave0:ip=127.0.0.1,port=7001,state=online,offset=99,lag=1,type=replica\r\ncluster_state:fail\r\n\
+        master0:name=a,status=ok,status=odown,address=127.0.0.1:1,slaves=2,sentinels=3\r\nmaster_commands_missed:slaves=1\r\n\
+        tls_server_cert_serial:0A\r\ntls_server_cert_expires_in_seconds:60\r\n\
+        tls_client_cert_serial:none\r\ntls_client_cert_expires_in_seconds:0\r\n";
 
     #[test]
     fn figures_have_the_names_that_dashboards_know() {
@@ -284,9 +355,13 @@ mod tests {
             "redis_db_keys{db=\"db3\"} 5",
             "redis_db_avg_ttl_seconds{db=\"db3\"} 1.5",
             "redis_connected_slave_offset_bytes{slave=\"0\"} 99",
+            "redis_cluster_state 0",
+            "redis_sentinel_master_status{master_name=\"a,status=ok\"} 0",
+            "redis_tls_certificate_expires_in_seconds{certificate=\"server\"} 60",
         ] {
             assert!(page.lines().any(|found| found == line), "{line} is missing in\n{page}");
         }
+        assert!(!page.contains("\"client\"") && !page.contains("missed"), "{page}");
         assert!(page.contains("# TYPE redis_keyspace_hits_total counter\n") && !page.contains("# EOF"));
     }
 
@@ -309,7 +384,7 @@ mod tests {
         let node = crate::testing::Node::start("");
         let info = super::super::everything(node.server);
         // Those that only some servers have.
-        let rare = ["aof_current", "aof_base", "master_l", "master_s", "slave_repl_offset", "cluster_keys_set_aside"];
+        let rare = ["aof_current", "aof_base", "master_l", "master_s", "slave_repl_offset", "cluster_", "sentinel_"];
         for (field, ..) in TABLE.iter().filter(|(field, ..)| !rare.iter().any(|rare| field.starts_with(rare))) {
             assert!(info.lines().any(|line| line.split(':').next() == Some(field)), "{field}");
         }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use config::Config;
 use node::control::Role;
-use node::info::{self, metrics};
+use node::info::metrics;
 use node::server::Server;
 
 /// Threads for each address. Whom they have no time for waits in the kernel's queue.
@@ -109,7 +109,7 @@ fn page(server: &Server, path: &str, open: bool) -> (&'static str, &'static str,
     match path {
         "/metrics" => {
             let kind = if open { OPENMETRICS } else { PROMETHEUS };
-            ("200 OK", kind, metrics::render(&info::everything(server), open))
+            ("200 OK", kind, metrics::page(server, open))
         }
         "/healthz" => ("200 OK", TEXT, "ok\n".to_owned()),
         "/readyz" => match unready(server) {
