@@ -15,6 +15,9 @@ pub(super) fn vrandmember(ctx: &mut Context<'_, '_>) -> Done {
         Some(text) => Some(number::parse_i64(text).ok_or(error::vector_set::RANDOM_COUNT)?),
         None => None,
     };
+    if count == Some(i64::MIN) {
+        return Err(error::common::out_of_range_between(-i64::MAX, i64::MAX).into());
+    }
     let key = ctx.key(1);
     let set = ctx.space.read::<VectorSet>(&key)?;
     let (reply, random) = (&mut *ctx.reply, &mut *ctx.random);

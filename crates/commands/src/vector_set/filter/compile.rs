@@ -230,18 +230,17 @@ impl<'a> Reader<'a> {
 
     /// An operator: the longest that a run of letters, or of signs, begins with. `None` is a word that means nothing.
     fn operator(&mut self) -> Result<Option<Operator>, Unread<'a>> {
-        let start = self.rest;
-        let span = match self.span(|byte| byte.is_ascii_alphabetic()) {
-            b"" => self.span(|byte| b"+-*/%!<>=&|".contains(&byte)),
-            letters => letters,
-        };
-        if let Some((word, operator)) = WORDS.iter().find(|(word, _)| span.starts_with(word)) {
-            self.rest = &start[word.len()..];
+        if let Some((word, operator)) = WORDS.iter().find(|(word, _)| self.rest.starts_with(word)) {
+            self.rest = &self.rest[word.len()..];
             return Ok(Some(*operator));
         }
-        if span.starts_with(NULL) {
-            self.rest = &start[NULL.len()..];
+        if let Some(rest) = self.rest.strip_prefix(NULL) {
+            self.rest = rest;
             return Ok(None);
+        }
+        // Only an error looks for the end of a run of letters or signs: once for each word would take the square of its length.
+        if self.span(|byte| byte.is_ascii_alphabetic()).is_empty() {
+            self.span(|byte| b"+-*/%!<>=&|".contains(&byte));
         }
         Err(Some(self.rest))
     }
