@@ -124,6 +124,11 @@ impl User {
         Err(denied)
     }
 
+    /// Whether a selector lets this key be read, by whatever command.
+    pub fn may_read(&self, key: &[u8]) -> bool {
+        self.all_selectors().any(|selector| selector.all_keys || selector.allows_key(key, KeyFlags::ACCESS))
+    }
+
     /// Whether a selector allows this command and lets every key be read, as SORT's patterns need.
     pub fn may_read_everything(&self, asked: &Asked<'_>) -> bool {
         let mut keys = None;

@@ -321,11 +321,13 @@ pub(crate) fn tell_all(server: &Server, by: &Counters, offset: u64) {
     }
 }
 
-/// Tells those who hear of prefixes what has changed in this turn: one message for each prefix.
+/// Tells those who hear of prefixes what has changed in this turn: one message for each prefix, without the names of keys
+/// that their user may not read.
 pub(crate) fn broadcast(server: &Server, by: &Counters) {
     let Changed { keys, offset } = by.owed.take_changed();
     // Of several changes of a key the last one counts.
     let changed: BTreeMap<Arc<[u8]>, u64> = keys.into_iter().collect();
+    let control = server.control.load();
     let prefixes = server.clients.tracking.prefixes.lock();
     let mut told: BTreeMap<&Arc<[u8]>, Keys<'_>> = BTreeMap::new();
     for (name, actor) in &changed {
@@ -338,12 +340,14 @@ pub(crate) fn broadcast(server: &Server, by: &Counters) {
         let actors: BTreeSet<u64> = keys.iter().map(|(_, actor)| *actor).collect();
         let push = Push::changed(&names, &server.clients.tracking.unheard);
         for card in prefixes.clients.get(prefix).into_iter().flatten() {
-            if !card.is(Flag::NoLoop) || !actors.contains(&card.id) {
+            let Some(user) = control.users.named(&card.texts.lock().user) else { continue };
+            let skips_own = card.is(Flag::NoLoop) && actors.contains(&card.id);
+            if !skips_own && (user.is_free() || names.iter().all(|name| user.may_read(name))) {
                 send(server, by, card, &push, offset);
                 continue;
             }
-            let others: Vec<&[u8]> =
-                keys.iter().filter(|(_, actor)| *actor != card.id).map(|(name, _)| *name).collect();
+            let heard = keys.iter().filter(|(name, actor)| !(skips_own && *actor == card.id) && user.may_read(name));
+            let others: Vec<&[u8]> = heard.map(|(name, _)| *name).collect();
             if !others.is_empty() {
                 send(server, by, card, &Push::changed(&others, &server.clients.tracking.unheard), offset);
             }
