@@ -3,6 +3,7 @@
 
 mod adopt;
 mod adopt_cluster;
+mod advisories;
 mod bad_input;
 mod benchmark;
 mod busy;
