@@ -4,6 +4,7 @@
 mod adopt;
 mod adopt_cluster;
 mod advisories;
+mod backup;
 mod bad_input;
 mod benchmark;
 mod busy;

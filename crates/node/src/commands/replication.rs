@@ -86,6 +86,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             _ => return Err(error::replication::unknown_replconf(args.at(i))),
         }
     }
+    announced.backup_version =
+        announced.rdb_only.then(|| crate::control::rdb_with_times(&call.executor.control().config));
     server.replication.announced.lock().insert(call.client.id(), announced);
     call.client.out.ok();
     Ok(())

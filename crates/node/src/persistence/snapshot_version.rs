@@ -56,7 +56,7 @@ impl Special {
         match self {
             Self::Nothing => Version::COMMON,
             Self::Streams => reads(announced).min(Version::ACTIVE_TIMES),
-            Self::Times => reads(announced),
+            Self::Times => announced.backup_version.unwrap_or_else(|| reads(announced)),
         }
     }
 }

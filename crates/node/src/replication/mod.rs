@@ -62,6 +62,8 @@ pub struct Announced {
     pub psync2: bool,
     /// It wants the snapshot and no stream.
     pub rdb_only: bool,
+    /// Then it is a backup, and gets fields that expire as our files have them: no stream will tell it of their end.
+    pub backup_version: Option<rdb::Version>,
     /// What it wants of the snapshot.
     pub wants: Wants,
     /// It has sent SYNC, and expects the snapshot's length first.
