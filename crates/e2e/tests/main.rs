@@ -3,6 +3,8 @@
 
 mod adopt;
 mod adopt_cluster;
+mod advisories;
+mod backup;
 mod bad_input;
 mod benchmark;
 mod busy;
@@ -16,6 +18,7 @@ mod cluster;
 mod cluster_moves;
 mod console;
 mod create_cluster;
+mod dashboard;
 mod disks;
 mod doctor;
 mod durability;
