@@ -231,6 +231,7 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
         b"hash" => (&["HLEN", "K"], &["HGETALL", "K"]),
         b"zset" => (&["ZCARD", "K"], &["ZRANGE", "K", "0", "-1", "WITHSCORES"]),
         b"stream" => (&["XLEN", "K"], &["XRANGE", "K", "-", "+"]),
+        b"array" => (&["ARCOUNT", "K"], &["ARSCAN", "K", "0", "18446744073709551614"]),
         b"vectorset" => (&["VCARD", "K"], &["VCARD", "K"]),
         _ => return Ok(false),
     };

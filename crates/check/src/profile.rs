@@ -9,8 +9,9 @@ use rdb::Content;
 use structures::number;
 use value::Value;
 
-/// The types in the order of the table.
-pub const TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash", "module", "stream"];
+/// The types in the order of the table. Those behind Valkey's have a column only where there is a key of them.
+pub const TYPES: [&str; 8] = ["string", "list", "set", "zset", "hash", "module", "stream", "array"];
+pub const OF_VALKEY: usize = 7;
 const STRING: usize = 0;
 const MODULE: usize = 5;
 

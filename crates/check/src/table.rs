@@ -8,7 +8,7 @@
 
 use std::io::{self, Write};
 
-use crate::profile::{Profile, Profiles, TYPES};
+use crate::profile::{OF_VALKEY, Profile, Profiles, TYPES};
 
 /// How the table is printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,7 +69,9 @@ pub fn print(out: &mut dyn Write, format: Format, profiles: &Profiles, greatest:
     for (db, types) in profiles.databases(greatest) {
         for (name, show) in ROWS {
             let label = format!("db.{db}.{name}");
-            let mut cells = TYPES.iter().zip(&types).map(|(kind, profile)| (kind, show(profile, kind)));
+            let shown =
+                TYPES.iter().zip(&types).enumerate().filter(|(at, (_, profile))| *at < OF_VALKEY || profile.keys > 0);
+            let mut cells = shown.map(|(_, (kind, profile))| (kind, show(profile, kind)));
             match format {
                 Format::Table => {
                     write!(out, "{label:<30}")?;

@@ -107,6 +107,8 @@ pub struct Env {
     pub sanitize: bool,
     /// The newest RDB version that DUMP may write.
     pub rdb_version: u32,
+    /// `rdb-compatible-with redis-8.8`: whoever reads the journal knows that version's commands for streams.
+    pub for_redis_8_8: bool,
     /// `rdb-version-check relaxed`: RESTORE reads payloads of versions that are not known.
     pub rdb_relaxed: bool,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: RESTORE believes payloads without their checksum.
@@ -133,6 +135,7 @@ impl Default for Env {
             lazy_user_flush: true,
             sanitize: false,
             rdb_version: 80,
+            for_redis_8_8: false,
             rdb_relaxed: false,
             skip_checksum: false,
             unpacked: None,

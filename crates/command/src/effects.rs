@@ -45,6 +45,8 @@ pub mod class {
     pub const EVICTED: u32 = 1 << 9;
     /// `t`
     pub const STREAM: u32 = 1 << 10;
+    /// `a`
+    pub const ARRAY: u32 = 1 << 23;
     /// `m`
     pub const KEY_MISS: u32 = 1 << 11;
     /// `d`

@@ -49,6 +49,7 @@ pub enum Group {
     Stream,
     Bitmap,
     VectorSet,
+    Array,
 }
 
 impl Group {
@@ -72,6 +73,7 @@ impl Group {
             Group::Stream => "stream",
             Group::Bitmap => "bitmap",
             Group::VectorSet => "vector_set",
+            Group::Array => "array",
         }
     }
 }
@@ -218,6 +220,7 @@ bits! {
         CONNECTION = 18, "connection";
         TRANSACTION = 19, "transaction";
         SCRIPTING = 20, "scripting";
+        ARRAY = 21, "array";
     }
 }
 

@@ -5,6 +5,7 @@
 //! change from version to version and is written nowhere.
 
 mod acl;
+mod array;
 mod bitmap;
 mod client;
 mod cluster;
@@ -50,6 +51,7 @@ static SUBJECTS: &[&[Row]] = &[
     stream::ROWS,
     stream_group::ROWS,
     vector_set::ROWS,
+    array::ROWS,
     keys::ROWS,
     expire::ROWS,
     multi::ROWS,

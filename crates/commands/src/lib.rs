@@ -10,6 +10,7 @@
 //! 3. What it propagates, executed on a copy of the keyspace as it was, gives the keyspace as it is.
 #![forbid(unsafe_code)]
 
+mod array;
 mod bitmap;
 mod geo;
 mod hash;
@@ -43,6 +44,7 @@ pub const TABLE: &[&[Binding]] = &[
     stream::TABLE,
     string::TABLE,
     vector_set::TABLE,
+    array::TABLE,
     zset::TABLE,
 ];
 

@@ -44,6 +44,8 @@ impl Notify {
     pub const EVICTED: Notify = Notify(class::EVICTED);
     /// `t`
     pub const STREAM: Notify = Notify(class::STREAM);
+    /// `a`
+    pub const ARRAY: Notify = Notify(class::ARRAY);
     /// `m`: a key that was read does not exist.
     pub const KEY_MISS: Notify = Notify(class::KEY_MISS);
     /// `d`
@@ -61,11 +63,12 @@ impl Notify {
             | Notify::EXPIRED.0
             | Notify::EVICTED.0
             | Notify::STREAM.0
+            | Notify::ARRAY.0
             | Notify::MODULE.0,
     );
 
-    /// Letters in the order in which they are shown; `m` comes last.
-    const LETTERS: [(u8, Notify); 14] = [
+    /// Letters in the order in which they are shown.
+    const LETTERS: &[(u8, Notify)] = &[
         (b'g', Notify::GENERIC),
         (b'$', Notify::STRING),
         (b'l', Notify::LIST),
@@ -76,6 +79,7 @@ impl Notify {
         (b'e', Notify::EVICTED),
         (b't', Notify::STREAM),
         (b'd', Notify::MODULE),
+        (b'a', Notify::ARRAY),
         (b'n', Notify::NEW),
         (b'K', Notify::KEYSPACE),
         (b'E', Notify::KEYEVENT),
@@ -91,6 +95,10 @@ impl Notify {
             } else {
                 set |= Notify::LETTERS.iter().find(|(known, _)| known == letter)?.1;
             }
+        }
+        // Who names all classes that Valkey has means all.
+        if (set | Notify::ARRAY).contains(Notify::ALL) {
+            set |= Notify::ARRAY;
         }
         Some(set)
     }

@@ -555,14 +555,13 @@ fn every_data_command_stands_before_the_court() {
     let known = flags(&mut server.connect());
     let groups = server.connect().run("COMMAND DOCS");
     let tried: BTreeSet<&str> = Workload::strict(0, |_| true).forms().iter().map(Form::name).collect();
-    let of_this_store =
-        ["string", "bitmap", "list", "hash", "set", "sorted-set", "stream", "geo", "hyperloglog", "generic"];
+    let not_of_keys = ["server", "scripting", "cluster"];
     for entry in groups.items().chunks_exact(2) {
         let name = entry[0].text().to_uppercase();
         let docs: Vec<String> = entry[1].items().iter().map(Reply::to_string).collect();
         let group =
             docs.iter().position(|word| word == "\"group\"").map(|at| docs[at + 1].trim_matches('"').to_string());
-        let is_data = group.is_some_and(|group| of_this_store.contains(&group.as_str()));
+        let is_data = group.is_some_and(|group| !not_of_keys.contains(&group.as_str()));
         let touches_data = known.get(&name).is_some_and(|f| f.contains("write") || f.contains("readonly"));
         let excused = NOT_IN_THE_WORKLOAD.iter().any(|(other, _)| *other == name);
         assert!(

@@ -205,6 +205,7 @@ impl Reader<'_> {
             "zset" => "ZCARD",
             "stream" => "XLEN",
             "vectorset" => "VCARD",
+            "array" => "ARCOUNT",
             _ => {
                 return Err(format!(
                     "Values of the type {kind} belong to a module, and only its own commands can read them."
@@ -218,6 +219,7 @@ impl Reader<'_> {
             "zset" => self.zset(count, page)?,
             "stream" => self.stream(page)?,
             "vectorset" => self.vectors(page)?,
+            "array" => self.array(page)?,
             _ => self.scanned(kind, page)?,
         };
         let rows = Json::list(rows);
@@ -251,6 +253,19 @@ impl Reader<'_> {
         let items = reply.as_array().unwrap_or_default();
         let rows = items.iter().zip(from..).map(|(item, at)| vec![Json::from(at), cell(item)]).collect();
         Ok((&["place", "value"], rows, next(from + page, count)))
+    }
+
+    fn array(&mut self, page: u64) -> Result<Table, String> {
+        let [from, last, most] = [self.from(), u64::MAX - 1, page + 1].map(|number| number.to_string());
+        let reply = self.ask("ARSCAN", &[&from, &last, "LIMIT", &most])?;
+        // Indexes are texts here: they may be too large for the numbers of the protocol, and of a browser.
+        let mut pairs = reply.as_array().unwrap_or_default().iter().filter_map(|pair| {
+            let [index, item] = pair.as_array()? else { return None };
+            Some((index.as_str().map(str::to_owned).or_else(|| Some(index.as_int()?.to_string()))?, item))
+        });
+        let rows =
+            pairs.by_ref().take(page as usize).map(|(index, item)| vec![Json::from(index), cell(item)]).collect();
+        Ok((&["index", "value"], rows, pairs.next().map(|(index, _)| index)))
     }
 
     fn zset(&mut self, count: u64, page: u64) -> Result<Table, String> {

@@ -33,6 +33,7 @@ mod namespaces;
 mod newer;
 mod page;
 mod peers;
+mod redis_8_8;
 mod replicas;
 mod saved_files;
 mod sentinel;

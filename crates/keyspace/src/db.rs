@@ -3,6 +3,7 @@
 use structures::entry::{Entry, Payload};
 use value::Value;
 
+use crate::rare::Rare;
 use crate::snapshot::word;
 use crate::tables::Tables;
 use crate::timed::TimedHashes;
@@ -25,26 +26,6 @@ pub struct Db {
     /// The number that this database had at the cut of each snapshot that it is part of, until that ends. SWAPDB moves it
     /// along with the tables.
     pub(crate) at_cut: [Option<DbIndex>; 2],
-}
-
-/// Types that not every reader of a snapshot knows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rare {
-    pub(crate) streams: bool,
-    pub(crate) vector_sets: bool,
-}
-
-impl Rare {
-    pub(crate) const STREAM: Self = Rare { streams: true, vector_sets: false };
-
-    pub(crate) fn of(value: &Value) -> Self {
-        Rare { streams: matches!(value, Value::Stream(_)), vector_sets: matches!(value, Value::VectorSet(_)) }
-    }
-
-    pub(crate) fn join(&mut self, other: Self) {
-        self.streams |= other.streams;
-        self.vector_sets |= other.vector_sets;
-    }
 }
 
 impl Db {

@@ -4,7 +4,6 @@
 //! keys with an expiry, and raises the flags of those who watch the key when it is told that the key has changed. What
 //! to journal and which events to fire is not decided here but by the command, in its effects.
 
-use std::any::TypeId;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -12,9 +11,9 @@ use resp::error::{self, Error};
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::number;
 use structures::table::{FoundMut, Probe};
-use value::{RawString, Stream, Value};
+use value::{RawString, Value};
 
-use crate::db::Rare;
+use crate::rare::Rare;
 use crate::snapshot::Observers;
 use crate::tables::KeyTable;
 use crate::timed::first_due;
@@ -70,8 +69,10 @@ impl Space<'_> {
         if self.drop_expired(key).is_none() || self.wanted.new && !self.alive(key) {
             self.insert_value(key, T::empty().wrap(), Expiry::None);
         }
-        if TypeId::of::<T>() == TypeId::of::<Stream>() {
-            self.holds_rare(key, Rare::STREAM);
+        // A key of another type must not change the version of files.
+        let db = self.db.index();
+        if T::RARE != Rare::NONE && !self.shard(key).dbs[db].rare.has(T::RARE) && !self.alive(key) {
+            self.holds_rare(key, T::RARE);
         }
         let access = self.access(key);
         let (table, mut observers) = self.change(key);
@@ -94,10 +95,10 @@ impl Space<'_> {
     }
 
     /// Remembers what comes into the key's database: who is sent a copy of it must know it.
-    fn holds_rare(&mut self, key: &Key<'_>, rare: Rare) {
-        if rare != Rare::default() {
+    pub fn holds_rare(&mut self, key: &Key<'_>, rare: Rare) {
+        if rare != Rare::NONE {
             let db = self.db;
-            self.shard(key).dbs[db.index()].rare.join(rare);
+            self.shard(key).dbs[db.index()].rare |= rare;
         }
     }
 

@@ -151,7 +151,7 @@ impl Shard {
         if let Some(table) = content.tables.take_slot(slot) {
             part.tables.put_slot(slot, table);
             part.timed.join(content.timed, self.map);
-            part.rare.join(content.rare);
+            part.rare |= content.rare;
             self.counts.note(db);
             self.publish_counts();
         }

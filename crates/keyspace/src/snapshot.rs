@@ -53,7 +53,7 @@ pub trait HandOver: Send {
 
 /// Where the elements of big collections go, one collection after the other.
 pub trait BigSink {
-    /// A collection begins; `value` tells its type. A list, a stream or a vector set comes whole here, and nothing follows.
+    /// A collection begins; `value` tells its type. What is no set, hash or sorted set comes whole here, and nothing follows.
     fn begin(&mut self, db: DbIndex, key: &[u8], head: &BigHead, value: &Value);
 
     /// One of its elements.
@@ -182,7 +182,7 @@ impl Shard {
                 _ => None,
             };
             let head = BigHead { expire, access, len: value.len(), fields_expire_from };
-            // Lists, streams and vector sets share their memory with a copy; the other types are walked where they are.
+            // Sets, hashes and sorted sets are walked where they are; the other types share their memory with a copy.
             let orphan = if value.begin_snapshot(snapshot) { None } else { Some(value.clone()) };
             self.bigs.push_back(Big { snapshot, db, key, hash, head, begun: false, cursor: 0, orphan, kept: 0 });
         }

@@ -10,8 +10,9 @@ use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
 use structures::table::Found;
-use value::{Hash, List, Set, Stream, StringRef, Value, VectorSet, Zset};
+use value::{Array, Hash, List, Set, Stream, StringRef, Value, VectorSet, Zset};
 
+use crate::rare::Rare;
 use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
 
 /// What happens to a key that is met after its time.
@@ -150,6 +151,8 @@ pub struct SpaceStats {
 
 /// One of the collection types, as [`Space::read`] and [`Space::edit`] are asked for it.
 pub trait Typed: Sized + 'static {
+    /// What a reader of snapshots must know for the sake of a new one.
+    const RARE: Rare;
     /// The collection inside a value, if the value is of this type.
     fn of(value: &Value) -> Option<&Self>;
     /// The same, to be changed.
@@ -161,8 +164,9 @@ pub trait Typed: Sized + 'static {
 }
 
 macro_rules! typed {
-    ($($ty:ident),*) => {$(
+    ($($ty:ident: $rare:ident),*) => {$(
         impl Typed for $ty {
+            const RARE: Rare = Rare::$rare;
             fn of(value: &Value) -> Option<&Self> {
                 if let Value::$ty(v) = value { Some(v) } else { None }
             }
@@ -178,7 +182,7 @@ macro_rules! typed {
         }
     )*};
 }
-typed!(List, Set, Hash, Zset, Stream, VectorSet);
+typed!(List: NONE, Set: NONE, Hash: NONE, Zset: NONE, Stream: STREAMS, VectorSet: VECTOR_SETS, Array: ARRAYS);
 
 /// An entry that was found: its key, its value, its expiry and its access word.
 pub struct View<'s>(pub(crate) Found<'s, Entry<Value>>);

@@ -126,16 +126,6 @@ impl Shard {
         self.dbs.iter().any(|(_, db)| db.timed.len() > 0)
     }
 
-    /// Whether there may be a stream here.
-    pub fn has_streams(&self) -> bool {
-        self.dbs.iter().any(|(_, db)| db.rare.streams && !db.is_empty())
-    }
-
-    /// Whether there may be a vector set here.
-    pub fn has_vector_sets(&self) -> bool {
-        self.dbs.iter().any(|(_, db)| db.rare.vector_sets && !db.is_empty())
-    }
-
     /// Collects hashes in which a field's time may have come, going on from `cursor` (0 at first), about `budget`
     /// buckets' worth of work. Answers the next cursor, 0 at the end. The caller calls [`Space::expire_fields`] for all
     /// that it got.

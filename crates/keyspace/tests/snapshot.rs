@@ -50,7 +50,7 @@ fn elements(payload: Payload<'_, Value>) -> Elements {
             zset.iter().map(|(member, score)| element(Element::Scored(&member.to_vec(), score))).collect()
         }
         Payload::Value(Value::Stream(stream)) => stream.log.iter().map(|entry| entry.id.to_string()).collect(),
-        Payload::Value(Value::VectorSet(set)) => set.places().map(|at| text(set.name(at))).collect(),
+        Payload::Value(other) => unreachable!("these tests make no {}", other.type_name()),
     };
     all.sort_unstable();
     all
@@ -265,7 +265,7 @@ struct Bigs {
 impl BigSink for Bigs {
     fn begin(&mut self, db: DbIndex, key: &[u8], head: &BigHead, value: &Value) {
         assert!(self.open.is_none(), "one at a time");
-        let whole = if matches!(value, Value::List(_) | Value::Stream(_) | Value::VectorSet(_)) {
+        let whole = if matches!(value, Value::List(_) | Value::Stream(_)) {
             elements(Payload::Value(value))
         } else {
             Vec::new()

@@ -50,10 +50,8 @@ pub fn snapshot_for(target: &str) -> String {
 }
 
 /// `replica` is its address and port.
-pub fn without_vector_sets(replica: &str) -> String {
-    format!(
-        "Replica {replica} does not say that it knows vector sets, and would end with the first one: it gets no copy"
-    )
+pub fn without_type(replica: &str, values: &str) -> String {
+    format!("Replica {replica} does not say that it knows {values}, and would end with the first one: it gets no copy")
 }
 
 pub fn without_field_times(replica: &str) -> String {

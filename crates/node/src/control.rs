@@ -304,16 +304,17 @@ fn env_of(config: &Config) -> Env {
         lazy_server_del: config.lazyfree.lazy_server_del,
         lazy_expire: config.lazyfree.lazy_expire,
         lazy_user_flush: config.lazyfree.lazy_user_flush,
-        rdb_version: u32::from(rdb_with_times(config).0),
+        rdb_version: u32::from(newest_rdb(config).0),
+        for_redis_8_8: config.snapshot.rdb_compatible_with == RdbCompatibleWith::Redis88,
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         ..Env::default()
     }
 }
 
-/// The version in which files hold fields with a time.
-pub(crate) fn rdb_with_times(config: &Config) -> Version {
+/// The newest version that the reader of files and payloads is taken to know.
+pub(crate) fn newest_rdb(config: &Config) -> Version {
     match config.snapshot.rdb_compatible_with {
         RdbCompatibleWith::Valkey => Version::FIELD_EXPIRY,
-        RdbCompatibleWith::Redis => Version::REDIS_FIELD_EXPIRY,
+        RdbCompatibleWith::Redis | RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
     }
 }

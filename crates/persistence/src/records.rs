@@ -101,14 +101,13 @@ impl Records {
                 _ => form.record(out, key, meta, content),
             },
             Records::Commands => {
-                commands(out, key, meta.expire, content);
+                commands(out, key, meta.expire, content, &mut |_| true);
                 Ok(())
             }
         }
     }
 
-    /// Appends a key with a stream or a vector set in pieces: a long one is too much for one buffer. False if that was given
-    /// up.
+    /// Appends a key in pieces: a long value is too much for one buffer. False if that was given up.
     pub(crate) fn in_pieces(
         self,
         out: &mut Vec<u8>,
@@ -117,15 +116,10 @@ impl Records {
         value: &Value,
         pieces: Pieces<'_>,
     ) -> bool {
-        match (self, value) {
-            (Records::Rdb(form), Value::Stream(stream)) => form.stream_record(out, key, meta, stream, pieces),
-            (Records::Rdb(form), Value::VectorSet(set)) => form.vectors_record(out, key, meta, set, pieces),
-            (Records::Commands, Value::Stream(stream)) => {
-                let complete = stream::commands(out, key, stream, pieces);
-                Progress { key: key.to_vec(), expire: meta.expire, ..Progress::default() }.tail(out);
-                complete
-            }
-            _ => self.record(out, key, meta, Payload::Value(value)).is_ok() && pieces(out),
+        let content = Payload::Value(value);
+        match self {
+            Records::Rdb(form) => form.record_in_pieces(out, key, meta, content, pieces) == Ok(true),
+            Records::Commands => commands(out, key, meta.expire, content, pieces),
         }
     }
 
@@ -143,9 +137,6 @@ impl Records {
         let &BigHead { expire, len, fields_expire_from, .. } = head;
         let mut progress = Progress::default();
         match (self, value) {
-            (_, Value::List(_) | Value::Raw(_) | Value::Stream(_) | Value::VectorSet(_)) => {
-                self.record(out, key, meta, Payload::Value(value))?
-            }
             (Records::Rdb(form), Value::Set(_)) => form.begin_set(out, key, meta, len),
             (Records::Rdb(form), Value::Zset(_)) => form.begin_zset(out, key, meta, len),
             (Records::Rdb(form), Value::Hash(_)) => {
@@ -155,6 +146,7 @@ impl Records {
             (Records::Commands, Value::Set(_)) => (progress.verb, progress.words) = (b"SADD", 1),
             (Records::Commands, Value::Zset(_)) => (progress.verb, progress.words) = (b"ZADD", 2),
             (Records::Commands, Value::Hash(_)) => (progress.verb, progress.words) = (b"HSET", 2),
+            _ => self.record(out, key, meta, Payload::Value(value))?,
         }
         if progress.words > 0 {
             progress = Progress { key: key.to_vec(), left: len, expire, has_tail: true, ..progress };
@@ -245,8 +237,14 @@ fn scored(out: &mut Vec<u8>, member: Item<'_>, score: f64) {
     item(out, member);
 }
 
-/// Appends the commands that make a key.
-fn commands(out: &mut Vec<u8>, key: &[u8], expire: Option<i64>, content: Payload<'_, Value>) {
+/// Appends the commands that make a key. False if that was given up.
+fn commands(
+    out: &mut Vec<u8>,
+    key: &[u8],
+    expire: Option<i64>,
+    content: Payload<'_, Value>,
+    pieces: Pieces<'_>,
+) -> bool {
     let mut progress = Progress { key: key.to_vec(), expire, ..Progress::default() };
     let mut begin = |verb: &'static [u8], words: usize, len: usize| {
         (progress.verb, progress.words, progress.left) = (verb, words, len);
@@ -284,7 +282,23 @@ fn commands(out: &mut Vec<u8>, key: &[u8], expire: Option<i64>, content: Payload
             }
         }
         Payload::Value(Value::Stream(stream)) => {
-            stream::commands(out, key, stream, &mut |_| true);
+            if !stream::commands(out, key, stream, pieces) {
+                return false;
+            }
+        }
+        Payload::Value(Value::Array(array)) => {
+            begin(b"ARMSET", 2, array.len());
+            for (index, element) in array.iter() {
+                progress.head(out);
+                encode::arg(out, &number::unsigned(index));
+                item(out, element);
+                if !pieces(out) {
+                    return false;
+                }
+            }
+            if array.cursor() > 0 {
+                encode::command(out, &[&b"ARSEEK"[..], key, &number::unsigned(array.cursor())]);
+            }
         }
         Payload::Value(Value::VectorSet(_)) => {
             let mut payload = Vec::new();
@@ -295,6 +309,7 @@ fn commands(out: &mut Vec<u8>, key: &[u8], expire: Option<i64>, content: Payload
         }
     }
     progress.tail(out);
+    true
 }
 
 #[cfg(test)]

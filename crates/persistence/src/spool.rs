@@ -6,7 +6,7 @@
 //!   walk of a big collection ── in steps, without a break ─────────────┘
 //! ```
 //!
-//! A long stream or vector set is written behind the lock, from a copy that shares its memory, and given away in pieces.
+//! A long stream, vector set or array is written behind the lock, from a copy that shares its memory, and given away in pieces.
 //!
 //! Every chunk begins by selecting its database, so chunks may be put together in any order. A record in an RDB file is one
 //! piece, so while a big collection is under way the other chunks wait here.
@@ -30,7 +30,7 @@ use crate::records::{Accesses, Progress, Records};
 /// A sink gives its chunk away when it has grown to this.
 const CHUNK: usize = 64 * 1024;
 
-/// A long stream or vector set is given away in pieces of at least so much.
+/// A long stream, vector set or array is given away in pieces of at least so much.
 const PIECE: usize = 256 * 1024;
 
 /// The meeting place; shared by the sinks of all shards and the walk.
@@ -230,7 +230,7 @@ pub struct BigRecords {
     pub bytes: Vec<u8>,
     /// Whether a record has begun and not ended: nothing else may be written before the rest of it.
     pub open: bool,
-    /// A stream or a vector set that is to be written when no lock is held.
+    /// A value that shares its memory and is to be written when no lock is held.
     shared: Option<(Vec<u8>, Meta, Value)>,
 }
 
@@ -265,7 +265,7 @@ impl BigSink for BigRecords {
         form.select_db(&mut self.bytes, u64::from(db.0));
         self.open = true;
         let meta = self.spool.accesses.meta(head.expire, head.access);
-        if let Value::Stream(_) | Value::VectorSet(_) = value {
+        if !matches!(value, Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_)) {
             self.shared = Some((key.to_vec(), meta, value.clone()));
             self.progress = None;
             return self.spool.note(db, key, true);

@@ -27,7 +27,7 @@ use value::{Limits, Value};
 use crate::read::{Halt, Reader};
 use crate::{Acceptance, Content, Damage, Error, Event, Header, Kind, Record, Refusal, Summed, producers};
 
-pub(crate) use build::{Begun, Build, Done, vectors as vector_set};
+pub(crate) use build::{Begun, Build, Done, array, vectors as vector_set};
 use step::{State, Token};
 
 /// What is done while a file is read; the checking program tells it.
@@ -311,7 +311,9 @@ impl Decoder {
                 freq,
             }),
             Token::Collection { kind, mut content } => {
-                if let Done::Value(Value::Stream(stream)) = &mut content {
+                if let Done::Value(Value::Stream(stream)) = &mut content
+                    && note.is_some()
+                {
                     stream.producers = note;
                 }
                 Event::Key(Record { key: first, kind, content: content.into(), expire, idle, freq })

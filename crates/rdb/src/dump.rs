@@ -22,6 +22,9 @@ const FOOTER: usize = 10;
 /// for it. O(value).
 pub fn write(form: Form, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Result<(), TooNew> {
     let start = out.len();
+    // An array has one form, whoever is to read it.
+    let form =
+        if let Payload::Value(Value::Array(_)) = content { Form { version: Version::REDIS_8_8, ..form } } else { form };
     form.typed(out, content)?;
     seal(out, start, form.version_for(content));
     Ok(())
@@ -61,7 +64,7 @@ pub fn read<'a>(
     }
     let known = match kind {
         Kind::HASH_2 => true,
-        Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX => version.is_foreign(),
+        _ if kind.is_of_redis() => version.is_foreign(),
         _ => kind.is_common(),
     };
     if !known {

@@ -95,6 +95,10 @@ pub enum StreamDamage {
     Twice,
     /// Nobody owns a delivery.
     Unowned,
+    /// What was given back is not pending, or has an owner.
+    GivenBack,
+    /// Limits for producers that no command sets.
+    Producers,
 }
 
 impl fmt::Display for StreamDamage {
@@ -111,6 +115,8 @@ impl fmt::Display for StreamDamage {
             Self::Shared => "NACK already assigned to a different consumer",
             Self::Twice => "Duplicated consumer PEL entry loading a stream consumer group",
             Self::Unowned => "Stream CG PEL entry without consumer",
+            Self::GivenBack => "Stream NACKed entry is not an unowned entry of the group global PEL",
+            Self::Producers => "Stream IDMP duration or size out of range",
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The types of values and the opcodes of a file: one byte each.
 
 /// The type of a value, as the byte before its key says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Kind(pub u8);
 
 impl Kind {
@@ -37,6 +37,12 @@ impl Kind {
     pub const HASH_METADATA: Self = Self(24);
     /// Redis 7.4: a listpack of fields, values and expiries.
     pub const HASH_LISTPACK_EX: Self = Self(25);
+    /// Redis 8.6: with what producers have sent lately.
+    pub const STREAM_4: Self = Self(26);
+    /// Redis 8.8: with what consumers have given back, too.
+    pub const STREAM_5: Self = Self(27);
+    /// Redis 8.8.
+    pub const ARRAY: Self = Self(28);
 
     /// The name that the checking program prints, if the type is known.
     pub fn name(self) -> &'static str {
@@ -65,13 +71,21 @@ impl Kind {
             Self::HASH_2 => "hash-volatile-items",
             Self::HASH_METADATA => "hash-hashtable-md",
             Self::HASH_LISTPACK_EX => "hash-listpack-md",
+            Self::STREAM_4 => "stream-v4",
+            Self::STREAM_5 => "stream-v5",
+            Self::ARRAY => "array",
             _ => "unknown",
         }
     }
 
     /// Whether this is a stream of any version.
     pub fn is_stream(self) -> bool {
-        matches!(self, Self::STREAM | Self::STREAM_2 | Self::STREAM_3)
+        matches!(self, Self::STREAM | Self::STREAM_2 | Self::STREAM_3 | Self::STREAM_4 | Self::STREAM_5)
+    }
+
+    /// Whether it is one that we know of those that only Redis' own later versions hold.
+    pub(crate) fn is_of_redis(self) -> bool {
+        (Self::HASH_METADATA..=Self::ARRAY).contains(&self)
     }
 
     /// Whether files of version 11 may hold it.

@@ -1,6 +1,7 @@
 //! What a stream remembers of its producers, as a note in front of its record.
 //!
 //! No record of a stream that every server can read has room for it, and a note that a reader does not know is passed over.
+//! Only files for Redis 8.6 and later have it inside the record (`decode/build/stream.rs`).
 //!
 //! ```text
 //!   note `stream-producers`:   duration   most   added   duplicates

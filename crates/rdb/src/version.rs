@@ -3,7 +3,7 @@
 //! | versions | magic | written by |
 //! |---|---|---|
 //! | 1–11 | `REDIS` + 4 digits | Redis up to 7.2, Valkey up to 8, and us |
-//! | 12–79 | `REDIS` + 4 digits | Redis from 7.4 on: *foreign* |
+//! | 12–79 | `REDIS` + 4 digits | Redis from 7.4 on (*foreign*), and us where the data needs it |
 //! | 80– | `VALKEY` + 3 digits | Valkey 9 and later, and us where the data needs it |
 //!
 //! The magic decides before the version does: from 12 on both products gave the same numbers to different things.
@@ -23,6 +23,10 @@ impl Version {
     pub const ACTIVE_TIMES: Self = Self(11);
     /// The first of Redis that has hashes with expiring fields: 7.4.
     pub const REDIS_FIELD_EXPIRY: Self = Self(12);
+    /// The first whose streams have their producers.
+    pub const REDIS_8_6: Self = Self(13);
+    /// The first that has arrays, and streams with what was given back. No other holds all that a server of ours can have.
+    pub const REDIS_8_8: Self = Self(14);
     /// The first of Valkey that has them: 9.
     pub const FIELD_EXPIRY: Self = Self(80);
     /// The newest that is understood.
@@ -31,6 +35,11 @@ impl Version {
     /// Whether this is one of Redis' own later versions.
     pub fn is_foreign(self) -> bool {
         (12..=79).contains(&self.0)
+    }
+
+    /// Whether this is that version of Redis or a later one of Redis.
+    pub fn is_redis_since(self, first: Self) -> bool {
+        self.is_foreign() && self >= first
     }
 
     /// Whether this is later than all that is understood.

@@ -94,6 +94,10 @@ fn use_it(entry: &Entry<Value>) {
                 assert!(group.is_owned());
             }
         }
+        Value::Array(array) => {
+            let len = array.len();
+            assert_eq!(array.remove(0..=array.end() - 1), len);
+        }
         Value::VectorSet(set) => {
             let names: Vec<Vec<u8>> = set.places().map(|at| set.name(at).to_vec()).collect();
             let vector = Vector::new(&vec![1.0; set.dim()], set.quant()).unwrap();
@@ -177,6 +181,7 @@ fn corpus() -> Vec<Vec<u8>> {
     let quick = [&b"\x02"[..], &blob(ziplist), &blob(ziplist)].concat();
     let ex: Listpack = [&b"a"[..], b"1", b"0", b"b", b"2", b"33177117420000"].into_iter().collect();
     let ints: Intset = [1i64, 300, 70_000].into_iter().collect();
+    out.extend([common::STREAM_8_6, common::STREAM_8_8, common::ARRAY].map(Vec::from));
     out.extend([
         sealed(0, b"\x05hello"),
         sealed(0, b"\xc2\x01\x02\x03\x04"),

@@ -1,6 +1,8 @@
 //! What is written is what is read, for every type in every encoding, whole or in steps, in chunks of any size.
 
 mod common;
+#[path = "round_trip/redis_8.rs"]
+mod redis_8;
 
 use common::{Plain, entry, plain, plain_payload, read};
 use proptest::prelude::*;
@@ -216,7 +218,7 @@ proptest! {
                 let times = form.begin_hash(out, b"k", &meta, hash.len(), hash.earliest_expire()).unwrap();
                 hash.iter().for_each(|view| form.element(out, Element::Field(view), times));
             }
-            Value::Raw(_) | Value::Stream(_) | Value::VectorSet(_) => {}
+            _ => {}
         });
         let relaxed = Options { acceptance: Acceptance::Relaxed, ..Options::default() };
         let got = read(&bytes, 1000, relaxed).unwrap();

@@ -208,7 +208,7 @@ impl Link {
             send(out, &[b"REPLCONF", b"ip-address", ip]);
             replies += 1;
         }
-        send(out, &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2", b"capa", b"vector-sets"]);
+        send(out, &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2", b"capa", b"vector-sets", b"capa", b"arrays"]);
         send(out, &[b"REPLCONF", b"version", self.settings.version.as_bytes()]);
         if let Some(id) = &self.settings.node_id {
             send(out, &[b"REPLCONF", b"set-cluster-node-id", id]);

@@ -10,6 +10,7 @@
 //! formatting cuts it there; line ends in it are made spaces by the reply writer.
 
 pub mod acl;
+pub mod array;
 pub mod bitmap;
 pub mod client;
 pub mod cluster;

@@ -175,6 +175,53 @@ impl Extended {
         apart.is_some_and(|apart| !apart.negative && (apart.infinite || apart.significand != 0))
     }
 
+    /// An integer, exactly.
+    pub fn of_integer(value: i64) -> Self {
+        Self::round(value < 0, value.unsigned_abs().into(), 0, false)
+    }
+
+    /// The number without its fraction, if it lies between the least and the greatest integer.
+    pub fn truncated(self) -> Option<i64> {
+        if self.exceeds(Self::of_integer(i64::MAX)) || Self::of_integer(i64::MIN).exceeds(self) {
+            return None;
+        }
+        let whole = self.significand.unbounded_shr(self.exponent.unsigned_abs()).cast_signed();
+        Some(if self.negative { whole.wrapping_neg() } else { whole })
+    }
+
+    /// The text of C's `%.17Lg`: 17 significant digits, rounded, without zeros at the end; with an exponent where that is
+    /// below -4 or above 16.
+    pub fn to_significant(self) -> Vec<u8> {
+        const DIGITS: usize = 17;
+        let sign = if self.negative { "-" } else { "" };
+        if self.significand == 0 {
+            return [sign, if self.infinite { "inf" } else { "0" }].concat().into_bytes();
+        }
+        // All digits, exactly: 2^-k is 5^k / 10^k.
+        let mut long = Long::from(u128::from(self.significand));
+        match u32::try_from(self.exponent) {
+            Ok(bits) => long.shift_left(bits),
+            Err(_) => long.multiply_power_of_5(self.exponent.unsigned_abs()),
+        }
+        let exact = long.into_decimal();
+        let (kept, rest) = exact.split_at(exact.len().min(DIGITS));
+        let kept = kept.iter().fold(0, |high, digit| high * 10 + u64::from(digit - b'0'));
+        let up = match rest {
+            [b'5', zeros @ ..] if zeros.iter().all(|digit| *digit == b'0') => kept % 2 == 1,
+            _ => matches!(rest, [b'5'..=b'9', ..]),
+        };
+        let digits = (kept + u64::from(up)).to_string();
+        let power = (digits.len() + rest.len()) as i32 - 1 + self.exponent.min(0);
+        let (digits, point, suffix) = match power {
+            -4..0 => ("0".repeat(power.unsigned_abs() as usize) + &digits, 1, String::new()),
+            0..17 => (digits, power as usize + 1, String::new()),
+            _ => (digits, 1, format!("e{power:+03}")),
+        };
+        let (whole, fraction) = digits.split_at(point);
+        let fraction = fraction.trim_end_matches('0');
+        [sign, whole, if fraction.is_empty() { "" } else { "." }, fraction, &suffix].concat().into_bytes()
+    }
+
     /// The text for people: 17 digits after the point, rounded, then zeros at the end removed; never an exponent.
     pub fn to_text(self) -> Vec<u8> {
         if self.infinite {

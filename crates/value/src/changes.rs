@@ -143,7 +143,7 @@ macro_rules! with_table {
             Value::Set(set) => set.big().map(|$table| $action),
             Value::Hash(hash) => hash.big().map(|$table| $action),
             Value::Zset(zset) => zset.sorted().map(|$table| $action),
-            Value::Raw(_) | Value::List(_) | Value::Stream(_) | Value::VectorSet(_) => None,
+            _ => None,
         }
         .unwrap_or_default()
     };

@@ -15,12 +15,14 @@
 //!             hash    add(e) with e = mix(field), mix(value) from zero
 //!             stream  mix("ms.seq"), mix(field), mix(value) … in order; groups are left out
 //!             vectors add(e) with e = mix(element), mix(vector as files have it), mix(its length), mix(attributes) from zero
+//!             array   mix(element) or mix("(null)") for each index; where nearly all are empty: mix(index), mix(element)
 //!             add("!!expire!!") if the key expires
 //!   key:      from zero: mix(key), value
 //!   data set: from zero, per database in order: mix(number as u32 BE), then add(digest of each key)
 //! ```
 //!
 //! These are Valkey's definitions (its `debug.c`), so the digests compare across products. Vector sets it does not have.
+//! That of arrays gives what Redis 8.8 answers, but for the very sparse ones, where its time grows with the greatest index.
 
 use sha1::{Digest as _, Sha1};
 use structures::number;
@@ -44,6 +46,10 @@ const ZSET: u32 = 3;
 const HASH: u32 = 4;
 const STREAM: u32 = 6;
 const VECTOR_SET: u32 = 7;
+const ARRAY: u32 = 7;
+
+/// The empty indexes of an array count one by one while it has no more indexes than this for each element.
+const SPARSE: u64 = 1024;
 
 impl Digest {
     /// Adds data whose order does not matter.
@@ -106,6 +112,19 @@ impl Digest {
                         self.mix(&name.text());
                         self.mix(&value.text());
                     }
+                }
+            }
+            Value::Array(array) => {
+                self.type_code(ARRAY);
+                let (is_sparse, mut next) = (array.end() / SPARSE > array.len() as u64, 0);
+                for (index, item) in array.iter() {
+                    if is_sparse {
+                        self.mix(&index.to_be_bytes());
+                    } else {
+                        (next..index).for_each(|_| self.mix(b"(null)"));
+                    }
+                    self.mix(&item.text());
+                    next = index + 1;
                 }
             }
             Value::VectorSet(set) => {

@@ -1,4 +1,4 @@
-//! The types of the store with their encodings: string, list, set, hash, sorted set, stream, vector set.
+//! The types of the store with their encodings: string, list, set, hash, sorted set, stream, vector set, array.
 //!
 //! Question: how is a small collection a few bytes per element and a big one O(1) or O(log n), without the commands noticing
 //! which it is? Each type is one struct with one set of operations and several encodings inside, between which it converts
@@ -13,6 +13,7 @@
 //! | [`Zset`] | `listpack`, `skiplist` | the peer's name; it is a tree |
 //! | [`Stream`] | `stream` | blocks of entries |
 //! | [`VectorSet`] | `raw` | the peer's name; it is a graph |
+//! | [`Array`] | `sliced-array` | packed slices in order |
 //!
 //! What all types have in common:
 //!
@@ -27,6 +28,7 @@
 //! while it changes, [`Value::note_changes`] lets changes be taken back; [`digest`] computes what `DEBUG DIGEST` answers.
 #![forbid(unsafe_code)]
 
+pub mod array;
 mod big;
 mod bounds;
 mod changes;
@@ -45,6 +47,7 @@ pub mod zset;
 use structures::listpack::{self, Listpack};
 use structures::number;
 
+pub use self::array::Array;
 pub use self::bounds::{LexBound, ScoreBound};
 pub use self::hash::{Alive, FieldView, Hash, Met};
 pub use self::limits::Limits;
@@ -77,6 +80,8 @@ pub enum Value {
     Stream(Stream),
     /// A vector set.
     VectorSet(VectorSet),
+    /// An array.
+    Array(Array),
 }
 
 macro_rules! from {
@@ -88,9 +93,12 @@ macro_rules! from {
         }
     )*};
 }
-from!(Raw(RawString), List(List), Set(Set), Hash(Hash), Zset(Zset), Stream(Stream), VectorSet(VectorSet));
+from!(Raw(RawString), List(List), Set(Set), Hash(Hash), Zset(Zset), Stream(Stream), VectorSet(VectorSet), Array(Array));
 
 impl Value {
+    /// All that [`Value::type_name`] answers.
+    pub const TYPE_NAMES: [&str; 8] = ["string", "list", "set", "zset", "hash", "stream", "vectorset", "array"];
+
     /// The type's name, as TYPE answers it.
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -101,6 +109,7 @@ impl Value {
             Self::Zset(_) => "zset",
             Self::Stream(_) => "stream",
             Self::VectorSet(_) => "vectorset",
+            Self::Array(_) => "array",
         }
     }
 
@@ -114,6 +123,7 @@ impl Value {
             Self::Zset(zset) => zset.encoding(),
             Self::Stream(stream) => stream.encoding(),
             Self::VectorSet(set) => set.encoding(),
+            Self::Array(array) => array.encoding(),
         }
     }
 
@@ -127,6 +137,7 @@ impl Value {
             Self::Zset(zset) => zset.memory(samples),
             Self::Stream(stream) => stream.memory(samples),
             Self::VectorSet(set) => set.memory(samples),
+            Self::Array(array) => array.memory(samples),
         }
     }
 
@@ -140,6 +151,7 @@ impl Value {
             Self::Zset(zset) => zset.len(),
             Self::Stream(stream) => stream.len(),
             Self::VectorSet(set) => set.len(),
+            Self::Array(array) => array.len(),
         }
     }
 
@@ -152,7 +164,7 @@ impl Value {
     /// The listpack that holds all elements, if one does.
     pub fn listpack(&self) -> Option<&Listpack> {
         match self {
-            Self::Raw(_) | Self::Stream(_) | Self::VectorSet(_) => None,
+            Self::Raw(_) | Self::Stream(_) | Self::VectorSet(_) | Self::Array(_) => None,
             Self::List(list) => match list.storage() {
                 list::ListStorage::Listpack(pack) => Some(pack),
                 list::ListStorage::Quicklist(_) => None,
@@ -181,6 +193,7 @@ impl Value {
                     .for_each(|entry| f(entry.pairs().map(|(name, value)| name.len() + value.len()).sum()));
             }
             Self::VectorSet(set) => set.places().for_each(|at| f(set.name(at).len() + set.quant().bytes(set.dim()))),
+            Self::Array(array) => array.iter().for_each(|(_, item)| f(item.len())),
         }
     }
 
@@ -193,6 +206,7 @@ impl Value {
     pub fn write_effort(&self) -> usize {
         match self {
             Self::Stream(stream) => stream.write_effort(),
+            Self::Array(array) => array.len(),
             _ => self.free_effort(),
         }
     }
@@ -207,6 +221,7 @@ impl Value {
             Self::Zset(zset) => zset.free_effort(),
             Self::Stream(stream) => stream.free_effort(),
             Self::VectorSet(set) => set.free_effort(),
+            Self::Array(array) => array.free_effort(),
         }
     }
 }

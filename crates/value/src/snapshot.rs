@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Between the steps the value may be changed in any way. It must not be dropped: whoever deletes or overwrites it hands it to
-//! the snapshot whole. Lists, streams and vector sets are written from a clone, which shares their
+//! the snapshot whole. All other collections are written from a clone, which shares their
 //! nodes; so they need no such steps.
 //!
 //! `k` is 0 or 1: two snapshots may walk a value at once.
@@ -34,7 +34,7 @@ impl Value {
             Self::Set(set) => set.big().map(|big| big.begin_snapshot(k)).is_some(),
             Self::Hash(hash) => hash.big().map(|big| big.begin_snapshot(k)).is_some(),
             Self::Zset(zset) => zset.sorted().map(|sorted| sorted.begin_snapshot(k)).is_some(),
-            Self::Raw(_) | Self::List(_) | Self::Stream(_) | Self::VectorSet(_) => false,
+            _ => false,
         }
     }
 
@@ -49,7 +49,7 @@ impl Value {
             Self::Zset(zset) => zset
                 .sorted()?
                 .walk_snapshot(k, cursor, budget, |member| f(Element::Scored(member.bytes(), member.score()))),
-            Self::Raw(_) | Self::List(_) | Self::Stream(_) | Self::VectorSet(_) => None,
+            _ => None,
         }
     }
 
@@ -59,7 +59,7 @@ impl Value {
             Self::Set(set) => set.big().into_iter().for_each(|big| big.end_snapshot(k)),
             Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.end_snapshot(k)),
             Self::Zset(zset) => zset.sorted().into_iter().for_each(|sorted| sorted.end_snapshot(k)),
-            Self::Raw(_) | Self::List(_) | Self::Stream(_) | Self::VectorSet(_) => {}
+            _ => {}
         }
     }
 
@@ -69,7 +69,7 @@ impl Value {
             Self::Set(set) => set.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
             Self::Hash(hash) => hash.big().into_iter().for_each(|big| big.abandon_snapshot(k)),
             Self::Zset(zset) => zset.sorted().into_iter().for_each(|sorted| sorted.abandon_snapshot(k)),
-            Self::Raw(_) | Self::List(_) | Self::Stream(_) | Self::VectorSet(_) => {}
+            _ => {}
         }
     }
 }

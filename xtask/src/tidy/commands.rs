@@ -18,20 +18,8 @@ use std::path::{Path, PathBuf};
 
 const HOME: &str = "crates/commands/src";
 
-/// The types that the store has; rows of other groups are known and not yet served.
-const SERVED: &[Group] = &[
-    Group::Generic,
-    Group::String,
-    Group::Bitmap,
-    Group::List,
-    Group::Set,
-    Group::Hash,
-    Group::SortedSet,
-    Group::Stream,
-    Group::Hyperloglog,
-    Group::Geo,
-    Group::VectorSet,
-];
+/// The groups whose commands are not about values, even where they read or write.
+const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluster];
 
 /// Rows that read or write data and have no handler among the data commands: (name, reason).
 const ELSEWHERE: &[(&str, &str)] = &[("migrate", "speaks with another server, so `node` has it")];
@@ -91,7 +79,7 @@ fn specs(root: &Path, findings: &mut Vec<Finding>) -> BTreeMap<String, PathBuf> 
 }
 
 fn is_data(row: &Row) -> bool {
-    SERVED.contains(&row.group) && (row.has(Flags::WRITE) || row.has(Flags::READONLY))
+    !NOT_OF_VALUES.contains(&row.group) && (row.has(Flags::WRITE) || row.has(Flags::READONLY))
 }
 
 /// `object` of `object|encoding`.

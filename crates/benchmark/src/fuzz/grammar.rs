@@ -63,7 +63,8 @@ const DIRECTIVES: &[&str] = &[
 ];
 
 /// Types that keys are named after.
-const TYPES: &[&str] = &["string", "list", "set", "zset", "hash", "stream", "bitmap", "hll", "geo", "vectorset"];
+const TYPES: &[&str] =
+    &["string", "list", "set", "zset", "hash", "stream", "bitmap", "hll", "geo", "vectorset", "array"];
 
 /// Keys of each type.
 const KEYS: u32 = 5;
@@ -140,6 +141,7 @@ fn kind_of(group: Group) -> &'static str {
         Group::Hyperloglog => "hll",
         Group::Geo => "geo",
         Group::VectorSet => "vectorset",
+        Group::Array => "array",
         _ => "string",
     }
 }

@@ -151,7 +151,11 @@ pub(super) fn key_types(
             Some(index) => Some(index),
             None if name == "none" => None,
             None => {
-                types.push(Type::new(&name, None, "?"));
+                // What not all peers have gets a line only where it is found.
+                types.push(match &*name {
+                    "array" => Type::new(&name, Some("ARCOUNT"), "elements"),
+                    _ => Type::new(&name, None, "?"),
+                });
                 Some(types.len() - 1)
             }
         });

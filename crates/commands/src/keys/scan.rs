@@ -54,8 +54,6 @@ pub(crate) struct ScanOptions<'a> {
     pub(crate) slot: Option<u16>,
 }
 
-const TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash", "stream", "vectorset"];
-
 impl<'a> ScanOptions<'a> {
     /// Reads the arguments from `first` on.
     pub(crate) fn parse(args: &Args<'a>, first: usize, of: Scanned) -> Result<Self, Error> {
@@ -70,7 +68,7 @@ impl<'a> ScanOptions<'a> {
                 }
                 Some(next) if is(word, "MATCH") => options.pattern = Some(next).filter(|&p| p != b"*"),
                 Some(next) if is(word, "TYPE") && matches!(of, Scanned::Keyspace | Scanned::Cluster) => {
-                    let kind = TYPES.into_iter().find(|name| is(next, name));
+                    let kind = value::Value::TYPE_NAMES.into_iter().find(|name| is(next, name));
                     options.kind = Some(kind.ok_or_else(|| error::keys::unknown_type(next))?);
                 }
                 Some(next) if is(word, "SLOT") && of == Scanned::Cluster => {

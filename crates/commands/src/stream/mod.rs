@@ -182,6 +182,12 @@ impl Delivery {
 
     fn journal(&self, ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8]) {
         let Pending { id, time, count, .. } = self.pending;
+        if self.consumer.is_empty() && time == 0 {
+            ctx.space.holds_rare(key, keyspace::Rare::GIVEN_BACK);
+            if ctx.env.for_redis_8_8 {
+                return xnack::journal(ctx, key, group, self.pending);
+            }
+        }
         let (id, last_id) = (id.text(), self.last_id.text());
         let (time, count) = (number::int(time), number::unsigned(count));
         let head = [&b"XCLAIM"[..], key.bytes, group, &self.consumer, b"0", &id];

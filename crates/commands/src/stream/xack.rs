@@ -16,6 +16,7 @@ pub(super) fn xack(ctx: &mut Context<'_, '_>) -> Done {
         && let Some(stream) = ctx.space.edit::<Stream>(&key)?
         && heard(stream, args.at(2), id(args.at(3), 0)?, now)
     {
+        ctx.space.holds_rare(&key, keyspace::Rare::PRODUCERS);
         // Whoever follows us has to hear it, too.
         ctx.effects.dirty += 1;
     }

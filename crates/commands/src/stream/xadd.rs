@@ -6,6 +6,8 @@
 //! With IDMP a producer gives its message a name, and a message that it sends again is not added again: the answer is the ID that it
 //! got before. IDMPAUTO makes the name of the contents. What is journalled for that, and for words about deliveries, are the entry, the
 //! result of trimming, and the name.
+//!
+//! Redis journals a new message with its name and its ID, and a duplicate with `*`. What it has decided holds here, however late it is read.
 
 use command::context::{Context, Done};
 use command::effects::class;
@@ -83,7 +85,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
     if matches!(wish, Wish::This(StreamId::MIN)) {
         return Err(error::stream::XADD_ZERO_ID.into());
     }
-    if options.message.is_some() && !matches!(wish, Wish::Auto) {
+    if options.message.is_some() && !matches!(wish, Wish::Auto) && !ctx.env.obey {
         return Err(error::stream::IDMP_NEEDS_AUTO_ID.into());
     }
     let args = ctx.args;
@@ -107,7 +109,14 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
     };
     let (stream, id) = match ctx.space.edit::<Stream>(&key)? {
         Some(stream) => {
+            if message.is_some() && ctx.env.obey && matches!(wish, Wish::Auto) {
+                let producers = stream.producers_mut();
+                producers.duplicates = producers.duplicates.saturating_add(1);
+                ctx.reply.null();
+                return Ok(());
+            }
             if let Some((producer, name)) = message
+                && !ctx.env.obey
                 && let Some(id) = duplicate(stream, producer, name, now)
             {
                 answer_id(ctx.reply, id);

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use command::context::{Context, Done};
-use keyspace::Key;
+use keyspace::{Key, Rare};
 use resp::error;
 use structures::number;
 use value::stream::Told;
@@ -82,7 +82,16 @@ pub(super) fn note(stream: &mut Stream, (producer, name): (&[u8], &[u8]), id: St
 
 /// Journals what is to be remembered.
 pub(super) fn journal(ctx: &mut Context<'_, '_>, key: &Key<'_>, told: Told<'_>, id: StreamId) {
-    ctx.effects.rewrite(ctx.space.db, &[b"XACK", key.bytes, &told.text(), &id.text()]);
+    ctx.space.holds_rare(key, Rare::PRODUCERS);
+    let (db, key) = (ctx.space.db, key.bytes);
+    match told {
+        _ if !ctx.env.for_redis_8_8 => ctx.effects.rewrite(db, &[b"XACK", key, &told.text(), &id.text()]),
+        Told::Message(producer, name) => ctx.effects.rewrite(db, &[b"XIDMPRECORD", key, producer, name, &id.text()]),
+        Told::Limits => {
+            let [duration, most] = [id.ms, id.seq].map(number::unsigned);
+            ctx.effects.rewrite(db, &[b"XCFGSET", key, b"IDMP-DURATION", &duration, b"IDMP-MAXSIZE", &most]);
+        }
+    }
 }
 
 /// Takes in what was journalled so. True if it was that.

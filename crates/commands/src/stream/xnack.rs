@@ -12,6 +12,7 @@
 //! deleted has nothing to be delivered again: it is pending no longer.
 
 use command::context::{Context, Done};
+use keyspace::Key;
 use resp::error;
 use structures::number;
 use value::Stream;
@@ -62,7 +63,8 @@ pub(super) fn xnack(ctx: &mut Context<'_, '_>) -> Done {
     for id in ids {
         let (former, is_there) = (group.pending(id).copied(), log.get(id).is_some());
         match (former, is_there) {
-            (Some(pending), false) => {
+            // Redis keeps it pending, and who follows Redis has what it has.
+            (Some(pending), false) if !ctx.env.obey => {
                 deliveries.push(Delivery::of(group, pending));
                 group.forget(id);
                 continue;
@@ -92,4 +94,17 @@ pub(super) fn xnack(ctx: &mut Context<'_, '_>) -> Done {
     }
     ctx.reply.length(given_back);
     Ok(())
+}
+
+/// Journals what has become of a delivery that was given back, in the words of Redis 8.8.
+pub(super) fn journal(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], pending: Pending) {
+    let stream = ctx.space.edit::<Stream>(key).ok().flatten();
+    let is_pending = stream.and_then(|stream| stream.groups.get(group)?.pending(pending.id)).is_some();
+    let (db, id, count) = (ctx.space.db, pending.id.text(), number::unsigned(pending.count));
+    if is_pending {
+        ctx.effects
+            .rewrite(db, &[b"XNACK", key.bytes, group, b"FAIL", b"IDS", b"1", &id, b"RETRYCOUNT", &count, b"FORCE"]);
+    } else {
+        ctx.effects.rewrite(db, &[b"XACK", key.bytes, group, &id]);
+    }
 }

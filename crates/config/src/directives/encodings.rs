@@ -3,6 +3,8 @@
 use super::{INT_MAX, LONG_MAX, SIZE_MAX};
 use crate::kind::{int, memory};
 
+const OWN_SLICES: &str = "Slices of arrays have one form, which takes no memory for empty indexes.";
+
 section! {
     /// Limits of compact encodings.
     Encodings in encodings;
@@ -26,6 +28,12 @@ section! {
     zset_max_listpack_entries: u64 = 128 => "zset-max-listpack-entries" | "zset-max-ziplist-entries", int(0, LONG_MAX);
     /// Bytes of a member in a listpack.
     zset_max_listpack_value: u64 = 64 => "zset-max-listpack-value" | "zset-max-ziplist-value", memory(0, SIZE_MAX);
+    /// Indexes of a slice of an array.
+    array_slice_size: u32 = 4096 => "array-slice-size", int(256, 65536), accepted OWN_SLICES;
+    /// Elements beyond which a sparse slice becomes dense.
+    array_sparse_kmax: u32 = 10 => "array-sparse-kmax", int(0, 256), accepted OWN_SLICES;
+    /// Elements at which a dense slice becomes sparse.
+    array_sparse_kmin: u32 = 5 => "array-sparse-kmin", int(0, 256), accepted OWN_SLICES;
     /// Bytes of a sparse HyperLogLog.
     hll_sparse_max_bytes: u64 = 3000 => "hll-sparse-max-bytes", memory(0, SIZE_MAX);
     /// Bytes of a stream's node; 0 no limit.

@@ -28,6 +28,7 @@ choice! {
     RdbCompatibleWith {
         Valkey = "valkey",
         Redis = "redis",
+        Redis88 = "redis-8.8",
     }
 }
 
@@ -57,8 +58,8 @@ section! {
     rdb_version_check: RdbVersionCheck = RdbVersionCheck::Strict => "rdb-version-check", choice();
     /// What to do with data of modules and other types that this server does not hold.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();
-    /// Who is to read files with fields of hashes that expire: `valkey` (9 and later) or `redis` (7.4 and later). Without such
-    /// fields both read them. Holds for DUMP, too.
+    /// Who is to read files and DUMP's payloads where the products differ: `valkey` or `redis`. `redis-8.8` also says that
+    /// replicas know the streams of that version.
     rdb_compatible_with: RdbCompatibleWith = RdbCompatibleWith::Valkey => "rdb-compatible-with", choice();
     /// Name of the file, in `dir`.
     dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected];

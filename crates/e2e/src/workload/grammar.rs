@@ -107,6 +107,7 @@ fn fill(hole: &str, random: &mut SmallRng) -> Vec<u8> {
         "set" => key(b't', random),
         "zset" => key(b'z', random),
         "stream" => key(b'e', random),
+        "array" => format!("a:{}", random.random_range(0..KEYS)).into_bytes(),
         "vectors" => format!("v:{}", random.random_range(0..KEYS)).into_bytes(),
         // Their IDs are times, so they have keys of their own.
         "log" => format!("g:{}", random.random_range(0..KEYS)).into_bytes(),

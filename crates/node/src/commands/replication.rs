@@ -58,7 +58,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"eof" => announced.eof = true,
                 b"psync2" => announced.psync2 = true,
                 b"rdb-channel-repl" => announced.rdb_channel = true,
-                b"vector-sets" => announced.vector_sets = true,
+                b"vector-sets" => announced.knows |= keyspace::Rare::VECTOR_SETS,
+                b"arrays" => announced.knows |= keyspace::Rare::ARRAYS,
                 // Who knows more than we do finds out by what it is answered.
                 _ => {}
             },

@@ -21,6 +21,7 @@ use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use journal::watermark::Reached;
 use journal::{Hold, Journal, Reader, ReplOffset};
+use keyspace::Rare;
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
 use resp::encode;
@@ -288,7 +289,8 @@ impl Feeds {
 pub fn begin_sync(executor: &mut Executor<'_>) {
     let server = executor.server;
     let control = executor.control();
-    let waiting = readers(executor, waiting(server));
+    let rare = Rare::among(executor.lease.all_shards());
+    let waiting = readers(server, rare);
     if waiting.is_empty() {
         return;
     }
@@ -304,7 +306,7 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     }
     let streamed = is_streamed(&control, &waiting);
     let snapshot = &control.config.snapshot;
-    let written = Written::for_replica(&waiting[0].announced, executor.lease.all_shards());
+    let written = Written::for_replica(&control.config, &waiting[0].announced, rare);
     if written.lacks_times() {
         server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
     }
@@ -352,16 +354,15 @@ fn waiting(server: &Server) -> Vec<Arc<Replica>> {
     server.replication.replicas.lock().iter().filter(|r| needs_cut(r)).cloned().collect()
 }
 
-/// Those who can read what there is. The others are told in the log, and sent away.
-fn readers(executor: &mut Executor<'_>, mut waiting: Vec<Arc<Replica>>) -> Vec<Arc<Replica>> {
-    let server = executor.server;
-    let is_reader = |replica: &Arc<Replica>| replica.announced.reads_vector_sets();
-    if !waiting.iter().all(is_reader) && executor.lease.all_shards().any(|shard| shard.has_vector_sets()) {
-        for stranger in waiting.extract_if(.., |replica| !is_reader(replica)) {
-            server.host.log(LogLevel::Warning, &log_text::primary::without_vector_sets(&stranger.name()));
-            server.kill(&stranger.card);
-        }
-    }
+/// Those who wait and can read what there is. The others are told in the log, and sent away.
+fn readers(server: &Server, rare: Rare) -> Vec<Arc<Replica>> {
+    let mut waiting = waiting(server);
+    waiting.retain(|replica| {
+        let Some(lacked) = replica.announced.lacks(rare) else { return true };
+        server.host.log(LogLevel::Warning, &log_text::primary::without_type(&replica.name(), lacked));
+        server.kill(&replica.card);
+        false
+    });
     waiting
 }
 

@@ -4,6 +4,7 @@
 //! a [`Build`] and grows with each element that has come completely; the count is believed only as a reason to stop. Every
 //! element twice is damage, as with the peers: a listpack that became a table would lose one of them.
 
+pub(crate) mod array;
 mod skip;
 mod stream;
 pub(crate) mod vectors;
@@ -13,7 +14,7 @@ use structures::listpack::{self, Listpack};
 use structures::number;
 use structures::quicklist::Quicklist;
 use structures::ranked::Unranked;
-use value::{Change, End, Hash, Item, Limits, List, Set, Value, Zset};
+use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
 
 use super::step::module_name;
 use crate::old::{Corrupt, ziplist, zipmap};
@@ -85,6 +86,10 @@ pub(crate) enum Build {
         left: u64,
         list: Quicklist,
         kind: Kind,
+    },
+    Array {
+        left: u64,
+        array: Array,
     },
     Stream(Box<StreamBuild>),
     VectorSet(Box<VectorsBuild>),
@@ -161,6 +166,7 @@ impl Build {
             | Kind::HASH_LISTPACK
             | Kind::ZSET_LISTPACK
             | Kind::SET_LISTPACK => return Ok(Begun::Done(packed(kind, &reader.text()?, limits)?)),
+            Kind::ARRAY => Self::Array { left: reader.length()?, array: array::begin(reader)? },
             _ if kind.is_stream() => Self::Stream(Box::new(StreamBuild::new(kind, reader.length()?))),
             Kind::MODULE_2 => {
                 let id = reader.length()?;
@@ -185,6 +191,7 @@ impl Build {
             | Self::Zset { left, .. }
             | Self::Members { left, .. }
             | Self::Hash { left, .. }
+            | Self::Array { left, .. }
             | Self::Nodes { left, .. } => *left == 0,
             // A stream may be empty.
             Self::Stream(_) | Self::VectorSet(_) | Self::Module => false,
@@ -228,6 +235,7 @@ impl Build {
             | Self::Zset { left: 0, .. }
             | Self::Members { left: 0, .. }
             | Self::Hash { left: 0, .. }
+            | Self::Array { left: 0, .. }
             | Self::Nodes { left: 0, .. }
             | Self::Stream(_)
             | Self::VectorSet(_)
@@ -262,6 +270,10 @@ impl Build {
                 field(reader, hash, *expiry, limits, (first, second))?;
                 left
             }
+            Self::Array { left, array } => {
+                array::element(reader, array, first)?;
+                left
+            }
             Self::Nodes { left, list, kind } => {
                 node(reader, list, *kind, limits, first)?;
                 left
@@ -287,6 +299,7 @@ impl Build {
                 Value::Zset(zset)
             }
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
+            Self::Array { array, .. } => Value::Array(std::mem::take(array)),
             Self::Stream(_) | Self::VectorSet(_) | Self::Module => return Done::Empty,
         };
         non_empty(value)

@@ -236,7 +236,7 @@ impl Decoder {
         let known = match kind {
             _ if kind.is_common() => true,
             Kind::HASH_2 => self.is_valkey(),
-            Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX => {
+            _ if kind.is_of_redis() => {
                 self.header.is_some_and(|header| header.magic == Magic::Redis && header.version.is_foreign())
             }
             _ => false,

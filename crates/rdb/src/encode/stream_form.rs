@@ -4,10 +4,10 @@
 //! while it is written: see [`Form::stream`].
 
 use structures::listpack::Writer;
-use value::stream::{Group, Node};
+use value::stream::{Group, Node, Producers};
 use value::{Stream, StreamId};
 
-use super::{Form, Meta, length};
+use super::{Form, length};
 use crate::{Kind, Version};
 
 /// The flag of an entry that has the fields of its node.
@@ -20,34 +20,27 @@ const STEP: usize = 1024;
 pub type Pieces<'f> = &'f mut dyn FnMut(&mut Vec<u8>) -> bool;
 
 impl Form {
-    /// The newest type that the reader understands.
-    pub(super) fn stream_kind(self) -> Kind {
-        if self.version >= Version::ACTIVE_TIMES { Kind::STREAM_3 } else { Kind::STREAM_2 }
+    /// The oldest type that holds all of a stream, or the newest that the reader understands.
+    pub(super) fn stream_kind(self, stream: &Stream) -> Kind {
+        match self.version {
+            version if version.is_redis_since(Version::REDIS_8_8) && stream.has_nobody() => Kind::STREAM_5,
+            version if version.is_redis_since(Version::REDIS_8_6) && stream.producers.is_some() => Kind::STREAM_4,
+            version if version >= Version::ACTIVE_TIMES => Kind::STREAM_3,
+            _ => Kind::STREAM_2,
+        }
     }
 
-    /// Appends a key with a stream, in pieces. False if that was given up.
-    pub fn stream_record(
-        self,
-        out: &mut Vec<u8>,
-        key: &[u8],
-        meta: &Meta,
-        stream: &Stream,
-        pieces: Pieces<'_>,
-    ) -> bool {
-        self.note(out, stream);
-        self.head(out, key, meta, self.stream_kind());
-        self.stream(out, stream, pieces)
-    }
-
-    /// Appends what stands in front of the record, because no record has room for it.
-    pub(super) fn note(self, out: &mut Vec<u8>, stream: &Stream) {
-        if let Some(producers) = &stream.producers {
+    /// Appends what stands in front of a record that has no room for it.
+    pub(super) fn note(self, out: &mut Vec<u8>, kind: Kind, stream: &Stream) {
+        if kind < Kind::STREAM_4
+            && let Some(producers) = &stream.producers
+        {
             crate::producers::write(self, out, producers);
         }
     }
 
     /// Appends a stream, in pieces. False if that was given up.
-    pub(super) fn stream(self, out: &mut Vec<u8>, stream: &Stream, pieces: Pieces<'_>) -> bool {
+    pub(super) fn stream(self, out: &mut Vec<u8>, kind: Kind, stream: &Stream, pieces: Pieces<'_>) -> bool {
         let log = &stream.log;
         let mut pack = Writer::default();
         length(out, log.blocks() as u64);
@@ -64,10 +57,32 @@ impl Form {
         }
         length(out, log.added);
         length(out, stream.groups.len() as u64);
-        stream.groups.iter().all(|(name, group)| self.group(out, name, group, pieces))
+        stream.groups.iter().all(|(name, group)| self.group(out, kind, name, group, pieces))
+            && (kind < Kind::STREAM_4
+                || self.producers(out, stream.producers.as_deref().unwrap_or(&Producers::default()), pieces))
     }
 
-    fn group(self, out: &mut Vec<u8>, name: &[u8], group: &Group, pieces: Pieces<'_>) -> bool {
+    fn producers(self, out: &mut Vec<u8>, producers: &Producers, pieces: Pieces<'_>) -> bool {
+        for number in [producers.duration.into(), producers.most.into(), producers.len() as u64] {
+            length(out, number);
+        }
+        for (producer, messages) in producers.iter() {
+            self.text(out, producer);
+            length(out, messages.len() as u64);
+            for (name, entry) in messages {
+                self.text(out, name);
+                id(out, entry);
+            }
+            if !pieces(out) {
+                return false;
+            }
+        }
+        length(out, producers.added);
+        length(out, producers.duplicates);
+        true
+    }
+
+    fn group(self, out: &mut Vec<u8>, kind: Kind, name: &[u8], group: &Group, pieces: Pieces<'_>) -> bool {
         self.text(out, name);
         id(out, group.last_id);
         // What is not known is -1.
@@ -81,11 +96,12 @@ impl Form {
                 return false;
             }
         }
-        length(out, group.consumer_count() as u64);
-        for (_, consumer) in group.consumers() {
+        let consumers = || group.consumers().filter(|(_, consumer)| kind < Kind::STREAM_5 || !consumer.is_nobody());
+        length(out, consumers().count() as u64);
+        for (_, consumer) in consumers() {
             self.text(out, consumer.name());
             out.extend_from_slice(&consumer.seen.to_le_bytes());
-            if self.stream_kind() == Kind::STREAM_3 {
+            if kind >= Kind::STREAM_3 {
                 out.extend_from_slice(&consumer.active.to_le_bytes());
             }
             length(out, consumer.pending() as u64);
@@ -95,6 +111,11 @@ impl Form {
                     return false;
                 }
             }
+        }
+        if kind >= Kind::STREAM_5 {
+            let given_back = group.given_back_in_order();
+            length(out, given_back.len() as u64);
+            given_back.iter().for_each(|pending| out.extend_from_slice(&pending.id.to_bytes()));
         }
         pieces(out)
     }

@@ -7,7 +7,8 @@
 //! | set: intset, listpack, table | `SET_INTSET`, `SET_LISTPACK` verbatim, `SET` |
 //! | sorted set: listpack, tree | `ZSET_LISTPACK` verbatim, `ZSET_2` |
 //! | hash: listpack, table | `HASH_LISTPACK` verbatim, `HASH` |
-//! | stream | `STREAM_3`, for readers before Redis 7.2 `STREAM_2` |
+//! | stream | `STREAM_3`, for readers before Redis 7.2 `STREAM_2`; for Redis 8.6 and 8.8 `STREAM_4` and `STREAM_5` where it needs them |
+//! | array | `ARRAY` of Redis 8.8 |
 //! | vector set | `MODULE_2` of Redis 8's own module |
 //! | hash with fields that expire | `HASH_2` for Valkey 9, `HASH_METADATA` for Redis 7.4 and later, as [`Form::version`] says |
 //!
@@ -22,10 +23,10 @@ use value::list::ListStorage;
 use value::set::SetStorage;
 use value::{Element, FieldView, Hash, Item, List, Set, Value, Zset};
 
-use super::{Form, Meta, compressed, length};
+use super::{Form, Meta, Pieces, compressed, length};
 use crate::{Kind, Version};
 
-/// Fields with an expiry cannot be written in the version that the reader understands.
+/// An array, or fields with an expiry, cannot be written in the version that the reader understands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooNew;
 
@@ -77,11 +78,7 @@ fn has_times(content: Payload<'_, Value>) -> bool {
 impl Form {
     /// The version that a value needs where Valkey is to read it.
     pub fn needed(content: Payload<'_, Value>) -> Version {
-        match content {
-            _ if has_times(content) => Version::FIELD_EXPIRY,
-            Payload::Value(Value::Stream(_)) => Version::ACTIVE_TIMES,
-            _ => Version::COMMON,
-        }
+        Self { version: Version::NEWEST, ..Self::COMMON }.version_for(content)
     }
 
     /// The oldest version in which this form can write a value.
@@ -89,7 +86,12 @@ impl Form {
         match content {
             _ if has_times(content) && self.version.is_foreign() => Version::REDIS_FIELD_EXPIRY,
             _ if has_times(content) => Version::FIELD_EXPIRY,
-            Payload::Value(Value::Stream(_)) => self.version.min(Version::ACTIVE_TIMES),
+            Payload::Value(Value::Stream(stream)) => match self.stream_kind(stream) {
+                Kind::STREAM_5 => Version::REDIS_8_8,
+                Kind::STREAM_4 => Version::REDIS_8_6,
+                _ => self.version.min(Version::ACTIVE_TIMES),
+            },
+            Payload::Value(Value::Array(_)) => Version::REDIS_8_8,
             _ => Version::COMMON,
         }
     }
@@ -107,7 +109,9 @@ impl Form {
                 FieldTimes::None if hash.listpack().is_some_and(Listpack::is_portable) => Kind::HASH_LISTPACK,
                 times => times.kind(),
             },
-            Payload::Value(Value::Stream(_)) => self.stream_kind(),
+            Payload::Value(Value::Stream(stream)) => self.stream_kind(stream),
+            Payload::Value(Value::Array(_)) if self.version.is_redis_since(Version::REDIS_8_8) => Kind::ARRAY,
+            Payload::Value(Value::Array(_)) => return Err(TooNew),
             Payload::Value(Value::VectorSet(_)) => Kind::MODULE_2,
         })
     }
@@ -125,24 +129,36 @@ impl Form {
     /// Appends a key with its whole value. Nothing is appended if the value cannot be written. O(value).
     #[inline]
     pub fn record(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, content: Payload<'_, Value>) -> Result<(), TooNew> {
+        self.record_in_pieces(out, key, meta, content, &mut |_| true).map(drop)
+    }
+
+    /// The same, in pieces where the type can be written so. False if that was given up.
+    #[inline]
+    pub fn record_in_pieces(
+        self,
+        out: &mut Vec<u8>,
+        key: &[u8],
+        meta: &Meta,
+        content: Payload<'_, Value>,
+        pieces: Pieces<'_>,
+    ) -> Result<bool, TooNew> {
         let kind = self.kind(content)?;
         if let Payload::Value(Value::Stream(stream)) = content {
-            self.note(out, stream);
+            self.note(out, kind, stream);
         }
         self.head(out, key, meta, kind);
-        self.content(out, kind, content);
-        Ok(())
+        Ok(self.content(out, kind, content, pieces))
     }
 
     /// Appends the type of a value and the value, as DUMP has them. O(value).
     pub fn typed(self, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Result<(), TooNew> {
         let kind = self.kind(content)?;
         out.push(kind.0);
-        self.content(out, kind, content);
+        self.content(out, kind, content, &mut |_| true);
         Ok(())
     }
 
-    fn content(self, out: &mut Vec<u8>, kind: Kind, content: Payload<'_, Value>) {
+    fn content(self, out: &mut Vec<u8>, kind: Kind, content: Payload<'_, Value>, pieces: Pieces<'_>) -> bool {
         match content {
             Payload::Int(value) => Self::integer(out, value),
             Payload::Bytes { bytes, .. } => self.text(out, bytes),
@@ -151,13 +167,11 @@ impl Form {
             Payload::Value(Value::Set(set)) => self.set(out, set),
             Payload::Value(Value::Zset(zset)) => self.zset(out, zset),
             Payload::Value(Value::Hash(hash)) => self.hash(out, kind, hash),
-            Payload::Value(Value::Stream(stream)) => {
-                self.stream(out, stream, &mut |_| true);
-            }
-            Payload::Value(Value::VectorSet(set)) => {
-                self.vectors(out, set, &mut |_| true);
-            }
+            Payload::Value(Value::Stream(stream)) => return self.stream(out, kind, stream, pieces),
+            Payload::Value(Value::VectorSet(set)) => return self.vectors(out, set, pieces),
+            Payload::Value(Value::Array(array)) => return self.array(out, array, pieces),
         }
+        true
     }
 
     fn list(self, out: &mut Vec<u8>, list: &List) {

@@ -5,24 +5,10 @@
 use value::VectorSet;
 use value::vectors::Quant;
 
-use super::{Form, Meta, Pieces, length};
-use crate::Kind;
+use super::{Form, Pieces, length};
 use crate::decode::vector_set::{END, HAS_ATTRIBUTES, HAS_MATRIX, MODULE, NODE_FORM, NUMBER, TEXT};
 
 impl Form {
-    /// Appends a key with a vector set, in pieces. False if that was given up.
-    pub fn vectors_record(
-        self,
-        out: &mut Vec<u8>,
-        key: &[u8],
-        meta: &Meta,
-        set: &VectorSet,
-        pieces: Pieces<'_>,
-    ) -> bool {
-        self.head(out, key, meta, Kind::MODULE_2);
-        self.vectors(out, set, pieces)
-    }
-
     /// Appends a vector set, in pieces. False if that was given up.
     pub(super) fn vectors(self, out: &mut Vec<u8>, set: &VectorSet, pieces: Pieces<'_>) -> bool {
         let quant = match set.quant() {

@@ -10,6 +10,11 @@ use rdb::{Content, Decoder, Error, Event, Summed};
 use structures::entry::{Entry, Payload};
 use value::{Item, Stream, StreamId, Value, VectorSet};
 
+/// Payloads of Redis 8.6 and 8.8; `round_trip/redis_8.rs` tells what is in them.
+pub const STREAM_8_6: &[u8] = include_bytes!("../../../../fuzz/seeds/restore/stream_8_6");
+pub const STREAM_8_8: &[u8] = include_bytes!("../../../../fuzz/seeds/restore/stream_8_8");
+pub const ARRAY: &[u8] = include_bytes!("../../../../fuzz/seeds/restore/array");
+
 /// A value without its encoding.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Plain {
@@ -22,6 +27,8 @@ pub enum Plain {
     Stream(String),
     /// Elements with all that is known of them, their neighbours too.
     VectorSet(String),
+    /// The cursor and the elements.
+    Array(u64, Vec<(u64, Vec<u8>)>),
     Nothing(u64),
 }
 
@@ -41,6 +48,9 @@ pub fn plain_value(value: &Value) -> Plain {
         }
         Value::Zset(zset) => Plain::Zset(zset.iter().map(|(member, score)| (member.to_vec(), score)).collect()),
         Value::Stream(stream) => Plain::Stream(plain_stream(stream)),
+        Value::Array(array) => {
+            Plain::Array(array.cursor(), array.iter().map(|(index, item)| (index, text(item))).collect())
+        }
         Value::VectorSet(set) => Plain::VectorSet(plain_vectors(set)),
         Value::Hash(hash) => {
             Plain::Hash(hash.iter().map(|view| (view.field.to_vec(), (view.value.to_vec(), view.expire))).collect())

@@ -314,6 +314,28 @@ impl Group {
         self.consumer_mut(owner).owned.insert(id)
     }
 
+    /// Makes such a delivery the latest that was given back; false if there is none without an owner.
+    pub fn give_back(&mut self, id: StreamId) -> bool {
+        let Some(&Pending { count, owner: UNOWNED, .. }) = self.pending(id) else { return false };
+        let nobody = self.nobody();
+        self.give(id, nobody);
+        self.assign(Pending::new(id, 0, count, nobody));
+        true
+    }
+
+    /// Who owns what was given back, if anything ever was.
+    pub fn find_nobody(&self) -> Option<&Consumer> {
+        self.find(b"").map(|owner| self.consumer(owner)).filter(|consumer| consumer.is_nobody())
+    }
+
+    /// What was given back, in the order in which it is delivered again.
+    pub fn given_back_in_order(&self) -> Vec<&Pending> {
+        let ids = self.find_nobody().into_iter().flat_map(|nobody| nobody.owned.iter());
+        let mut all: Vec<&Pending> = ids.filter_map(|id| self.pending(*id)).collect();
+        all.sort_by_key(|pending| pending.turn);
+        all
+    }
+
     /// Whether each delivery has got its owner.
     pub fn is_owned(&self) -> bool {
         self.pending.len() == self.consumers.iter().flatten().map(Consumer::pending).sum()

@@ -101,6 +101,11 @@ impl Stream {
         Arc::make_mut(self.producers.get_or_insert_default())
     }
 
+    /// Whether something was given back in one of its groups, so that *nobody* is among the consumers.
+    pub fn has_nobody(&self) -> bool {
+        self.groups.values().any(|group| group.find_nobody().is_some())
+    }
+
     /// The allocations to free, roughly: what decides about lazy freeing.
     pub fn free_effort(&self) -> usize {
         let group = |group: &Group| 1 + group.consumer_count() + group.pending_count() / 128;

@@ -6,13 +6,16 @@
 //!   groups:  name   last ID   [v2: entries read]
 //!            pending:   ID (16 bytes)   delivery time (8 bytes)   delivery count
 //!            consumers: name   seen time   [v3: active time]   their pending IDs (16 bytes each)
+//!            [v5: the pending IDs that were given back, in that order (16 bytes each)]
+//!   [v4: duration   most   producers: name   messages: name   ID
+//!        messages ever added   duplicates]
 //! ```
 //!
 //! What would not hold in a stream that commands have made is damage: IDs out of order, counts that are wrong, a delivery
 //! without an owner or with two.
 
 use structures::listpack::{self, Listpack};
-use value::stream::{Group, Log, Owner, Pair};
+use value::stream::{Group, Log, Owner, Pair, Producers};
 use value::{Item, Stream, StreamId, Value};
 
 use super::Done;
@@ -32,6 +35,8 @@ pub(crate) struct StreamBuild {
     stream: Stream,
     /// The group that is being read.
     group: (Box<[u8]>, Group),
+    /// The producer that is being read.
+    producer: Vec<u8>,
 }
 
 /// What comes next, and how much of it.
@@ -43,12 +48,15 @@ enum Place {
     Pending { groups: u64, left: u64 },
     Consumers { groups: u64, left: u64 },
     Owned { groups: u64, consumers: u64, owner: Owner, left: u64 },
+    GivenBack { groups: u64, left: u64 },
+    Producers(u64),
+    Messages { producers: u64, left: u64 },
     End,
 }
 
 impl StreamBuild {
     pub(super) fn new(kind: Kind, nodes: u64) -> Self {
-        Self { kind, at: Place::Nodes(nodes), stream: Stream::new(), group: Default::default() }
+        Self { kind, at: Place::Nodes(nodes), stream: Stream::new(), group: Default::default(), producer: Vec::new() }
     }
 
     /// Reads up to `most` parts; the stream, when there are no more.
@@ -71,7 +79,7 @@ impl StreamBuild {
 
     /// Reads one part and answers where that leads. Nothing changes before the part has come whole.
     fn part(&mut self, reader: &mut Reader<'_>) -> Step<Place> {
-        let (is_first, has_active) = (self.kind == Kind::STREAM, self.kind == Kind::STREAM_3);
+        let (is_first, has_active) = (self.kind == Kind::STREAM, self.kind >= Kind::STREAM_3);
         let check = |good: bool, damage| if good { Ok(()) } else { Err(Damage::Stream(damage)) };
         Ok(match self.at {
             Place::Nodes(0) => Place::About,
@@ -101,7 +109,13 @@ impl StreamBuild {
                 log.seal();
                 Place::Groups(groups)
             }
-            Place::Groups(0) => Place::End,
+            Place::Groups(0) if self.kind < Kind::STREAM_4 => Place::End,
+            Place::Groups(0) => {
+                let (duration, most, producers) = (reader.length()?, reader.length()?, reader.length()?);
+                check((1..=86_400).contains(&duration) && (1..=10_000).contains(&most), StreamDamage::Producers)?;
+                self.stream.producers_mut().limit(duration as u32, most as u32);
+                Place::Producers(producers)
+            }
             Place::Groups(left) => {
                 let (name, last_id) = (reader.text()?, id(reader)?);
                 let read = match is_first {
@@ -122,6 +136,13 @@ impl StreamBuild {
                 Place::Pending { groups, left: left - 1 }
             }
             Place::Consumers { groups, left: 0 } => {
+                Place::GivenBack { groups, left: if self.kind >= Kind::STREAM_5 { reader.length()? } else { 0 } }
+            }
+            Place::GivenBack { groups, left: left @ 1.. } => {
+                check(self.group.1.give_back(raw_id(reader)?), StreamDamage::GivenBack)?;
+                Place::GivenBack { groups, left: left - 1 }
+            }
+            Place::GivenBack { groups, left: 0 } => {
                 let (name, group) = std::mem::take(&mut self.group);
                 check(group.is_owned(), StreamDamage::Unowned)?;
                 self.stream.groups.insert(name, group);
@@ -149,6 +170,32 @@ impl StreamBuild {
                 };
                 check(group.give(id, owner), wrong)?;
                 Place::Owned { groups, consumers, owner, left: left - 1 }
+            }
+            Place::Producers(0) => {
+                let (counts, producers) = ((reader.length()?, reader.length()?), self.stream.producers_mut());
+                (producers.added, producers.duplicates) = counts;
+                // Redis writes all this for every stream. One that has never used it stays one that older servers can read.
+                let usual = Producers::default();
+                if producers.is_empty()
+                    && counts == (0, 0)
+                    && (producers.duration, producers.most) == (usual.duration, usual.most)
+                {
+                    self.stream.producers = None;
+                }
+                Place::End
+            }
+            Place::Producers(left) => {
+                let (name, messages) = (reader.text()?, reader.length()?);
+                self.producer.clear();
+                name.append_to(&mut self.producer)?;
+                Place::Messages { producers: left - 1, left: messages }
+            }
+            Place::Messages { producers, left: 0 } => Place::Producers(producers),
+            Place::Messages { producers, left } => {
+                let (name, id) = (reader.text()?, id(reader)?);
+                // All are remembered: whose time is over goes with the next message.
+                self.stream.producers_mut().note(&self.producer, name.bytes(&mut Vec::new())?, id, 0);
+                Place::Messages { producers, left: left - 1 }
             }
             Place::End => Place::End,
         })

@@ -1,0 +1,141 @@
+//! What Redis 8.8 has added to files and links: arrays, the producers of streams, and deliveries that were given back.
+
+use e2e::dataset::wait_until_equal;
+use e2e::{Program, Server, absent, dataset, wait};
+
+/// A file of Redis 8.8.0, behind a byte for the fuzzer; `rdb/tests/round_trip/redis_8.rs` tells what is in it.
+const SEED: &[u8] = include_bytes!("../../../fuzz/seeds/rdb/redis_8_8");
+
+fn saved_header(server: &Server) -> String {
+    server.connect().expect("SAVE", "OK");
+    String::from_utf8_lossy(&std::fs::read(server.file("dump.rdb")).unwrap()[..9]).into_owned()
+}
+
+fn run_all(server: &Server, lines: &[&str]) {
+    let mut client = server.connect();
+    lines.iter().for_each(|line| assert!(!client.run(line).is_error(), "{line}"));
+}
+
+/// Makes an array that is written in pieces, a ring, and a stream with all that is new, under names with this ending.
+fn fill(server: &Server, n: u8) {
+    let lines = [
+        format!("ARSET long{n} 65000{}", " element 7".repeat(1000)),
+        format!("ARRING ring{n} 3 a b 1.5 d"),
+        format!("XADD s{n} 33177117420000-0 f v"),
+        format!("XCFGSET s{n} IDMP-MAXSIZE 7"),
+        format!("XADD s{n} IDMP p m * f v"),
+        format!("XGROUP CREATE s{n} g 0"),
+        format!("XNACK s{n} g FATAL IDS 1 33177117420000-0 FORCE"),
+    ];
+    run_all(server, &lines.each_ref().map(String::as_str));
+}
+
+/// What no digest tells of these.
+fn check(server: &Server, n: u8) {
+    let mut client = server.connect();
+    client.expect(&format!("ARNEXT ring{n}"), "(integer) 1");
+    client.expect(&format!("XADD s{n} IDMP p m * f v"), "\"33177117420000-1\"");
+    client.expect(&format!("XINFO CONSUMERS s{n} g"), "(empty array)");
+    assert!(client.run(&format!("XPENDING s{n} g - + 9")).to_string().ends_with(&i64::MAX.to_string()));
+}
+
+fn copy_and_stream_arrive(primary: &Server, replica: &Server) {
+    primary.run("CONFIG SET repl-diskless-sync-delay 0");
+    fill(primary, 1);
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    replica.wait_for_info("master_link_status", "up");
+    fill(primary, 2);
+    wait::until("the end of the stream", || replica.run("XPENDING s2 g").to_string().starts_with("1) (integer) 1"));
+    wait_until_equal(primary, replica);
+    replica.run("REPLICAOF NO ONE");
+    (1..=2).for_each(|n| check(replica, n));
+}
+
+#[test]
+fn replicas_and_rewritten_logs_have_all() {
+    for (preamble, with) in [("yes", "redis-8.8"), ("no", "valkey")] {
+        let mut primary =
+            Server::start(&["--appendonly", "yes", "--aof-use-rdb-preamble", preamble, "--rdb-compatible-with", with]);
+        let replica = Server::start(&[]);
+        copy_and_stream_arrive(&primary, &replica);
+        run_all(&primary, &["BGREWRITEAOF"]);
+        primary.wait_for_log("Background AOF rewrite finished successfully");
+        primary.kill_and_restart();
+        dataset::assert_equal(&primary, &replica);
+        check(&primary, 2);
+    }
+}
+
+#[test]
+fn redis_follows_and_is_followed() {
+    let Some(program) = Program::redis_8() else { return absent("no Redis 8 is at hand") };
+    let redis = Server::start_program(&program, &[]);
+    if redis.run("ARLEN a").is_error() {
+        return absent("no Redis 8.8 is at hand");
+    }
+    let ours = Server::start(&["--rdb-compatible-with", "redis-8.8"]);
+    copy_and_stream_arrive(&ours, &redis);
+    redis.run("FLUSHALL");
+    copy_and_stream_arrive(&redis, &ours);
+}
+
+#[test]
+fn a_file_has_the_oldest_version_that_holds_its_data() {
+    let server = Server::start(&["--rdb-compatible-with", "redis"]);
+    for (line, header) in [
+        ("XADD s 1-1 f v", "REDIS0011"),
+        ("ARSET s 0 wrong-type", "REDIS0011"),
+        ("HSETEX h EX 1000 FIELDS 1 f v", "REDIS0012"),
+        ("XADD s IDMP p m * f v", "REDIS0013"),
+        ("XGROUP CREATE s g 0", "REDIS0013"),
+        ("XNACK s g FAIL IDS 1 1-1 FORCE", "REDIS0014"),
+        ("CONFIG SET rdb-compatible-with valkey", "VALKEY080"),
+        ("ARSET a 0 x", "REDIS0014"),
+    ] {
+        server.run(line);
+        assert_eq!(saved_header(&server), header, "{line}");
+    }
+}
+
+#[test]
+fn its_file_opens_and_needs_its_version_only_for_what_is_new() {
+    let mut server = Server::prepare(&Program::ours(), &["--rdb-compatible-with", "redis"]);
+    std::fs::write(server.file("dump.rdb"), &SEED[1..]).unwrap();
+    server.boot();
+    server.connect().expect("XADD s IDMP p m * f v", "\"33177117420000-1\"");
+    assert_eq!(saved_header(&server), "REDIS0014");
+    run_all(&server, &["DEL a s", "SAVE"]);
+    server.kill_and_restart();
+    assert_eq!(saved_header(&server), "REDIS0011");
+}
+
+/// The commands are as Redis 8.8.0 journals them. The time of the first name is long over, that of the second is not.
+#[test]
+fn its_log_decides_what_was_a_duplicate() {
+    let mut log = String::new();
+    for line in [
+        "XADD s IDMP p old 5-0 f v",
+        "XADD s IDMP p old * f v",
+        "XADD s IDMP p new 33177117420000-0 f v",
+        "XADD s IDMP p new 33177117420000-1 f v",
+    ] {
+        log += &format!("*{}\r\n", line.split(' ').count());
+        log.extend(line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
+    }
+    let mut server = Server::prepare(&Program::ours(), &["--appendonly", "yes"]);
+    std::fs::write(server.file("appendonly.aof"), log).unwrap();
+    server.boot();
+    server.connect().expect("XLEN s", "(integer) 3");
+    server.connect().expect("XADD s IDMP p new * f v", "\"33177117420000-1\"");
+}
+
+#[test]
+fn who_does_not_know_arrays_gets_no_copy_of_them() {
+    let primary = Server::start(&[]);
+    primary.run("ARSET a 0 x");
+    let mut replica = std::net::TcpStream::connect(primary.address()).unwrap();
+    let hello =
+        format!("REPLCONF listening-port {} capa vector-sets\r\nPSYNC ? -1\r\n", replica.local_addr().unwrap().port());
+    std::io::Write::write_all(&mut replica, hello.as_bytes()).unwrap();
+    primary.wait_for_log("does not say that it knows arrays");
+}

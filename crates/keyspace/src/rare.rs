@@ -1,0 +1,77 @@
+//! What a database may hold that not every reader of a snapshot knows.
+//!
+//! The version of a file stands at its beginning, so it must be known before the keys are walked. Each database therefore remembers
+//! what has ever come into it. Nothing is counted when a key goes: the answer may name too much, never too little.
+
+use std::ops::{BitOr, BitOrAssign};
+
+use value::Value;
+
+use crate::Shard;
+
+/// A set of such things.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rare(u8);
+
+impl Rare {
+    /// Only what everybody knows.
+    pub const NONE: Self = Self(0);
+    /// Fields of hashes with a time. These are known exactly.
+    pub const FIELD_TIMES: Self = Self(1);
+    /// Streams.
+    pub const STREAMS: Self = Self(1 << 1);
+    /// Streams that remember their producers.
+    pub const PRODUCERS: Self = Self(1 << 2);
+    /// Streams with deliveries that were given back.
+    pub const GIVEN_BACK: Self = Self(1 << 3);
+    /// Vector sets.
+    pub const VECTOR_SETS: Self = Self(1 << 4);
+    /// Arrays.
+    pub const ARRAYS: Self = Self(1 << 5);
+
+    /// What may be in these shards.
+    pub fn among<'s>(shards: impl Iterator<Item = &'s mut Shard>) -> Self {
+        let mut all = Self::NONE;
+        for shard in shards {
+            all |= Self::FIELD_TIMES.when(shard.has_times());
+            shard.dbs.iter().for_each(|(_, db)| all |= db.rare.when(!db.is_empty()));
+        }
+        all
+    }
+
+    /// Whether any of these is in the set.
+    pub fn has(self, any: Self) -> bool {
+        self.0 & any.0 != 0
+    }
+
+    pub(crate) fn of(value: &Value) -> Self {
+        match value {
+            Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_) => Self::NONE,
+            Value::Stream(stream) => {
+                Self::STREAMS
+                    | Self::PRODUCERS.when(stream.producers.is_some())
+                    | Self::GIVEN_BACK.when(stream.has_nobody())
+            }
+            Value::VectorSet(_) => Self::VECTOR_SETS,
+            Value::Array(_) => Self::ARRAYS,
+        }
+    }
+
+    fn when(self, condition: bool) -> Self {
+        if condition { self } else { Self::NONE }
+    }
+}
+
+impl BitOr for Rare {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl BitOrAssign for Rare {
+    fn bitor_assign(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+}

@@ -1,0 +1,26 @@
+//! How an array is written. The layout stands on the page of `decode/build/array.rs`.
+//!
+//! Every element is written as a string: Redis finds its own form for it while it reads, and small integers are shorter so.
+
+use value::Array;
+
+use super::{Form, Pieces, length};
+use crate::decode::array::STRING;
+
+impl Form {
+    /// Appends an array, in pieces. False if that was given up.
+    pub(super) fn array(self, out: &mut Vec<u8>, array: &Array, pieces: Pieces<'_>) -> bool {
+        length(out, array.len() as u64);
+        let inserted = array.cursor().checked_sub(1);
+        length(out, u64::from(inserted.is_some()));
+        if let Some(index) = inserted {
+            length(out, index);
+        }
+        array.iter().all(|(index, item)| {
+            length(out, index);
+            length(out, STRING);
+            self.item(out, item);
+            pieces(out)
+        })
+    }
+}
