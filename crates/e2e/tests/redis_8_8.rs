@@ -19,7 +19,7 @@ fn run_all(server: &Server, lines: &[&str]) {
 /// Makes an array that is written in pieces, a ring, and a stream with all that is new, under names with this ending.
 fn fill(server: &Server, n: u8) {
     let lines = [
-        format!("ARSET long{n} 65000{}", " element 7".repeat(1000)),
+        format!("ARSET long{n} 5{}", " element 7".repeat(1000)),
         format!("ARRING ring{n} 3 a b 1.5 d"),
         format!("XADD s{n} 33177117420000-0 f v"),
         format!("XCFGSET s{n} IDMP-MAXSIZE 7"),
@@ -133,9 +133,8 @@ fn its_log_decides_what_was_a_duplicate() {
 fn who_does_not_know_arrays_gets_no_copy_of_them() {
     let primary = Server::start(&[]);
     primary.run("ARSET a 0 x");
-    let mut replica = std::net::TcpStream::connect(primary.address()).unwrap();
-    let hello =
-        format!("REPLCONF listening-port {} capa vector-sets\r\nPSYNC ? -1\r\n", replica.local_addr().unwrap().port());
-    std::io::Write::write_all(&mut replica, hello.as_bytes()).unwrap();
+    let mut replica = primary.connect();
+    replica.expect(&format!("REPLCONF listening-port {} capa vector-sets", primary.port()), "OK");
+    replica.send(&["PSYNC", "?", "-1"]).unwrap();
     primary.wait_for_log("does not say that it knows arrays");
 }

@@ -4,7 +4,7 @@
 use command::context::Context;
 use command::effects::class;
 use keyspace::Key;
-use resp::args::Args;
+use resp::args::{Args, OwnedArgs};
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::number;
@@ -27,6 +27,19 @@ pub(super) fn named<'a>(args: &Args<'a>, at: usize, width: usize) -> Result<Args
     let fields = args.from(at + 2);
     let fits = usize::try_from(count).is_ok_and(|count| count > 0 && count.checked_mul(width) == Some(fields.len()));
     if fits { Ok(fields) } else { Err(error::hash::NUMFIELDS) }
+}
+
+/// The arguments with all options in front of FIELDS, if some stand behind the fields. Redis 8.6 takes them there, and journals them so.
+pub(super) fn reordered(args: &Args<'_>, first: usize, width: usize) -> Option<OwnedArgs> {
+    const OPTIONS: [&str; 12] =
+        ["EX", "PX", "EXAT", "PXAT", "KEEPTTL", "PERSIST", "FNX", "FXX", "NX", "XX", "GT", "LT"];
+    let place = find(args, first).ok()?;
+    let count = usize::try_from(number::parse_i64(args.at(place + 1))?).ok()?;
+    let end = count.checked_mul(width)?.checked_add(place + 2)?;
+    args.get(end).filter(|word| OPTIONS.iter().any(|option| is(word, option)))?;
+    let mut words: Vec<&[u8]> = args.iter().collect();
+    words[place..].rotate_left(end - place);
+    Some(OwnedArgs::from_slices(&words))
 }
 
 /// The fields of a command that has no optional words.

@@ -35,9 +35,11 @@ pub(super) fn hpexpireat(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
-    let place = fields::find(&ctx.args, 3)?;
-    let conditions = Conditions::parse(ctx.args.from(3).iter().take(place - 3))?;
-    let named = fields::named(&ctx.args, place, 1)?;
+    let reordered = fields::reordered(&ctx.args, 3, 1);
+    let args = reordered.as_ref().map_or(ctx.args, |owned| owned.as_args());
+    let place = fields::find(&args, 3)?;
+    let conditions = Conditions::parse(args.from(3).iter().take(place - 3))?;
+    let named = fields::named(&args, place, 1)?;
     let at = Time { unit, amount: ctx.args.at(2) }.from(0, ctx)?;
     let (key, moment, ends) = (ctx.key(1), ctx.space.moment(), expired_already(ctx, at));
     let Some(hash) = ctx.space.edit::<Hash>(&key)? else {

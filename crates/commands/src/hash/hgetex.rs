@@ -14,9 +14,11 @@ use crate::options::expired_already;
 use crate::string::options::{Lifetime, Options, Verb};
 
 pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
-    let place = fields::find(&ctx.args, 2)?;
-    let options = Options::parse_within(&ctx.args, 2..place, Verb::Hgetex)?;
-    let named = fields::named(&ctx.args, place, 1)?;
+    let reordered = fields::reordered(&ctx.args, 2, 1);
+    let args = reordered.as_ref().map_or(ctx.args, |owned| owned.as_args());
+    let place = fields::find(&args, 2)?;
+    let options = Options::parse_within(&args, 2..place, Verb::Hgetex)?;
+    let named = fields::named(&args, place, 1)?;
     let (key, moment) = (ctx.key(1), ctx.space.moment());
     let there = ctx.space.read::<Hash>(&key)?.is_some();
     let until = match options.lifetime {

@@ -16,9 +16,11 @@ use crate::options::expired_already;
 use crate::string::options::{Condition, Lifetime, Options, Verb};
 
 pub(super) fn hsetex(ctx: &mut Context<'_, '_>) -> Done {
-    let place = fields::find(&ctx.args, 2)?;
-    let options = Options::parse_within(&ctx.args, 2..place, Verb::Hsetex)?;
-    let pairs = fields::named(&ctx.args, place, 2)?;
+    let reordered = fields::reordered(&ctx.args, 2, 2);
+    let args = reordered.as_ref().map_or(ctx.args, |owned| owned.as_args());
+    let place = fields::find(&args, 2)?;
+    let options = Options::parse_within(&args, 2..place, Verb::Hsetex)?;
+    let pairs = fields::named(&args, place, 2)?;
     let (key, moment) = (ctx.key(1), ctx.space.moment());
     let holds = |condition: Condition<'_>, there: bool| match condition {
         Condition::Present => there,

@@ -15,7 +15,7 @@ fn index() -> impl Strategy<Value = u64> {
 fn element() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         4 => prop::collection::vec(any::<u8>(), 0..12),
-        4 => (any::<i64>(), 0..64).prop_map(|(n, by)| (n >> by).to_string().into_bytes()),
+        4 => (any::<i64>(), 0..64u32).prop_map(|(n, by)| (n >> by).to_string().into_bytes()),
         1 => prop::sample::select(vec![100, 2000, 4096, 4097, 70_000]).prop_map(|len| vec![b'x'; len]),
     ]
 }
@@ -28,7 +28,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(15), failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn an_array_is_a_sorted_map(steps in prop::collection::vec((0..10, index(), index(), 0..200u64, element()), 1..80)) {
+    fn an_array_is_a_sorted_map(steps in prop::collection::vec((0..10u8, index(), index(), 0..200u64, element()), 1..80)) {
         let (mut array, mut model) = (Array::new(), BTreeMap::new());
         let mut copies = Vec::new();
         for (what, at, other, width, element) in steps {
