@@ -58,7 +58,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"eof" => announced.eof = true,
                 b"psync2" => announced.psync2 = true,
                 b"rdb-channel-repl" => announced.rdb_channel = true,
-                b"vector-sets" => announced.vector_sets = true,
+                b"vector-sets" => announced.knows |= keyspace::Rare::VECTOR_SETS,
+                b"arrays" => announced.knows |= keyspace::Rare::ARRAYS,
                 // Who knows more than we do finds out by what it is answered.
                 _ => {}
             },
@@ -86,8 +87,6 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             _ => return Err(error::replication::unknown_replconf(args.at(i))),
         }
     }
-    announced.backup_version =
-        announced.rdb_only.then(|| crate::control::rdb_with_times(&call.executor.control().config));
     server.replication.announced.lock().insert(call.client.id(), announced);
     call.client.out.ok();
     Ok(())
