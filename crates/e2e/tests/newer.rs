@@ -21,8 +21,8 @@ fn a_replica_without_a_command_ends_with_the_same_data() {
         theirs.wait_for_info("master_link_status", "up");
         let mut client = ours.connect();
         client.pipeline(&foundation()).unwrap();
-        // Vectors have no other words.
-        let has_words = |name: &str| !name.starts_with('V');
+        // Vectors and arrays have no other words.
+        let has_words = |name: &str| !name.starts_with('V') && !name.starts_with("AR");
         let of_ours =
             |seed| Workload::strict(seed, |name| has_words(name) && knows(&ours, name)).only(|form| !form.blocks());
         let (mut newer, mut any) = (of_ours(seed).only(|form| !common.contains(form.text)), of_ours(seed));
