@@ -76,11 +76,15 @@ impl Target for Making<'_> {
         self.functions.len() as u32 - 1
     }
 
-    fn frozen_global(&self, name: Value) -> Option<Value> {
+    fn frozen_global(&self, name: Value, at_top: bool) -> Option<Value> {
         if self.image.is_open {
             return None;
         }
-        Some(self.image.global_at(name)).filter(|value| !value.is_nil())
+        let value = self.image.global_at(name);
+        match self.image.at_top {
+            Some((library, other)) if at_top && value.as_table() == Some(library) => Some(Value::table(other)),
+            _ => Some(value).filter(|value| !value.is_nil()),
+        }
     }
 
     fn frozen_field(&self, table: Value, key: Value) -> Option<Value> {

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use lua::{Constant, Globals, Image, Native, Run};
 
-use crate::server_table::{self, COMMON, DEBUGGING, LOG, REGISTER};
+use crate::server_table::{self, COMMON, DEBUGGING, LOG, NO_REGISTER, REGISTER};
 
 /// What the server calls itself towards scripts.
 #[derive(Clone, Copy, Debug)]
@@ -68,11 +68,14 @@ impl Engine {
 
         let mut functions = Image::new(Globals::Frozen, &[]);
         functions.add_functions("", &[("pcall", server_table::pcall)]);
-        add_server(&mut functions, product, &[COMMON, LOG, REGISTER]);
+        add_server(&mut functions, SERVER, product, &[COMMON, LOG, NO_REGISTER]);
+        // A library may keep the table that it is loaded with. On the peers that is not the one which its functions see.
+        add_server(&mut functions, "loading", product, &[COMMON, LOG, REGISTER]);
+        functions.replace_at_top(SERVER, "loading");
 
         let mut loading = Image::new(Globals::Frozen, &[]);
         loading.hide_globals();
-        add_server(&mut loading, product, &[LOG, REGISTER]);
+        add_server(&mut loading, SERVER, product, &[LOG, REGISTER]);
         loading.forbid_unknown(SERVER);
         Engine { scripts, open: OnceLock::new(), versions, functions, loading, random: Random::default() }
     }
@@ -94,27 +97,27 @@ impl Engine {
 fn for_scripts(product: &Product<'_>) -> Image {
     let mut image = Image::new(Globals::Frozen, &["KEYS", "ARGV"]);
     image.add_functions("", &[("pcall", server_table::pcall)]);
-    add_server(&mut image, product, &[COMMON, LOG, DEBUGGING]);
+    add_server(&mut image, SERVER, product, &[COMMON, LOG, DEBUGGING]);
     image
 }
 
-fn add_server(image: &mut Image, product: &Product<'_>, functions: &[&[(&str, Native)]]) {
+fn add_server(image: &mut Image, table: &str, product: &Product<'_>, functions: &[&[(&str, Native)]]) {
     for functions in functions {
-        image.add_functions(SERVER, functions);
+        image.add_functions(table, functions);
         if functions.iter().any(|(name, _)| *name == "set_repl") {
             for (name, flags) in server_table::REPL_FLAGS {
-                image.add_constant(SERVER, name, Constant::Number(flags));
+                image.add_constant(table, name, Constant::Number(flags));
             }
         }
     }
     for (name, level) in server_table::LOG_LEVELS {
-        image.add_constant(SERVER, name, Constant::Number(level));
+        image.add_constant(table, name, Constant::Number(level));
     }
     for (name, version) in [("REDIS_VERSION", product.redis_version), ("VALKEY_VERSION", product.valkey_version)] {
-        image.add_constant(SERVER, name, Constant::Text(version));
-        image.add_constant(SERVER, &format!("{name}_NUM"), Constant::Number(version_number(version)));
+        image.add_constant(table, name, Constant::Text(version));
+        image.add_constant(table, &format!("{name}_NUM"), Constant::Number(version_number(version)));
     }
-    image.add_constant(SERVER, "SERVER_NAME", Constant::Text(product.server_name));
+    image.add_constant(table, "SERVER_NAME", Constant::Text(product.server_name));
     image.add_alias("redis", SERVER);
 }
 

@@ -32,6 +32,11 @@ pub fn register(run: &mut Run<'_>, arguments: Arguments, registered: &mut Vec<Re
     }
 }
 
+/// The library has been loaded, and one of its functions wants to register another.
+pub fn too_late(run: &mut Run<'_>) -> Thrown {
+    throw(run, &text::refused(text::NOT_LOADING))
+}
+
 fn by_position(run: &mut Run<'_>, name: Value, callback: Value) -> Result<Registered, &'static str> {
     let name = text_of(run, name).ok_or(text::FIRST)?;
     if !callback.is_function() {

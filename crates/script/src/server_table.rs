@@ -19,6 +19,7 @@ pub const ACL_CHECK: u32 = 5;
 pub const REGISTER_FUNCTION: u32 = 6;
 pub const BREAKPOINT: u32 = 7;
 pub const DEBUG: u32 = 8;
+pub const REGISTER_IN_FUNCTION: u32 = 9;
 
 pub const COMMON: &[(&str, Native)] = &[
     ("call", |run, arguments| run.ask(CALL, arguments)),
@@ -36,6 +37,10 @@ pub const LOG: &[(&str, Native)] = &[("log", |run, arguments| run.ask(WRITE_LOG,
 
 pub const REGISTER: &[(&str, Native)] =
     &[("register_function", |run, arguments| run.ask(REGISTER_FUNCTION, arguments))];
+
+/// The same as functions see it: absent, unless their library calls them while it is loaded.
+pub const NO_REGISTER: &[(&str, Native)] =
+    &[("register_function", |run, arguments| run.ask(REGISTER_IN_FUNCTION, arguments))];
 
 /// Only scripts have these. Without a debugger the first two do nothing; `replicate_commands` has been the rule for long.
 pub const DEBUGGING: &[(&str, Native)] = &[

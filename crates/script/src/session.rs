@@ -66,6 +66,7 @@ impl lua::Host for Session<'_> {
             }
             _ => match &mut self.registered {
                 Some(registered) => register::register(run, arguments, registered),
+                None if request == table::REGISTER_FUNCTION => Err(register::too_late(run)),
                 None => Err(run.throw_text("attempt to call field 'register_function' (a nil value)")),
             },
         }
