@@ -81,6 +81,8 @@ pub struct Env {
     pub limits: Limits,
     /// Longest string, in bytes (`proto-max-bulk-len`).
     pub max_string: usize,
+    /// `stream-idmp-duration` and `stream-idmp-maxsize`.
+    pub idmp_limits: (u32, u32),
     /// Enabled keyspace events, as bits of [`class`].
     pub notify: u32,
     /// Number of databases.
@@ -120,6 +122,7 @@ impl Default for Env {
         Env {
             limits: Limits::default(),
             max_string: 512 << 20,
+            idmp_limits: (100, 100),
             notify: 0,
             databases: 16,
             cluster: false,
@@ -141,6 +144,12 @@ impl Default for Env {
 }
 
 impl Env {
+    /// Whether events of hashes are to name their fields.
+    #[inline]
+    pub fn tells_fields(&self) -> bool {
+        self.notify & class::SUBKEYS != 0 && self.notify & class::HASH != 0
+    }
+
     /// What the keyspace has to note for these events.
     pub fn wanted(&self) -> Wanted {
         Wanted { new: self.notify & class::NEW != 0, misses: self.notify & class::KEY_MISS != 0 }
@@ -210,13 +219,51 @@ impl<'a> Context<'a, '_> {
         self.awaken(key);
     }
 
+    /// Counts changes of which neither watchers nor subscribers are told: those of a stream's groups and producers.
+    pub fn changed_quietly(&mut self, key: &Key<'_>, by: u64) {
+        if by > 0 {
+            self.effects.dirty += by;
+            self.space.date_change(key);
+        }
+    }
+
     /// Records a keyspace event without a change of its own.
     pub fn notify(&mut self, key: &Key<'_>, class: u32, event: &'static str) {
         self.gather_notes();
         if self.env.notify & class != 0 {
             let db = self.space.db;
-            self.effects.events.push(Event { class, name: event, db, key: key.bytes.into() });
+            self.effects.events.push(Event::new(class, event, db, key.bytes.into()));
         }
+    }
+
+    /// Names the fields that the event of a hash is about which has just been recorded.
+    #[inline]
+    pub fn name_fields(&mut self, fields: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+        if self.env.tells_fields()
+            && let Some(event) = self.effects.events.last_mut()
+        {
+            event.fields.extend(fields.into_iter().map(|field| field.as_ref().to_vec()));
+        }
+    }
+
+    /// Lets `store` put a whole value under a key. If it takes the place of another, the events `overwritten` and `type_changed`
+    /// follow those that `store` records.
+    #[inline]
+    pub fn overwrite(&mut self, key: &Key<'_>, store: impl FnOnce(&mut Self)) {
+        let is_told = self.env.notify & (class::OVERWRITTEN | class::TYPE_CHANGED) != 0;
+        let former = if is_told { self.type_of(key) } else { None };
+        store(self);
+        if former.is_some() {
+            self.notify(key, class::OVERWRITTEN, "overwritten");
+            if former != self.type_of(key) {
+                self.notify(key, class::TYPE_CHANGED, "type_changed");
+            }
+        }
+    }
+
+    #[cold]
+    fn type_of(&self, key: &Key<'_>) -> Option<&'static str> {
+        self.space.glance(key).map(|view| view.type_name())
     }
 
     /// Makes events of what the keyspace has noted since the last one: keys that are new, keys that were missed.
@@ -226,7 +273,7 @@ impl<'a> Context<'a, '_> {
                 Note::New => (class::NEW, "new"),
                 Note::Miss => (class::KEY_MISS, "keymiss"),
             };
-            self.effects.events.push(Event { class, name, db, key });
+            self.effects.events.push(Event::new(class, name, db, key));
         }
     }
 
@@ -288,10 +335,10 @@ impl<'a> Context<'a, '_> {
 
     /// Stores an argument as a string. A long one is not copied.
     pub fn store_string(&mut self, key: &Key<'_>, argument: &[u8], expiry: Expiry) {
-        match self.args.share(argument) {
-            Some(shared) => self.space.set_shared(key, shared, expiry),
-            None => self.space.set_string(key, argument, expiry),
-        }
+        self.overwrite(key, |ctx| match ctx.args.share(argument) {
+            Some(shared) => ctx.space.set_shared(key, shared, expiry),
+            None => ctx.space.set_string(key, argument, expiry),
+        });
     }
 
     /// Answers the string under a key, or null. A long one is not copied.

@@ -21,6 +21,8 @@ use resp::reply::Reply;
 
 use crate::row::Row;
 
+mod channels;
+
 /// Classes of keyspace events, with the bits of `notify-keyspace-events`.
 pub mod class {
     /// `K`: events go to `__keyspace@<db>__` channels.
@@ -51,6 +53,20 @@ pub mod class {
     pub const MODULE: u32 = 1 << 12;
     /// `n`
     pub const NEW: u32 = 1 << 13;
+    /// `o`: a value took the place of another.
+    pub const OVERWRITTEN: u32 = 1 << 16;
+    /// `c`: one of another type did.
+    pub const TYPE_CHANGED: u32 = 1 << 17;
+    /// `S`: fields are told on the key's channel.
+    pub const SUBKEYSPACE: u32 = 1 << 18;
+    /// `T`: on the event's.
+    pub const SUBKEYEVENT: u32 = 1 << 19;
+    /// `I`: on a channel for each field.
+    pub const SUBKEYSPACE_ITEM: u32 = 1 << 20;
+    /// `V`: on that of event and key.
+    pub const SUBKEYSPACE_EVENT: u32 = 1 << 21;
+    /// All channels that name fields.
+    pub const SUBKEYS: u32 = SUBKEYSPACE | SUBKEYEVENT | SUBKEYSPACE_ITEM | SUBKEYSPACE_EVENT;
 }
 
 /// What takes the command's place in the journal.
@@ -76,6 +92,15 @@ pub struct Event {
     pub db: DbIndex,
     /// The key.
     pub key: Box<[u8]>,
+    /// The fields of a hash that it is about, if they are wanted.
+    pub fields: Vec<Vec<u8>>,
+}
+
+impl Event {
+    /// An event about a whole key.
+    pub fn new(class: u32, name: &'static str, db: DbIndex, key: Box<[u8]>) -> Self {
+        Event { class, name, db, key, fields: Vec::new() }
+    }
 }
 
 /// A reply that is worked out when the unit has given its shards back: by a command that reads, and has taken along what it needs.

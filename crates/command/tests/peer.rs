@@ -206,7 +206,7 @@ fn collect(infos: &Value, lines: &mut BTreeSet<String>) {
 const OWN: [&str; 1] = ["cluster|aside"];
 
 /// Releases of Redis whose commands and options Valkey does not have. No release of Valkey has one of these numbers.
-const OF_REDIS: [&str; 7] = ["8.2.0", "8.4.0", "8.6.0", "8.6.1", "8.6.2", "8.8.0", "8.10.0"];
+const OF_REDIS: [&str; 8] = ["8.2.0", "8.4.0", "8.6.0", "8.6.1", "8.6.2", "8.8.0", "8.10.0", "8.12.0"];
 
 /// Whether a command is one that Valkey does not have.
 fn is_of_redis(row: &Row) -> bool {
@@ -274,7 +274,16 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
         unexplained.is_empty(),
         "Redis has these, and docs/compatibility.md does not say why we have not: {unexplained:?}"
     );
-    let listed: BTreeSet<String> = documented("rows of Redis 8.0").iter().flat_map(|line| names(line[0])).collect();
+    let info = text(&peer.ask(&["INFO", "server"]));
+    let is_release = |release: &str| info.contains(&format!("redis_version:{release}."));
+    let Some(release) = ["8.0", "8.8"].into_iter().find(|release| is_release(release)) else {
+        return println!("the rows of this release of Redis are not listed: not compared");
+    };
+    let listed: BTreeSet<String> = documented("rows of Redis")
+        .iter()
+        .filter(|line| line[1].contains(release))
+        .flat_map(|line| names(line[0]))
+        .collect();
     let otherwise: BTreeSet<String> = differ.into_iter().filter(|name| !absent(name)).collect();
     let differences: Vec<_> = listed.symmetric_difference(&otherwise).collect();
     assert!(differences.is_empty(), "the list in docs/compatibility.md and Redis do not agree about {differences:?}");

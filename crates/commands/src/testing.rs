@@ -28,7 +28,7 @@
 
 use command::binding::Class;
 use command::context::{Block, Context, Env, Random, Stop};
-use command::effects::{Effects, Propagate};
+use command::effects::{Effects, Propagate, class};
 use command::registry::{Lookup, Mode, Registry};
 use command::row::Row;
 use e2e::words;
@@ -84,7 +84,7 @@ impl Keyspace {
     }
 
     fn of(map: ShardMap) -> Self {
-        let env = Env { notify: u32::MAX, ..Env::default() };
+        let env = Env { notify: !(class::OVERWRITTEN | class::TYPE_CHANGED), ..Env::default() };
         Keyspace {
             shards: (0..map.shards()).map(|_| Shard::new(usize::from(env.databases), map)).collect(),
             map,

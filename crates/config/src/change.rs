@@ -75,12 +75,12 @@ pub fn is_sensitive(name: &[u8]) -> bool {
 pub fn set(config: &Config, pairs: &[(&[u8], &[u8])], origin: Origin) -> Result<Update, SetError> {
     let mut update = Update { config: config.clone(), changed: Vec::new() };
     let mut found: Vec<(&'static Directive, &'static str)> = Vec::with_capacity(pairs.len());
-    for (name, _) in pairs {
+    for (name, value) in pairs {
         let refuse = |reason| Err(SetError::Refused(Refusal::Argument { name: name.to_vec(), reason }));
         let Some(directive) = directives::find(name) else {
             return Err(SetError::Refused(Refusal::Unknown { name: name.to_vec() }));
         };
-        if directive.flags.immutable {
+        if directive.flags.immutable && !(directive.flags.restatable && directive.show(config) == *value) {
             return refuse(reason::IMMUTABLE);
         }
         if directive.flags.protected && !config.security.enable_protected_configs.allows(origin.local) {

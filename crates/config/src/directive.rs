@@ -39,6 +39,8 @@ pub struct Directive {
 pub struct Flags {
     /// Set at start only.
     pub immutable: bool,
+    /// Though immutable, it may be set to the value that it has: tools that set all they have got pass over only the peers' immutable ones.
+    pub restatable: bool,
     /// Its value must not reach logs, `MONITOR` and the command log.
     pub sensitive: bool,
     /// Shown by `CONFIG GET` only when named exactly.
@@ -55,6 +57,7 @@ impl Flags {
     pub(crate) const fn none() -> Flags {
         Flags {
             immutable: false,
+            restatable: false,
             sensitive: false,
             hidden: false,
             protected: false,
@@ -64,6 +67,9 @@ impl Flags {
     }
     pub(crate) const fn immutable(self) -> Flags {
         Flags { immutable: true, ..self }
+    }
+    pub(crate) const fn restatable(self) -> Flags {
+        Flags { restatable: true, ..self }
     }
     pub(crate) const fn sensitive(self) -> Flags {
         Flags { sensitive: true, ..self }

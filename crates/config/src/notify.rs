@@ -1,10 +1,11 @@
 //! Which keyspace events are published: the letters of `notify-keyspace-events`.
 //!
 //! A letter is a bit. `K` and `E` choose the channels (`__keyspace@<db>__:<key>`, `__keyevent@<db>__:<event>`),
-//! the others choose classes of events; without `K` or `E` nothing is sent. `A` stands for all classes but
-//! `m` (misses) and `n` (new keys), which would make every failed read and every first write a message.
+//! `S`, `T`, `I` and `V` those that name the fields of hashes; without a channel nothing is sent. The others choose classes of events. `A`
+//! stands for all classes but `m` (misses), `n` (new keys), `o` (overwritten ones) and `c` (changes of type), which would make a further
+//! message of most commands.
 //!
-//! The peers do not show `n` beside `A` and so forget it in `CONFIG REWRITE`; we show it.
+//! The peers do not show `n`, `o` and `c` beside `A` and so forget them in `CONFIG REWRITE`; we show them.
 
 use std::ops::{BitOr, BitOrAssign};
 
@@ -50,7 +51,7 @@ impl Notify {
     pub const MODULE: Notify = Notify(class::MODULE);
     /// `n`: a key was created.
     pub const NEW: Notify = Notify(class::NEW);
-    /// `A`: every class but misses and new keys.
+    /// `A`: every class but `m`, `n`, `o` and `c`.
     pub const ALL: Notify = Notify(
         Notify::GENERIC.0
             | Notify::STRING.0
@@ -64,8 +65,8 @@ impl Notify {
             | Notify::MODULE.0,
     );
 
-    /// Letters in the order in which they are shown; `m` comes last.
-    const LETTERS: [(u8, Notify); 14] = [
+    /// Letters in the order in which they are shown.
+    const LETTERS: &[(u8, Notify)] = &[
         (b'g', Notify::GENERIC),
         (b'$', Notify::STRING),
         (b'l', Notify::LIST),
@@ -77,9 +78,15 @@ impl Notify {
         (b't', Notify::STREAM),
         (b'd', Notify::MODULE),
         (b'n', Notify::NEW),
+        (b'o', Notify(class::OVERWRITTEN)),
+        (b'c', Notify(class::TYPE_CHANGED)),
         (b'K', Notify::KEYSPACE),
         (b'E', Notify::KEYEVENT),
         (b'm', Notify::KEY_MISS),
+        (b'S', Notify(class::SUBKEYSPACE)),
+        (b'T', Notify(class::SUBKEYEVENT)),
+        (b'I', Notify(class::SUBKEYSPACE_ITEM)),
+        (b'V', Notify(class::SUBKEYSPACE_EVENT)),
     ];
 
     /// The set that `letters` name in any order, or `None` when one of them is none of ours.
@@ -116,7 +123,7 @@ impl Notify {
     /// Whether an event of class `class` is to be published at all. One AND and one compare each.
     #[inline]
     pub const fn wants(self, class: Notify) -> bool {
-        self.0 & class.0 != 0 && self.0 & (Notify::KEYSPACE.0 | Notify::KEYEVENT.0) != 0
+        self.0 & class.0 != 0 && self.0 & (Notify::KEYSPACE.0 | Notify::KEYEVENT.0 | class::SUBKEYS) != 0
     }
 
     #[inline]
@@ -158,6 +165,7 @@ mod tests {
     #[test]
     fn new_keys_are_shown_beside_all() {
         assert_eq!(Notify::parse(b"AKEnm").unwrap().letters(), "AnKEm");
+        assert_eq!(Notify::parse(b"VITSconmEKA").unwrap().letters(), "AnocKEmSTIV");
     }
 
     #[test]

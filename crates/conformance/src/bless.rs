@@ -47,7 +47,8 @@ fn expectation(step: &Step, outcome: &Outcome) -> Vec<String> {
     let Some(seen) = &outcome.seen else { return lines };
     for (word, expected, got) in [("effects", &step.effects, &seen.effects), ("events", &step.events, &seen.events)] {
         let Some(expected) = expected else { continue };
-        let list = if same_list(expected, got) { expected } else { got };
+        let stays = same_list(expected, got) || word == "effects" && !outcome.effects_count;
+        let list = if stays { expected } else { got };
         match list.is_empty() {
             true => lines.push(format!("{word}: (none)")),
             false => lines.extend(list.iter().map(|item| format!("{word}: {item}"))),

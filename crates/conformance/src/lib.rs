@@ -57,6 +57,8 @@
 //! | `config=name:value` | set a directive for the block (may be repeated) |
 //! | `sentinel` | a Sentinel is asked, started for the block; it watches the empty server, whose port is `${primary}`, as `mymaster` |
 //! | `peer=redis` | what Redis has and Valkey has not: asked of ours and of a real Redis |
+//! | `peer=redis-8.4` | the same, of a Redis from that release on |
+//! | `effects=ours` | a peer is not held to the lines `effects:`: we journal what older servers understand |
 //! | `peer=no` | differs from the peers on purpose, as the prose says: only ours is asked |
 
 #![forbid(unsafe_code)]

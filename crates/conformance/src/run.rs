@@ -2,7 +2,7 @@
 
 use crate::observer::{Observer, Seen};
 use crate::pattern::{self, Captures};
-use crate::spec::{Action, Chain, Protocols, Spec, Step};
+use crate::spec::{Action, Chain, Options, Protocols, Spec, Step};
 use e2e::{Connection, Program, Reply, Server, wait, words};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,6 +48,8 @@ pub struct Outcome {
     pub reply_matches: bool,
     /// Present when the page looks at effects or events.
     pub seen: Option<Seen>,
+    /// Whether this server is held to what the page says of effects.
+    pub effects_count: bool,
 }
 
 /// One way to run a chain.
@@ -207,7 +209,7 @@ impl Runner {
         let captures = Captures::from([("primary".to_string(), self.server.port().to_string())]);
         let mut stage = Stage { port, variant, clients: BTreeMap::new(), captures };
         let result = chain.steps.iter().try_for_each(|step| {
-            outcomes.push(self.step(&mut stage, step, chain.options.unordered)?);
+            outcomes.push(self.step(&mut stage, step, &chain.options)?);
             Ok(())
         });
         // The connections to a Sentinel end with it.
@@ -247,7 +249,7 @@ impl Runner {
         Ok(before)
     }
 
-    fn step(&mut self, stage: &mut Stage, step: &Step, unordered: bool) -> io::Result<Outcome> {
+    fn step(&mut self, stage: &mut Stage, step: &Step, options: &Options) -> io::Result<Outcome> {
         let looks = step.effects.is_some() || step.events.is_some();
         if looks {
             self.look()?;
@@ -255,7 +257,7 @@ impl Runner {
         let mut captures = stage.captures.clone();
         let mut matches = |reply: &str| {
             let lines: Vec<&str> = reply.lines().collect();
-            let same = if unordered { pattern::matches_unordered } else { pattern::matches };
+            let same = if options.unordered { pattern::matches_unordered } else { pattern::matches };
             same(&step.reply, &lines, &mut captures)
         };
         let line = match &step.action {
@@ -286,7 +288,7 @@ impl Runner {
             stage.captures = captures;
         }
         let seen = if looks { Some(self.look()?) } else { None };
-        Ok(Outcome { reply, reply_matches, seen })
+        Ok(Outcome { reply, reply_matches, seen, effects_count: !options.own_effects || self.program.is_rubellite() })
     }
 
     fn look(&mut self) -> io::Result<Seen> {
@@ -397,7 +399,7 @@ impl Outcome {
         let Some(seen) = &self.seen else { return Vec::new() };
         let effects = step.effects.as_ref().map(|list| ("the effects differ", &list[..], &seen.effects[..]));
         let events = step.events.as_ref().map(|list| ("the events differ", &list[..], &seen.events[..]));
-        effects.into_iter().chain(events).collect()
+        effects.filter(|_| self.effects_count).into_iter().chain(events).collect()
     }
 }
 

@@ -31,17 +31,22 @@ pub struct Options {
     pub config: Vec<(String, String)>,
     /// Not asked of other programs.
     pub ours_only: bool,
-    /// But of a real Redis.
-    pub of_redis: bool,
+    /// But of a real Redis from this release on.
+    pub of_redis: Option<(u32, u32)>,
+    /// A peer puts something else into its stream.
+    pub own_effects: bool,
     /// A Sentinel is asked, which watches the server under the name of `mymaster`.
     pub of_a_sentinel: bool,
     continued: bool,
 }
 
 impl Options {
-    /// Whether a program is to do what the block says.
+    /// Whether a program is to do what the block says. Blocks that name no peer are Valkey's, from which Redis may differ.
     pub fn concern(&self, program: &Program) -> bool {
-        program.is_rubellite() || !self.ours_only || self.of_redis && program.is_redis()
+        match program.is_redis() {
+            true => self.of_redis.is_some_and(|since| program.release() >= since),
+            false => program.is_rubellite() || !self.ours_only,
+        }
     }
 }
 
@@ -171,10 +176,14 @@ fn options(info: &str) -> Result<Options, String> {
             ("resp", "both") => options.resp = Protocols::Both,
             ("encoding", "any") => options.any_encoding = true,
             ("replicas", "no") => options.no_replicas = true,
+            ("effects", "ours") => options.own_effects = true,
             ("unordered", "") => options.unordered = true,
             ("continued", "") => options.continued = true,
             ("peer", "no") => options.ours_only = true,
-            ("peer", "redis") => (options.ours_only, options.of_redis) = (true, true),
+            ("peer", peer) => {
+                let since = redis_release(peer).ok_or("peer=no, peer=redis or peer=redis-8.4")?;
+                (options.ours_only, options.of_redis) = (true, Some(since));
+            }
             ("sentinel", "") => options.of_a_sentinel = true,
             ("config", setting) => {
                 let (name, value) = setting.split_once(':').ok_or("config=name:value")?;
@@ -184,6 +193,15 @@ fn options(info: &str) -> Result<Options, String> {
         }
     }
     Ok(options)
+}
+
+/// The release in `redis-8.4`; `redis` alone is 8.0.
+fn redis_release(peer: &str) -> Option<(u32, u32)> {
+    if peer == "redis" {
+        return Some((8, 0));
+    }
+    let (major, minor) = peer.strip_prefix("redis-")?.split_once('.')?;
+    major.parse().ok().zip(minor.parse().ok())
 }
 
 fn step_line(number: usize, line: &str, steps: &mut Vec<Step>) -> Result<(), String> {

@@ -38,10 +38,7 @@ fn the_specs_of_what_only_redis_has_hold_on_redis() {
     let Some(redis) = Program::redis_8() else {
         return absent("RUBELLITE_PEERS names no folder with the bin/redis-server of a Redis 8");
     };
-    let mut specs = all_pages();
-    specs.iter_mut().for_each(|spec| spec.chains.retain(|chain| chain.options.of_redis));
-    specs.retain(|spec| !spec.chains.is_empty());
-    run(&redis, &specs);
+    run(&redis, &all_pages());
 }
 
 /// What a Valkey that is a node of a cluster does as the page says, ours does, too.

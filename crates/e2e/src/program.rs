@@ -36,12 +36,13 @@ impl Program {
         self.family == "redis" && !self.is_rubellite()
     }
 
-    /// The first number of its version, as `--version` tells it.
-    fn major(&self) -> u32 {
+    /// The first two numbers of its version, as `--version` tells it.
+    pub fn release(&self) -> (u32, u32) {
         let told = self.server().arg("--version").output().expect("a server that says its version").stdout;
         let told = String::from_utf8_lossy(&told);
-        let number = told.split("v=").nth(1).and_then(|rest| rest.split('.').next());
-        number.and_then(|number| number.parse().ok()).unwrap_or_else(|| panic!("no version in {told}"))
+        let mut numbers =
+            told.split("v=").nth(1).unwrap_or_default().split('.').map_while(|number| number.parse().ok());
+        numbers.next().zip(numbers.next()).unwrap_or_else(|| panic!("no version in {told}"))
     }
 
     /// A real Valkey, if one is at hand.
@@ -56,7 +57,7 @@ impl Program {
 
     /// A real Redis of version 8, which has what Valkey has not, if one is at hand.
     pub fn redis_8() -> Option<Program> {
-        Program::redis().filter(|redis| redis.major() >= 8)
+        Program::redis().filter(|redis| redis.release() >= (8, 0))
     }
 
     /// Every real peer at hand; says so when there is none.

@@ -66,6 +66,11 @@ fn appendfsync_everysec_loses_nothing_when_only_the_process_ends() {
     kill_under_load(&["--appendonly", "yes", "--appendfsync", "everysec"]);
 }
 
+fn increment(server: &Server) -> std::path::PathBuf {
+    let mut files = std::fs::read_dir(server.file("appendonlydir")).unwrap().map(|entry| entry.unwrap().path());
+    files.find(|path| path.to_string_lossy().ends_with(".incr.aof")).unwrap()
+}
+
 /// The tail that a crash cuts short is cut back to the last whole command, and the server says so.
 #[test]
 fn a_truncated_tail_is_cut_back() {
@@ -74,12 +79,7 @@ fn a_truncated_tail_is_cut_back() {
     client.expect("SET kept 1", "OK");
     client.expect("SET lost 1", "OK");
     server.kill();
-    let folder = server.file("appendonlydir");
-    let increment = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .find(|path| path.to_string_lossy().ends_with(".incr.aof"))
-        .unwrap();
+    let increment = increment(&server);
     let length = std::fs::metadata(&increment).unwrap().len();
     let file = std::fs::OpenOptions::new().write(true).open(&increment).unwrap();
     file.set_len(length - 3).unwrap();
@@ -90,6 +90,36 @@ fn a_truncated_tail_is_cut_back() {
     client.expect("SET after cut", "OK");
     server.kill_and_restart();
     server.connect().expect("GET after", "\"cut\"");
+}
+
+/// What is lost is counted from the beginning of the transaction in which the damage is.
+#[test]
+fn a_damaged_tail_is_cut_off_as_far_as_that_is_allowed() {
+    let mut server = Server::start(&["--appendonly", "yes", "--appendfsync", "always"]);
+    server.connect().expect("SET kept 1", "OK");
+    server.kill();
+    let (file, tail) = (increment(&server), b"*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nDEL\r\n$4\r\nkept\r\ndamage\r\n");
+    std::fs::write(&file, [&std::fs::read(&file).unwrap()[..], tail].concat()).unwrap();
+    server.add_arguments(&["--aof-load-corrupt-tail-max-size", &(tail.len() - 1).to_string()]);
+    server.spawn();
+    assert!(!server.wait_for_end().success());
+    server.add_arguments(&["--aof-load-corrupt-tail-max-size", &tail.len().to_string()]);
+    server.boot();
+    server.connect().expect("INCR kept", "(integer) 2");
+    server.kill_and_restart();
+    server.connect().expect("GET kept", "\"2\"");
+}
+
+#[test]
+fn beside_a_slow_script_of_a_file_that_is_loaded_again_others_are_told_so() {
+    for threads in ["1", "2"] {
+        let server = Server::start(&["--appendonly", "yes", "--busy-reply-threshold", "1", "--threads", threads]);
+        std::fs::write(increment(&server), "*3\r\n$4\r\nEVAL\r\n$17\r\nwhile true do end\r\n$1\r\n0\r\n").unwrap();
+        let (mut loader, mut other) = (server.connect(), server.connect());
+        loader.send(&["DEBUG", "LOADAOF"]).unwrap();
+        server.wait_for_log("Slow script detected");
+        other.expect("GET k", "(error) LOADING Redis is loading the dataset in memory");
+    }
 }
 
 /// A snapshot written on request is what a start finds.

@@ -59,8 +59,8 @@ pub struct Engine {
     clock: Arc<dyn Clock>,
     latest: Latest,
     latest_micros: Latest,
-    /// How accesses are counted: whether by an LFU policy, its factor, its minutes of decay.
-    access: (AtomicBool, AtomicU32, AtomicU32),
+    /// How accesses are counted: whether by an LFU policy, its factor, its minutes of decay, whether by an LRM policy.
+    access: (AtomicBool, AtomicU32, AtomicU32, AtomicBool),
     /// Whether somebody wants to know of every key that changes.
     tells_all: AtomicBool,
     counts: Vec<Arc<Counts>>,
@@ -92,7 +92,7 @@ impl Engine {
             map,
             latest: Latest(AtomicI64::new(clock.unix_millis())),
             latest_micros: Latest(AtomicI64::new(clock.unix_micros())),
-            access: (AtomicBool::new(false), AtomicU32::new(10), AtomicU32::new(1)),
+            access: (AtomicBool::new(false), AtomicU32::new(10), AtomicU32::new(1), AtomicBool::new(false)),
             clock,
         }
     }
@@ -159,23 +159,25 @@ impl Engine {
         self.latest_micros.follow(self.clock.unix_micros(), SMALL_STEP_MS * 1000)
     }
 
-    /// How accesses are counted from now on: under an LFU policy or an LRU one, with `lfu-log-factor` and `lfu-decay-time`.
-    pub fn count_accesses(&self, lfu: bool, log_factor: u32, decay_minutes: u32) {
+    /// How accesses are counted from now on: under an LFU, an LRM or an LRU policy, with `lfu-log-factor` and `lfu-decay-time`.
+    pub fn count_accesses(&self, lfu: bool, lrm: bool, log_factor: u32, decay_minutes: u32) {
         self.access.0.store(lfu, Ordering::Relaxed);
         self.access.1.store(log_factor, Ordering::Relaxed);
         self.access.2.store(decay_minutes, Ordering::Relaxed);
+        self.access.3.store(lrm, Ordering::Relaxed);
     }
 
     /// How a unit that runs at `now` counts accesses.
     #[inline]
     pub fn access_clock(&self, now: UnixMillis) -> AccessClock {
-        let (lfu, log_factor, decay_minutes) = &self.access;
-        AccessClock::at(
+        let (lfu, log_factor, decay_minutes, lrm) = &self.access;
+        let clock = AccessClock::at(
             now,
             lfu.load(Ordering::Relaxed),
             log_factor.load(Ordering::Relaxed),
             decay_minutes.load(Ordering::Relaxed),
-        )
+        );
+        AccessClock { lrm: lrm.load(Ordering::Relaxed), ..clock }
     }
 
     /// The clock itself, for measuring durations.

@@ -306,9 +306,12 @@ impl<'u> Unit<'u> {
                 let words: Vec<&[u8]> = head.into_iter().chain(gone.names.iter().map(Vec::as_slice)).collect();
                 effects.unit.command(db, Kind::Command, &words, None);
             }
-            let told = [(class::EXPIRED, "hexpired", true), (class::GENERIC, "del", gone.key_gone)];
-            for (class, name, _) in told.into_iter().filter(|(class, _, is)| *is && env.notify & class != 0) {
-                events.push(Event { class, name, db, key: key.bytes.into() });
+            if env.notify & class::EXPIRED != 0 || env.tells_fields() {
+                let fields = if env.tells_fields() { gone.names } else { Vec::new() };
+                events.push(Event { fields, ..Event::new(class::EXPIRED, "hexpired", db, key.bytes.into()) });
+            }
+            if gone.key_gone && env.notify & class::GENERIC != 0 {
+                events.push(Event::new(class::GENERIC, "del", db, key.bytes.into()));
             }
         }
         *left == 0
@@ -345,7 +348,7 @@ impl<'u> Unit<'u> {
             }
             let (class, name) = event;
             if env.notify & class != 0 {
-                events.push(Event { class, name, db, key: key.bytes.into() });
+                events.push(Event::new(class, name, db, key.bytes.into()));
             }
         }
         removed
@@ -540,7 +543,7 @@ fn note_expired(
         }
         space.select(former);
         if env.notify & class::EXPIRED != 0 {
-            events.push(Event { class: class::EXPIRED, name: "expired", db, key });
+            events.push(Event::new(class::EXPIRED, "expired", db, key));
         }
     }
     space.expired = expired;

@@ -378,7 +378,16 @@ impl Space<'_> {
 
     /// Says that a key has changed: whoever watches it will know, and whoever keeps a copy of it.
     pub fn touch(&mut self, key: &Key<'_>) {
+        self.date_change(key);
         self.has_changed(key, false);
+    }
+
+    /// Notes the time of a change where the policy of eviction asks for it.
+    #[inline]
+    pub fn date_change(&mut self, key: &Key<'_>) {
+        if self.clock.lrm {
+            self.set_access(key, self.clock.fresh());
+        }
     }
 
     /// The same; `by_itself`: nobody has done it.

@@ -42,6 +42,8 @@ pub enum Expiry {
 pub struct AccessClock {
     /// Under an LFU policy a logarithmic counter and the minute of its last decay, else the second of the last access.
     pub lfu: bool,
+    /// Under an LRM policy the second is that of the last change, and other accesses leave it.
+    pub lrm: bool,
     /// The unit's second (LRU) or minute (LFU), cut to its field's width.
     pub tick: u32,
     /// `lfu-log-factor`.
@@ -59,7 +61,7 @@ impl AccessClock {
     pub fn at(now: UnixMillis, lfu: bool, log_factor: u32, decay_minutes: u32) -> Self {
         let seconds = now.0.max(0) / 1000;
         let tick = if lfu { (seconds / 60) as u32 & 0xffff } else { seconds as u32 & 0xff_ffff };
-        AccessClock { lfu, tick, log_factor, decay_minutes }
+        AccessClock { lfu, lrm: false, tick, log_factor, decay_minutes }
     }
 
     /// The word of a new entry.
@@ -70,7 +72,7 @@ impl AccessClock {
     /// The word after one more access. `random` decides whether an LFU counter steps up.
     pub fn touched(&self, word: u32, random: u32) -> u32 {
         if !self.lfu {
-            return self.tick;
+            return if self.lrm { word } else { self.tick };
         }
         let count = self.frequency(word);
         let base = count.saturating_sub(LFU_INITIAL);

@@ -184,6 +184,12 @@ pub fn truncating(file: &str, offset: u64) -> String {
     format!("!!! Truncating the AOF {file} at offset {offset} !!!")
 }
 
+pub fn damaged_tail(file: &str, bytes: u64) -> String {
+    format!(
+        "AOF {file} loaded without its last {bytes} bytes, which are damaged: aof-load-corrupt-tail-max-size allows it"
+    )
+}
+
 pub fn truncated(file: &str) -> String {
     format!("AOF {file} loaded anyway because aof-load-truncated is enabled")
 }

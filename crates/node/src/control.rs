@@ -264,7 +264,12 @@ impl Control {
     /// Has accesses of keys counted as the configuration says.
     pub fn count_accesses(&self, engine: &engine::Engine) {
         let memory = &self.config.memory;
-        engine.count_accesses(self.env.lfu, memory.lfu_log_factor, memory.lfu_decay_time);
+        engine.count_accesses(
+            self.env.lfu,
+            memory.maxmemory_policy.is_lrm(),
+            memory.lfu_log_factor,
+            memory.lfu_decay_time,
+        );
     }
 
     /// Whether this server follows another.
@@ -293,6 +298,7 @@ fn env_of(config: &Config) -> Env {
     Env {
         limits,
         max_string: config.clients.proto_max_bulk_len as usize,
+        idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
         notify: config.events.notify_keyspace_events.bits(),
         databases: match config.cluster.enabled {
             true => config.cluster.databases.min(1 << 14) as u16,

@@ -18,6 +18,7 @@ pub mod config;
 pub mod debug;
 pub mod geo;
 pub mod hash;
+pub mod hotkeys;
 pub mod hyperloglog;
 pub mod keys;
 pub mod list;

@@ -47,6 +47,9 @@ impl From<f64> for Extended {
 }
 
 impl Extended {
+    /// The greatest finite number.
+    pub const MAX: Self = Self { negative: false, significand: u64::MAX, exponent: MAX_EXPONENT, infinite: false };
+
     fn infinity(negative: bool) -> Self {
         Self { negative, significand: 0, exponent: 0, infinite: true }
     }

@@ -4,7 +4,24 @@ use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{block, double, integer, key, oneof, pattern, string, word};
 use crate::row::{Categories as C, Flags as F, Group, Row};
 
+/// Of the commands that move members.
+const FROM_AND_TO: &[KeySpec] =
+    &[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::RW, K::UPDATE])];
+
 pub static ROWS: &[Row] = &[
+    Row::new("bzmove", Group::SortedSet, "8.12.0", -5)
+        .summary("Move members by score to another sorted set, waiting if there are none")
+        .complexity("O(K*(log(N)+log(M))), K = members moved, N and M = members of the sorted sets.")
+        .flags(&[F::WRITE, F::DENYOOM, F::BLOCKING])
+        .categories(&[C::SORTEDSET])
+        .keys(FROM_AND_TO)
+        .args(&[
+            key("source", 0),
+            key("destination", 1),
+            oneof("where", &[word("min", "MIN"), word("max", "MAX")]),
+            double("timeout"),
+            integer("count").token("COUNT").optional(),
+        ]),
     Row::new("bzmpop", Group::SortedSet, "7.0.0", -5)
         .summary("Take members by score from the first sorted set that has any, waiting if none has")
         .complexity("O(K+M*log(N)), K = keys given, N = members of the sorted set, M = members taken.")
@@ -67,6 +84,37 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), integer("increment"), string("member")]),
+    Row::new("zmove", Group::SortedSet, "8.12.0", -4)
+        .summary("Move members by score to another sorted set")
+        .complexity("O(K*(log(N)+log(M))), K = members moved, N and M = members of the sorted sets.")
+        .flags(&[F::WRITE, F::DENYOOM])
+        .categories(&[C::SORTEDSET])
+        .keys(FROM_AND_TO)
+        .args(&[
+            key("source", 0),
+            key("destination", 1),
+            oneof(
+                "selection",
+                &[
+                    word("min", "MIN"),
+                    word("max", "MAX"),
+                    block("score-range", &[word("byscore", "BYSCORE"), double("score-min"), double("score-max")]),
+                ],
+            ),
+            integer("count").token("COUNT").optional(),
+        ]),
+    Row::new("zmovemember", Group::SortedSet, "8.12.0", -6)
+        .summary("Move named members to another sorted set")
+        .complexity("O(K*(log(N)+log(M))), K = members given, N and M = members of the sorted sets.")
+        .flags(&[F::WRITE, F::DENYOOM])
+        .categories(&[C::SORTEDSET])
+        .keys(FROM_AND_TO)
+        .args(&[
+            key("source", 0),
+            key("destination", 1),
+            oneof("condition", &[word("nx", "NX"), word("xx", "XX")]).optional(),
+            block("members", &[integer("num-members"), string("member").multiple()]).token("MEMBERS"),
+        ]),
     Row::new("zmpop", Group::SortedSet, "7.0.0", -4)
         .summary("Take members by score from the first sorted set that has any")
         .complexity("O(K+M*log(N)), K = keys given, N = members of the sorted set, M = members taken.")

@@ -63,7 +63,7 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
             ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
         }
     } else {
-        ctx.space.set_raw(&key, RawString::from_bytes(&result), Expiry::None);
+        ctx.overwrite(&key, |ctx| ctx.space.set_raw(&key, RawString::from_bytes(&result), Expiry::None));
         ctx.changed(&key, class::STRING, "set", 1);
         if !known_to_all {
             ctx.effects.rewrite(db, &[b"SET", key.bytes, &result]);

@@ -39,18 +39,20 @@ pub(super) struct Times {
     /// Fields had a time before.
     pub(super) were: bool,
     /// Fields that were overwritten after their time had come.
-    over: u64,
+    over: Vec<Vec<u8>>,
 }
 
 impl Times {
     pub(super) fn of(hash: &Hash) -> Self {
-        Times { were: hash.expiring() > 0, over: 0 }
+        Times { were: hash.expiring() > 0, over: Vec::new() }
     }
 
     /// Counts what a write has met; answers whether the field is new.
     #[inline]
-    pub(super) fn count(&mut self, met: Met) -> bool {
-        self.over += u64::from(met == Met::Due);
+    pub(super) fn count(&mut self, field: &[u8], met: Met) -> bool {
+        if met == Met::Due {
+            self.over.push(field.to_vec());
+        }
         met != Met::Field
     }
 
@@ -67,9 +69,10 @@ impl Times {
         if left == 0 {
             ctx.space.untimed(key);
         }
-        if self.over > 0 {
-            ctx.space.stats.expired_fields += self.over;
+        if !self.over.is_empty() {
+            ctx.space.stats.expired_fields += self.over.len() as u64;
             ctx.notify(key, class::HASH, "hexpired");
+            ctx.name_fields(self.over);
         }
     }
 }
@@ -78,6 +81,7 @@ impl Times {
 pub(super) fn ended(ctx: &mut Context<'_, '_>, key: &Key<'_>, names: &Names<'_>) {
     ctx.space.stats.expired_fields += names.len() as u64;
     ctx.changed(key, class::HASH, "hexpired", names.len() as u64);
+    ctx.name_fields(names);
     journal(ctx, &[b"HDEL", key.bytes], names);
     ctx.delete_if_empty::<Hash>(key);
 }

@@ -16,11 +16,20 @@ pub(super) fn hdel(ctx: &mut Context<'_, '_>) -> Done {
     };
     let times = Times::of(hash);
     let there = |hash: &Hash, field: &[u8]| !times.were || hash.alive(moment).contains(field);
-    let removed = ctx.args.from(2).iter().filter(|field| there(hash, field) && hash.remove(field)).count();
+    let (mut removed, mut told) = (0, Vec::new());
+    for field in ctx.args.from(2) {
+        if there(hash, field) && hash.remove(field) {
+            removed += 1;
+            if ctx.env.tells_fields() {
+                told.push(field);
+            }
+        }
+    }
     let (emptied, left) = (hash.is_empty(), hash.expiring());
     if removed > 0 {
         times.tell(ctx, &key, left);
         ctx.changed(&key, class::HASH, "hdel", removed as u64);
+        ctx.name_fields(told);
     }
     if emptied {
         ctx.delete_if_empty::<Hash>(&key);

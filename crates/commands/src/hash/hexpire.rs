@@ -76,6 +76,7 @@ fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
     }
     ctx.space.timed(&key, at);
     ctx.changed(&key, class::HASH, "hexpire", changed.len() as u64);
+    ctx.name_fields(&changed);
     let (at, count) = (number::int(at.0), number::int(changed.len() as i64));
     fields::journal(ctx, &[b"HPEXPIREAT", key.bytes, &at, b"FIELDS", &count], &changed);
     Ok(())
@@ -90,7 +91,7 @@ pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
         return Ok(());
     };
     let times = Times::of(hash);
-    let mut changed = 0;
+    let mut changed = Names::new();
     ctx.reply.array(named.len());
     for field in named {
         let answer = match hash.alive(moment).view(field).map(|view| view.expire) {
@@ -98,16 +99,17 @@ pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
             Some(None) => -1,
             Some(Some(_)) => {
                 hash.set_expire(field, None);
-                changed += 1;
+                changed.push(field);
                 1
             }
         };
         ctx.reply.integer(answer);
     }
     let left = hash.expiring();
-    if changed > 0 {
+    if !changed.is_empty() {
         times.tell(ctx, &key, left);
-        ctx.changed(&key, class::HASH, "hpersist", changed);
+        ctx.changed(&key, class::HASH, "hpersist", changed.len() as u64);
+        ctx.name_fields(&changed);
     }
     Ok(())
 }

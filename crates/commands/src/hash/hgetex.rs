@@ -62,9 +62,11 @@ pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
     if let Some(at) = until {
         ctx.space.timed(&key, at);
         ctx.changed(&key, class::HASH, "hexpire", changed.len() as u64);
+        ctx.name_fields(&changed);
         fields::journal(ctx, &[b"HPEXPIREAT", key.bytes, &number::int(at.0), b"FIELDS", &count], &changed);
     } else {
         ctx.changed(&key, class::HASH, "hpersist", changed.len() as u64);
+        ctx.name_fields(&changed);
         fields::journal(ctx, &[b"HPERSIST", key.bytes, b"FIELDS", &count], &changed);
     }
     Ok(())

@@ -25,8 +25,9 @@ pub(super) fn set(ctx: &mut Context<'_, '_>) -> Done {
         hash.set(field, value, &ctx.env.limits);
     }
     let db = ctx.space.db;
-    ctx.space.insert_value(&key, Value::Hash(hash), Expiry::None);
+    ctx.overwrite(&key, |ctx| ctx.space.insert_value(&key, Value::Hash(hash), Expiry::None));
     ctx.changed(&key, class::HASH, "hset", 1);
+    ctx.name_fields(pairs.iter().step_by(2));
     ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
     let words: Vec<&[u8]> = [&b"HSET"[..], key.bytes].into_iter().chain(pairs.iter()).collect();
     ctx.effects.rewrite(db, &words);

@@ -26,10 +26,11 @@ pub(super) fn hincrby(ctx: &mut Context<'_, '_>) -> Done {
     let sum = former.checked_add(by).ok_or(error::common::OVERFLOW)?;
     let text = number::int(sum);
     let mut times = Times::of(hash);
-    times.count(hash.update_at(moment, field, &text, limits));
+    times.count(field, hash.update_at(moment, field, &text, limits));
     let (timed, left) = (times.were, hash.expiring());
     times.tell(ctx, &key, left);
     ctx.changed(&key, class::HASH, "hincrby", 1);
+    ctx.name_fields([field]);
     if timed {
         fields::journal_result(ctx, &key, field, &text, at);
     }
@@ -54,10 +55,11 @@ pub(super) fn hincrbyfloat(ctx: &mut Context<'_, '_>) -> Done {
     let limits = &ctx.env.limits;
     let hash = ctx.space.edit_or_create::<Hash>(&key)?;
     let mut times = Times::of(hash);
-    times.count(hash.update_at(moment, field, &text, limits));
+    times.count(field, hash.update_at(moment, field, &text, limits));
     let left = hash.expiring();
     times.tell(ctx, &key, left);
     ctx.changed(&key, class::HASH, "hincrbyfloat", 1);
+    ctx.name_fields([field]);
     fields::journal_result(ctx, &key, field, &text, at);
     ctx.reply.bulk(&text);
     Ok(())

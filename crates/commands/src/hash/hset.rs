@@ -36,11 +36,12 @@ fn set_all(ctx: &mut Context<'_, '_>) -> Result<usize, error::Error> {
     let mut created = 0;
     let mut words = pairs.iter();
     while let (Some(field), Some(value)) = (words.next(), words.next()) {
-        created += usize::from(times.count(hash.set_at(moment, field, value, limits)));
+        created += usize::from(times.count(field, hash.set_at(moment, field, value, limits)));
     }
     let left = hash.expiring();
     times.tell(ctx, &key, left);
     ctx.changed(&key, class::HASH, "hset", pairs.len() as u64 / 2);
+    ctx.name_fields(pairs.iter().step_by(2));
     Ok(created)
 }
 
@@ -54,10 +55,11 @@ pub(super) fn hsetnx(ctx: &mut Context<'_, '_>) -> Done {
         return Ok(());
     }
     let mut times = Times::of(hash);
-    times.count(hash.set_at(moment, field, value, limits));
+    times.count(field, hash.set_at(moment, field, value, limits));
     let (timed, left) = (times.were, hash.expiring());
     times.tell(ctx, &key, left);
     ctx.changed(&key, class::HASH, "hset", 1);
+    ctx.name_fields([field]);
     if timed {
         fields::journal_result(ctx, &key, field, value, None);
     }

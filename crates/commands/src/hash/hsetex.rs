@@ -65,7 +65,10 @@ fn end(ctx: &mut Context<'_, '_>, key: &Key<'_>, pairs: Args<'_>) -> Done {
         ctx.effects.dirty += gone.len() as u64;
         fields::journal(ctx, &[b"HDEL", key.bytes], &gone);
     }
-    ["hset", "hexpire", "hexpired"].into_iter().for_each(|event| ctx.notify(key, class::HASH, event));
+    for event in ["hset", "hexpire", "hexpired"] {
+        ctx.notify(key, class::HASH, event);
+        ctx.name_fields(pairs.iter().step_by(2));
+    }
     if !ctx.delete_if_empty::<Hash>(key) && !ctx.space.exists(key) {
         ctx.notify(key, class::GENERIC, "del");
     }
@@ -97,14 +100,16 @@ fn write(
         if met == Met::Due && keeps {
             due.push(field);
         }
-        times.count(met);
+        times.count(field, met);
     }
     let left = hash.expiring();
     times.tell(ctx, key, left);
     ctx.changed(key, class::HASH, "hset", pairs.len() as u64 / 2);
+    ctx.name_fields(pairs.iter().step_by(2));
     if let Some(at) = until {
         ctx.space.timed(key, at);
         ctx.notify(key, class::HASH, "hexpire");
+        ctx.name_fields(pairs.iter().step_by(2));
     }
     if !due.is_empty() {
         // Whoever reads this cannot know that these had no time left to keep.

@@ -43,8 +43,10 @@ pub(super) fn copy(ctx: &mut Context<'_, '_>) -> Done {
     let copies = found && (ctx.in_db(db, |ctx| ctx.space.find_to_write(&to).is_none()) || replace);
     if copies && let Some(value) = ctx.space.duplicate(&from, to.bytes) {
         ctx.in_db(db, |ctx| {
-            ctx.space.put(&to, value);
-            ctx.changed(&to, class::GENERIC, "copy_to", 1);
+            ctx.overwrite(&to, |ctx| {
+                ctx.space.put(&to, value);
+                ctx.changed(&to, class::GENERIC, "copy_to", 1);
+            });
         });
     }
     ctx.reply.integer(i64::from(copies));

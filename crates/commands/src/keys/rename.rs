@@ -32,9 +32,11 @@ fn change_name(ctx: &mut Context<'_, '_>, only_if_free: bool) -> Result<bool, er
         return Ok(false);
     }
     if let Some(value) = ctx.space.take(&from) {
-        ctx.space.put(&to, value);
-        ctx.changed(&from, class::GENERIC, "rename_from", 0);
-        ctx.changed(&to, class::GENERIC, "rename_to", 1);
+        ctx.overwrite(&to, |ctx| {
+            ctx.space.put(&to, value);
+            ctx.changed(&from, class::GENERIC, "rename_from", 0);
+            ctx.changed(&to, class::GENERIC, "rename_to", 1);
+        });
     }
     Ok(true)
 }

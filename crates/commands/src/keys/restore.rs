@@ -92,15 +92,17 @@ pub(super) fn restore(ctx: &mut Context<'_, '_>) -> Done {
         }
         return Ok(());
     }
-    if options.replace {
-        let deletion = ctx.deletion();
-        ctx.space.remove(&key, deletion);
-    }
-    store(ctx, &key, content, expire);
+    ctx.overwrite(&key, |ctx| {
+        if options.replace {
+            let deletion = ctx.deletion();
+            ctx.space.remove(&key, deletion);
+        }
+        store(ctx, &key, content, expire);
+        ctx.changed(&key, class::GENERIC, "restore", 1);
+    });
     if let Some(accesses) = options.accesses {
         note(ctx, &key, accesses);
     }
-    ctx.changed(&key, class::GENERIC, "restore", 1);
     if let Some(at) = expire.filter(|_| !options.absolute) {
         let text = number::int(at.0);
         let mut words: SmallVec<[&[u8]; 8]> = ctx.args.iter().collect();

@@ -294,7 +294,7 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &
     } else {
         let mut list = List::new();
         list.push(End::Back, (0..len).map(|at| result.get(at)), &ctx.env.limits);
-        ctx.space.insert_value(key, Value::List(list), Expiry::None);
+        ctx.overwrite(key, |ctx| ctx.space.insert_value(key, Value::List(list), Expiry::None));
         ctx.changed(key, class::LIST, "sortstore", len as u64);
     }
     ctx.reply.length(len);

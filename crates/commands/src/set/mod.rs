@@ -107,7 +107,7 @@ fn store(ctx: &mut Context<'_, '_>, target: &Key<'_>, result: Set, event: &'stat
     if len == 0 {
         ctx.delete(target);
     } else {
-        ctx.space.insert_value(target, Value::Set(result), Expiry::None);
+        ctx.overwrite(target, |ctx| ctx.space.insert_value(target, Value::Set(result), Expiry::None));
         ctx.changed(target, class::SET, event, 1);
     }
     ctx.reply.length(len);

@@ -159,6 +159,26 @@ fn answer_entries<'a>(reply: &mut Reply, entries: impl Iterator<Item = Entry<'a>
     count
 }
 
+// --- deliveries
+
+/// The count of deliveries of what nobody should try again.
+const FATAL: u64 = i64::MAX.unsigned_abs();
+
+/// The count of deliveries after one more.
+fn once_more(count: u64) -> u64 {
+    count.saturating_add(1).min(FATAL)
+}
+
+/// Whether XNACK has left a delivery to whoever wants it.
+fn is_given_back(group: &Group, pending: &Pending) -> bool {
+    pending.time == 0 && group.consumer(pending.owner).is_nobody()
+}
+
+/// Whether a delivery has been left alone for so many milliseconds, or was given back.
+fn is_idle(group: &Group, pending: &Pending, least: i64, now: i64) -> bool {
+    least == 0 || now.saturating_sub(pending.time) >= least || is_given_back(group, pending)
+}
+
 // --- what a group does, as it is journalled
 
 /// The ID of a group's last delivery, and how many entries it has read.

@@ -9,10 +9,12 @@
 //! Older servers do not know these words, so what is journalled is what came of them: XDEL, XTRIM and XACK.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use command::context::Context;
 use keyspace::Key;
-use resp::error::{self, Error};
+use resp::args::Args;
+use resp::error::Error;
 use structures::number;
 use value::StreamId;
 use value::stream::{Groups, Log, Parts};
@@ -39,17 +41,17 @@ impl Policy {
     }
 }
 
-/// `IDS numids id …`, of which the number of IDs is the argument at `at`. Answers where the next argument stands, too.
-pub(super) fn ids(ctx: &Context<'_, '_>, at: usize) -> Result<(Vec<StreamId>, usize), Error> {
-    let args = ctx.args;
-    let count = args.get(at).ok_or(error::common::SYNTAX)?;
-    let count = number::parse_i64(count).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0);
-    let count = count.ok_or(error::stream::NUMIDS)?;
-    let end = at.saturating_add(1).saturating_add(count);
-    if end > args.len() {
-        return Err(error::stream::NUMIDS);
-    }
-    Ok(((at + 1..end).map(|at| id(args.at(at), 0)).collect::<Result<_, _>>()?, end))
+/// Where the IDs of `IDS numids id …` stand, their number being the argument at `at`. Each command has its own words for a number
+/// that is none, and for too few IDs.
+pub(super) fn find_ids(args: Args<'_>, at: usize, no_number: Error, too_few: Error) -> Result<Range<usize>, Error> {
+    let count = number::parse_i64(args.at(at)).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0);
+    let end = count.ok_or(no_number)?.saturating_add(at + 1);
+    if end > args.len() { Err(too_few) } else { Ok(at + 1..end) }
+}
+
+/// The IDs that stand there.
+pub(super) fn ids(args: Args<'_>, places: Range<usize>) -> Result<Vec<StreamId>, Error> {
+    places.map(|at| id(args.at(at), 0)).collect()
 }
 
 /// Whether a group has yet to read or to acknowledge an entry.

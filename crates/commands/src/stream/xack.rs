@@ -17,12 +17,12 @@ pub(super) fn xack(ctx: &mut Context<'_, '_>) -> Done {
         && heard(stream, args.at(2), id(args.at(3), 0)?, now)
     {
         // Whoever follows us has to hear it, too.
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
     }
     if let Some(group) = ctx.space.edit::<Stream>(&key)?.and_then(|stream| stream.groups.get_mut(args.at(2))) {
         let ids: Vec<StreamId> = args.from(3).iter().map(|arg| id(arg, 0)).collect::<Result<_, _>>()?;
         count = ids.into_iter().filter(|id| group.forget(*id)).count();
-        ctx.effects.dirty += count as u64;
+        ctx.changed_quietly(&key, count as u64);
     }
     ctx.reply.length(count);
     Ok(())

@@ -9,6 +9,7 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
+use resp::args::Args;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::number;
@@ -59,10 +60,13 @@ impl Wish {
     }
 }
 
-/// The name of a message that is called by its contents. Where one field ends and the next begins counts, too.
-fn name_of<'a>(words: impl Iterator<Item = &'a [u8]>) -> [u8; 16] {
+/// The name of a message that is called by its contents. Where a field ends counts, the order of fields does not.
+fn name_of(words: Args<'_>) -> [u8; 16] {
+    let mut pairs: SmallVec<[[&[u8]; 2]; 8]> =
+        (0..words.len()).step_by(2).map(|at| [words.at(at), words.at(at + 1)]).collect();
+    pairs.sort_unstable();
     let mut hash = Xxh3::new();
-    for word in words {
+    for word in pairs.into_iter().flatten() {
         hash.update(&(word.len() as u64).to_le_bytes());
         hash.update(word);
     }
@@ -75,6 +79,9 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         Some(arg) => Wish::parse(arg)?,
         None => return Err(error::common::wrong_arity(ctx.row.fullname).into()),
     };
+    if options.message.is_some() && !matches!(wish, Wish::Auto) {
+        return Err(error::stream::IDMP_NEEDS_AUTO_ID.into());
+    }
     let first = options.end + 1;
     let words = ctx.args.len().saturating_sub(first);
     if words < 2 || !words.is_multiple_of(2) {
@@ -83,15 +90,12 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
     if matches!(wish, Wish::This(StreamId::MIN)) {
         return Err(error::stream::XADD_ZERO_ID.into());
     }
-    if options.message.is_some() && !matches!(wish, Wish::Auto) {
-        return Err(error::stream::IDMP_NEEDS_AUTO_ID.into());
-    }
     let args = ctx.args;
     let by_content;
     let message: Option<(&[u8], &[u8])> = match options.message {
         Some((producer, Name::Told(name))) => Some((producer, name)),
         Some((producer, Name::Content)) => {
-            by_content = name_of(args.from(first).iter());
+            by_content = name_of(args.from(first));
             Some((producer, &by_content))
         }
         None => None,
@@ -128,6 +132,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         }
     };
     stream.log.append(id, &pairs, &limits);
+    let has_new_limits = message.is_some() && xcfgset::begin(stream, ctx.env.idmp_limits);
     if let Some((producer, name)) = message {
         note(stream, (producer, name), id, now);
     }
@@ -157,6 +162,9 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         ctx.effects.rewrite(db, &words);
         if let Some(trimmed) = &trimmed {
             trimmed.journal(ctx, &key);
+        }
+        if has_new_limits {
+            xcfgset::journal_limits(ctx, &key, ctx.env.idmp_limits);
         }
         if let Some((producer, name)) = message {
             xcfgset::journal(ctx, &key, Told::Message(producer, name), id);

@@ -9,7 +9,7 @@ use value::stream::{Parts, Pending};
 use value::{Stream, StreamId};
 
 use super::xreadgroup::greet;
-use super::{Delivery, answer_entry, answer_id, start_of};
+use super::{Delivery, answer_entry, answer_id, is_idle, once_more, start_of};
 use crate::options::is;
 
 /// Deliveries that are looked at for each that may be answered.
@@ -62,10 +62,10 @@ pub(super) fn xautoclaim(ctx: &mut Context<'_, '_>) -> Done {
             count -= 1;
             continue;
         };
-        if min_idle > 0 && now.saturating_sub(pending.time) < min_idle {
+        if !is_idle(group, &pending, min_idle, now) {
             continue;
         }
-        let times = pending.count.saturating_add(u64::from(!just_id));
+        let times = if just_id { pending.count } else { once_more(pending.count) };
         let pending = Pending::new(id, now, times, owner);
         group.assign(pending);
         group.consumer_mut(owner).active = now;
@@ -86,7 +86,7 @@ pub(super) fn xautoclaim(ctx: &mut Context<'_, '_>) -> Done {
     }
     ctx.reply.array(gone.len());
     gone.into_iter().for_each(|id| answer_id(ctx.reply, id));
-    ctx.effects.dirty += deliveries.len() as u64;
+    ctx.changed_quietly(&key, deliveries.len() as u64);
     deliveries.iter().for_each(|delivery| delivery.journal(ctx, &key, name));
     Ok(())
 }

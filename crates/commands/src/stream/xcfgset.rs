@@ -10,41 +10,39 @@ use std::sync::Arc;
 use command::context::{Context, Done};
 use keyspace::Key;
 use resp::error;
-use structures::number;
 use value::stream::Told;
 use value::{Stream, StreamId};
 
 use super::id;
-use crate::options::is;
+use crate::options::{integer, is};
 
 pub(super) fn xcfgset(ctx: &mut Context<'_, '_>) -> Done {
-    let args = ctx.args;
+    let (key, args) = (ctx.key(1), ctx.args);
+    let stream = ctx.space.edit::<Stream>(&key)?.ok_or(error::common::NO_SUCH_KEY)?;
     let (mut duration, mut most) = (None, None);
     let mut at = 2;
     while let Some(word) = args.get(at) {
         let arg = args.get(at + 1).ok_or(error::common::SYNTAX)?;
-        let within = |last: u32, e| {
-            number::parse_i64(arg).and_then(|n| u32::try_from(n).ok()).filter(|n| (1..=last).contains(n)).ok_or(e)
+        let (limit, last, beyond) = match word {
+            _ if is(word, "IDMP-DURATION") => (&mut duration, 86_400, error::stream::IDMP_DURATION),
+            _ if is(word, "IDMP-MAXSIZE") => (&mut most, 10_000, error::stream::IDMP_MAXSIZE),
+            _ => return Err(error::common::SYNTAX.into()),
         };
-        if is(word, "IDMP-DURATION") {
-            duration = Some(within(86_400, error::stream::IDMP_DURATION)?);
-        } else if is(word, "IDMP-MAXSIZE") {
-            most = Some(within(10_000, error::stream::IDMP_MAXSIZE)?);
-        } else {
-            return Err(error::common::SYNTAX.into());
+        if limit.is_some() {
+            return Err(error::stream::said_twice(word).into());
         }
+        *limit = Some(u32::try_from(integer(arg)?).ok().filter(|n| (1..=last).contains(n)).ok_or(beyond)?);
         at += 2;
     }
     if duration.is_none() && most.is_none() {
-        return Err(error::common::SYNTAX.into());
+        return Err(error::stream::XCFGSET_NOTHING.into());
     }
-    let key = ctx.key(1);
-    let stream = ctx.space.edit::<Stream>(&key)?.ok_or(error::common::NO_SUCH_KEY)?;
+    begin(stream, ctx.env.idmp_limits);
     let producers = stream.producers_mut();
     let (duration, most) = (duration.unwrap_or(producers.duration), most.unwrap_or(producers.most));
     producers.limit(duration, most);
-    ctx.effects.dirty += 1;
-    journal(ctx, &key, Told::Limits, StreamId::new(duration.into(), most.into()));
+    ctx.changed_quietly(&key, 1);
+    journal_limits(ctx, &key, (duration, most));
     ctx.reply.ok();
     Ok(())
 }
@@ -53,24 +51,48 @@ pub(super) fn xidmprecord(ctx: &mut Context<'_, '_>) -> Done {
     let (key, args, now) = (ctx.key(1), ctx.args, ctx.now().0);
     let (producer, name) = (args.at(2), args.at(3));
     let id = id(args.at(4), 0)?;
-    if producer.is_empty() || name.is_empty() {
-        return Err(error::stream::IDMP_EMPTY.into());
+    if producer.is_empty() {
+        return Err(error::stream::RECORD_NO_PRODUCER.into());
+    }
+    if name.is_empty() {
+        return Err(error::stream::RECORD_NO_NAME.into());
     }
     let obey = ctx.env.obey;
     let stream = ctx.space.edit::<Stream>(&key)?.ok_or(error::common::NO_SUCH_KEY)?;
     match stream.producers.as_ref().and_then(|known| known.find(producer, name, now)) {
-        Some(known) if known == id => {}
-        Some(_) if !obey => return Err(error::stream::IDMP_TAKEN.into()),
         // A primary may have trimmed the entry together with adding it.
         _ if !obey && stream.log.get(id).is_none() => return Err(error::stream::IDMP_NO_ENTRY.into()),
+        Some(known) if known == id => {}
+        Some(_) if !obey => return Err(error::stream::IDMP_TAKEN.into()),
         _ => {
+            let has_new_limits = begin(stream, ctx.env.idmp_limits);
             note(stream, (producer, name), id, now);
-            ctx.effects.dirty += 1;
+            if has_new_limits {
+                journal_limits(ctx, &key, ctx.env.idmp_limits);
+            }
+            ctx.changed_quietly(&key, 1);
             journal(ctx, &key, Told::Message(producer, name), id);
         }
     }
     ctx.reply.ok();
     Ok(())
+}
+
+/// Gives a stream that remembers nothing yet the limits of the configuration. True if they have to be journalled: its readers assume the
+/// usual ones, whatever their own configuration says.
+pub(super) fn begin(stream: &mut Stream, (duration, most): (u32, u32)) -> bool {
+    if stream.producers.is_some() {
+        return false;
+    }
+    let producers = stream.producers_mut();
+    let are_usual = (duration, most) == (producers.duration, producers.most);
+    producers.limit(duration, most);
+    !are_usual
+}
+
+/// Journals for how many seconds, and how many, names are remembered.
+pub(super) fn journal_limits(ctx: &mut Context<'_, '_>, key: &Key<'_>, (duration, most): (u32, u32)) {
+    journal(ctx, key, Told::Limits, StreamId::new(duration.into(), most.into()));
 }
 
 /// Remembers under which name a producer has sent an entry.

@@ -10,7 +10,7 @@ use value::stream::{Parts, Pending};
 use value::{Stream, StreamId};
 
 use super::xreadgroup::greet;
-use super::{Delivery, answer_entry, answer_id, id, journal_progress};
+use super::{Delivery, answer_entry, answer_id, id, is_idle, journal_progress, once_more};
 use crate::options::is;
 
 /// The options behind the IDs.
@@ -108,12 +108,12 @@ pub(super) fn xclaim(ctx: &mut Context<'_, '_>) -> Done {
             }
         };
         delivery.journal(ctx, &key, group);
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
         moved_on = None;
     }
     if let Some(read) = moved_on {
         journal_progress(ctx, &key, group, options.last_id, read);
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
     }
     ctx.reply.set_array_len(header, count);
     Ok(())
@@ -140,12 +140,12 @@ fn claim(
         return Ok(gone);
     };
     let former = match former {
-        Some(pending) if min_idle > 0 && now.saturating_sub(pending.time) < min_idle => return Ok(None),
+        Some(pending) if !is_idle(group, &pending, min_idle, now) => return Ok(None),
         None if !options.force => return Ok(None),
         // A delivery that is made here counts once, and once more if it is not JUSTID.
         former => former.unwrap_or(Pending::new(id, now, 1, owner)),
     };
-    let count = options.count.unwrap_or(former.count.saturating_add(u64::from(!options.just_id)));
+    let count = options.count.unwrap_or(if options.just_id { former.count } else { once_more(former.count) });
     let pending = Pending::new(id, options.time.unwrap_or(now), count, owner);
     group.assign(pending);
     if !options.gives_back(args.at(3)) {

@@ -4,12 +4,15 @@
 //!   XDELEX  key       [KEEPREF|DELREF|ACKED] IDS numids id …
 //!   XACKDEL key group [KEEPREF|DELREF|ACKED] IDS numids id …       acknowledges first, and touches nothing that is not pending
 //!
-//!   for each ID    1 gone     2 there still, because a group wants it (ACKED)     -1 there was none
+//!   for each ID    1 gone     2 a group wants it (ACKED)     -1 there was none; of XACKDEL: it was not pending
 //! ```
+
+use std::ops::Range;
 
 use command::context::{Context, Done};
 use command::effects::class;
 use keyspace::Key;
+use resp::args::Args;
 use resp::error::{self, Error};
 use value::stream::{Groups, Log, Parts};
 use value::{Stream, StreamId};
@@ -21,16 +24,16 @@ const GONE: i64 = 1;
 const WANTED: i64 = 2;
 const ABSENT: i64 = -1;
 
-/// The policy and the IDs, which may come in any order.
-fn parse(ctx: &Context<'_, '_>, mut at: usize) -> Result<(Policy, Vec<StreamId>), Error> {
+/// The policy and the places of the IDs, which may come in any order.
+fn parse(args: Args<'_>, mut at: usize) -> Result<(Policy, Range<usize>), Error> {
     let (mut policy, mut ids) = (None, None);
-    while let Some(word) = ctx.args.get(at) {
+    while let Some(word) = args.get(at) {
         at += 1;
         match Policy::read(word) {
             Some(named) if policy.is_none() => policy = Some(named),
-            None if ids.is_none() && is(word, "IDS") => {
-                let (found, end) = references::ids(ctx, at)?;
-                (ids, at) = (Some(found), end);
+            None if at < args.len() && is(word, "IDS") => {
+                let found = references::find_ids(args, at, error::stream::NUMIDS, error::stream::TOO_FEW_IDS)?;
+                (at, ids) = (found.end, Some(found));
             }
             _ => return Err(error::common::SYNTAX),
         }
@@ -39,13 +42,14 @@ fn parse(ctx: &Context<'_, '_>, mut at: usize) -> Result<(Policy, Vec<StreamId>)
 }
 
 pub(super) fn xdelex(ctx: &mut Context<'_, '_>) -> Done {
-    let (policy, ids) = parse(ctx, 2)?;
     let key = ctx.key(1);
+    let stream = ctx.space.edit::<Stream>(&key)?;
+    let (policy, ids) = parse(ctx.args, 2)?;
     let mut gone = Gone::default();
-    let results: Vec<i64> = match ctx.space.edit::<Stream>(&key)? {
+    let results: Vec<i64> = match stream {
         Some(stream) => {
             let Parts { log, groups, .. } = &mut **stream;
-            ids.iter().map(|id| delete(log, groups, policy, *id, &mut gone)).collect()
+            references::ids(ctx.args, ids)?.iter().map(|id| delete(log, groups, policy, *id, &mut gone)).collect()
         }
         None => vec![ABSENT; ids.len()],
     };
@@ -54,10 +58,11 @@ pub(super) fn xdelex(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 pub(super) fn xackdel(ctx: &mut Context<'_, '_>) -> Done {
-    let (policy, ids) = parse(ctx, 3)?;
     let (key, name) = (ctx.key(1), ctx.args.at(2));
+    let stream = ctx.space.edit::<Stream>(&key)?.filter(|stream| stream.groups.contains_key(name));
+    let (policy, ids) = parse(ctx.args, 3)?;
     let mut gone = Gone::default();
-    let results: Vec<i64> = match ctx.space.edit::<Stream>(&key)? {
+    let results: Vec<i64> = match stream {
         Some(stream) => {
             let Parts { log, groups, .. } = &mut **stream;
             let acknowledge = |id: &StreamId| {
@@ -65,9 +70,9 @@ pub(super) fn xackdel(ctx: &mut Context<'_, '_>) -> Done {
                     return ABSENT;
                 }
                 gone.deliveries.entry(name.into()).or_default().push(*id);
-                delete(log, groups, policy, *id, &mut gone)
+                if delete(log, groups, policy, *id, &mut gone) == WANTED { WANTED } else { GONE }
             };
-            ids.iter().map(acknowledge).collect()
+            references::ids(ctx.args, ids)?.iter().map(acknowledge).collect()
         }
         None => vec![ABSENT; ids.len()],
     };
@@ -76,7 +81,7 @@ pub(super) fn xackdel(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn delete(log: &mut Log, groups: &mut Groups, policy: Policy, id: StreamId, gone: &mut Gone) -> i64 {
-    if policy == Policy::Acked && log.get(id).is_some() && is_wanted(groups, id) {
+    if policy == Policy::Acked && is_wanted(groups, id) {
         return WANTED;
     }
     if policy == Policy::Delete {
@@ -86,7 +91,7 @@ fn delete(log: &mut Log, groups: &mut Groups, policy: Policy, id: StreamId, gone
 }
 
 fn answer(ctx: &mut Context<'_, '_>, key: &Key<'_>, results: &[i64], gone: &Gone) {
-    ctx.effects.dirty += gone.deliveries.values().map(|ids| ids.len() as u64).sum::<u64>();
+    ctx.changed_quietly(key, gone.deliveries.values().map(|ids| ids.len() as u64).sum::<u64>());
     if !gone.entries.is_empty() {
         ctx.changed(key, class::STREAM, "xdel", gone.entries.len() as u64);
     }

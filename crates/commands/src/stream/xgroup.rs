@@ -69,7 +69,7 @@ pub(super) fn create(ctx: &mut Context<'_, '_>) -> Done {
         ctx.space.touch(&key);
         ctx.awaken(&key);
     }
-    ctx.effects.dirty += 1;
+    ctx.changed_quietly(&key, 1);
     ctx.notify(&key, class::STREAM, "xgroup-create");
     ctx.reply.ok();
     Ok(())
@@ -102,7 +102,7 @@ pub(super) fn setid(ctx: &mut Context<'_, '_>) -> Done {
     if let Some(group) = stream.groups.get_mut(args.at(3)) {
         (group.last_id, group.entries_read) = (last_id, options.entries_read);
     }
-    ctx.effects.dirty += 1;
+    ctx.changed_quietly(&ctx.key(2), 1);
     ctx.notify(&ctx.key(2), class::STREAM, "xgroup-setid");
     ctx.reply.ok();
     Ok(())
@@ -113,7 +113,7 @@ pub(super) fn destroy(ctx: &mut Context<'_, '_>) -> Done {
     let Some(stream) = ctx.space.edit::<Stream>(&key)? else { return Err(error::stream::XGROUP_NO_KEY.into()) };
     let is_there = stream.groups.remove(args.at(3)).is_some();
     if is_there {
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
         ctx.notify(&key, class::STREAM, "xgroup-destroy");
         // Those who wait for the group are told that it is gone.
         ctx.awaken(&key);
@@ -133,7 +133,7 @@ pub(super) fn createconsumer(ctx: &mut Context<'_, '_>) -> Done {
         _ => false,
     };
     if is_new {
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
         ctx.notify(&key, class::STREAM, "xgroup-createconsumer");
     }
     ctx.reply.integer(i64::from(is_new));
@@ -144,7 +144,7 @@ pub(super) fn delconsumer(ctx: &mut Context<'_, '_>) -> Done {
     let (key, args) = (ctx.key(2), ctx.args);
     let removed = existing(ctx)?.groups.get_mut(args.at(3)).and_then(|group| group.remove_consumer(args.at(4)));
     if removed.is_some() {
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&key, 1);
         ctx.notify(&key, class::STREAM, "xgroup-delconsumer");
     }
     ctx.reply.length(removed.unwrap_or(0));

@@ -92,12 +92,17 @@ pub(super) fn stream(ctx: &mut Context<'_, '_>) -> Done {
 
 /// A group with its consumers and up to `most` deliveries of each.
 fn whole_group(reply: &mut Reply, stream: &Stream, (name, group): (&[u8], &Group), most: usize) {
-    reply.map(7);
+    let nobody = group.find(b"").map(|owner| group.consumer(owner)).filter(|consumer| consumer.is_nobody());
+    reply.map(7 + usize::from(nobody.is_some()));
     reply.bulk(b"name");
     reply.bulk(name);
     progress(reply, stream, group);
     reply.bulk(b"pel-count");
     reply.length(group.pending_count());
+    if let Some(nobody) = nobody {
+        reply.bulk(b"nacked-count");
+        reply.length(nobody.pending());
+    }
     reply.bulk(b"pending");
     reply.array(group.pending_count().min(most));
     for pending in group.pending_from(StreamId::MIN).take(most) {

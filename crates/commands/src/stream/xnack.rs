@@ -12,16 +12,13 @@
 //! deleted has nothing to be delivered again: it is pending no longer.
 
 use command::context::{Context, Done};
-use resp::error;
-use structures::number;
-use value::Stream;
+use resp::args::Args;
+use resp::error::{self, Error};
 use value::stream::{Parts, Pending};
+use value::{Stream, StreamId};
 
-use super::{Delivery, references};
-use crate::options::is;
-
-/// The count of deliveries of what nobody should try again.
-const FATAL: u64 = i64::MAX.unsigned_abs();
+use super::{Delivery, FATAL, references};
+use crate::options::{integer, is};
 
 /// What becomes of the count of deliveries.
 #[derive(Clone, Copy)]
@@ -31,34 +28,49 @@ enum Mode {
     Fatal,
 }
 
-pub(super) fn xnack(ctx: &mut Context<'_, '_>) -> Done {
-    let (key, args) = (ctx.key(1), ctx.args);
-    let name = args.at(2);
-    let modes = [("SILENT", Mode::Silent), ("FAIL", Mode::Fail), ("FATAL", Mode::Fatal)];
-    let mode = modes.into_iter().find(|(word, _)| is(args.at(3), word)).map(|(_, mode)| mode);
-    let mode = mode.ok_or(error::stream::XNACK_MODE)?;
-    if !is(args.at(4), "IDS") {
-        return Err(error::common::SYNTAX.into());
-    }
-    let (ids, mut at) = references::ids(ctx, 5)?;
-    let (mut count, mut force) = (None, false);
-    while let Some(word) = args.get(at) {
-        match args.get(at + 1) {
-            _ if is(word, "FORCE") => force = true,
-            Some(arg) if is(word, "RETRYCOUNT") => {
-                let times = number::parse_i64(arg).and_then(|n| u64::try_from(n).ok());
-                count = Some(times.ok_or(error::stream::XNACK_RETRYCOUNT)?);
-                at += 1;
+struct Options {
+    mode: Mode,
+    ids: Vec<StreamId>,
+    /// RETRYCOUNT, in the place of what the mode says.
+    count: Option<u64>,
+    force: bool,
+}
+
+impl Options {
+    fn parse(args: Args<'_>) -> Result<Self, Error> {
+        let modes = [("SILENT", Mode::Silent), ("FAIL", Mode::Fail), ("FATAL", Mode::Fatal)];
+        let (_, mode) = modes.into_iter().find(|(word, _)| is(args.at(3), word)).ok_or(error::stream::XNACK_MODE)?;
+        let (mut places, mut count, mut force) = (None, None, false);
+        let mut at = 4;
+        while let Some(word) = args.get(at) {
+            at += 1;
+            match args.get(at) {
+                _ if is(word, "FORCE") => force = true,
+                Some(_) if is(word, "IDS") => {
+                    let found =
+                        references::find_ids(args, at, error::stream::XNACK_NUMIDS, error::stream::XNACK_TOO_FEW_IDS)?;
+                    (at, places) = (found.end, Some(found));
+                }
+                Some(arg) if is(word, "RETRYCOUNT") => {
+                    count = Some(u64::try_from(integer(arg)?).map_err(|_| error::stream::XNACK_RETRYCOUNT)?);
+                    at += 1;
+                }
+                _ => return Err(error::stream::unknown_xnack_option(word)),
             }
-            _ => return Err(error::common::SYNTAX.into()),
         }
-        at += 1;
+        let ids = references::ids(args, places.ok_or(error::stream::XNACK_NO_IDS)?)?;
+        Ok(Options { mode, ids, count, force })
     }
+}
+
+pub(super) fn xnack(ctx: &mut Context<'_, '_>) -> Done {
+    let (key, name) = (ctx.key(1), ctx.args.at(2));
     let no_group = || error::stream::no_key_or_group(key.bytes, name);
     let stream = ctx.space.edit::<Stream>(&key)?.ok_or_else(no_group)?;
     let Parts { log, groups, .. } = &mut **stream;
     let group = groups.get_mut(name).ok_or_else(no_group)?;
-    let (mut given_back, mut deliveries) = (0, Vec::new());
+    let Options { mode, ids, count, force } = Options::parse(ctx.args)?;
+    let mut deliveries = Vec::new();
     for id in ids {
         let (former, is_there) = (group.pending(id).copied(), log.get(id).is_some());
         match (former, is_there) {
@@ -81,15 +93,14 @@ pub(super) fn xnack(ctx: &mut Context<'_, '_>) -> Done {
         let pending = Pending::new(id, 0, times, nobody);
         group.assign(pending);
         deliveries.push(Delivery::of(group, pending));
-        given_back += 1;
     }
     ctx.effects.nothing();
-    ctx.effects.dirty += deliveries.len() as u64;
+    ctx.changed_quietly(&key, deliveries.len() as u64);
     deliveries.iter().for_each(|delivery| delivery.journal(ctx, &key, name));
-    if given_back > 0 {
+    if !deliveries.is_empty() {
         // Who waits with CLAIM may have it.
         ctx.awaken(&key);
     }
-    ctx.reply.length(given_back);
+    ctx.reply.length(deliveries.len());
     Ok(())
 }

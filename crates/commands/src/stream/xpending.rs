@@ -5,7 +5,7 @@ use resp::error::{self, Error};
 use value::stream::{Group, Pending};
 use value::{Stream, StreamId};
 
-use super::{answer_id, end_of, start_of};
+use super::{answer_id, end_of, is_given_back, is_idle, start_of};
 use crate::options::{integer, is};
 
 /// Which deliveries are to be told one by one.
@@ -32,10 +32,6 @@ impl<'a> Wanted<'a> {
         let (from, to) = (start_of(args.at(at))?, end_of(args.at(at + 1))?);
         Ok(Wanted { idle, from, to, count, consumer: args.get(at + 3) })
     }
-
-    fn takes(&self, pending: &Pending, now: i64) -> bool {
-        self.idle == 0 || now.saturating_sub(pending.time) >= self.idle
-    }
 }
 
 pub(super) fn xpending(ctx: &mut Context<'_, '_>) -> Done {
@@ -56,13 +52,12 @@ pub(super) fn xpending(ctx: &mut Context<'_, '_>) -> Done {
     let header = reply.deferred();
     let mut count = 0;
     let mut show = |pending: &Pending| {
-        if wanted.takes(pending, now) && count < wanted.count {
+        if is_idle(group, pending, wanted.idle, now) && count < wanted.count {
             count += 1;
             reply.array(4);
             answer_id(reply, pending.id);
             reply.bulk(group.consumer(pending.owner).name());
-            let is_given_back = pending.time == 0 && group.consumer(pending.owner).is_nobody();
-            reply.integer(if is_given_back { -1 } else { now.saturating_sub(pending.time).max(0) });
+            reply.integer(if is_given_back(group, pending) { -1 } else { now.saturating_sub(pending.time).max(0) });
             reply.integer(pending.count.cast_signed());
         }
         count < wanted.count

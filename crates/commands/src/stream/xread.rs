@@ -66,8 +66,10 @@ impl<'a> Reading<'a> {
                 reading.budget.bytes = Some(positive(args.at(at), error::stream::MAXSIZE)?);
             } else if in_group && is(word, "CLAIM") && more > 0 {
                 at += 1;
-                let idle = number::parse_i64(args.at(at)).filter(|idle| *idle >= 0);
-                reading.claim = Some(idle.ok_or(error::stream::CLAIM_MIN_IDLE)?);
+                reading.claim = match number::parse_i64(args.at(at)).ok_or(error::stream::CLAIM_NOT_INTEGER)? {
+                    ..0 => return Err(error::stream::CLAIM_MIN_IDLE),
+                    idle => Some(idle),
+                };
             } else if is(word, "STREAMS") && more > 0 {
                 if !more.is_multiple_of(2) {
                     return Err(error::stream::unbalanced_streams(ctx.row.fullname, if in_group { '>' } else { '$' }));

@@ -17,11 +17,11 @@ use command::effects::class;
 use keyspace::{Key, UnixMillis};
 use resp::error::{self, Error};
 use resp::reply::Reply;
-use value::stream::{Consumer, Entry, Group, Parts, Pending};
+use value::stream::{Consumer, Entry, Group, Log, Parts, Pending};
 use value::{Stream, StreamId};
 
 use super::xread::{Answer, Budget, Reading};
-use super::{Delivery, advance, answer_entry, answer_fields, answer_id, id, journal_progress};
+use super::{Delivery, advance, answer_entry, answer_fields, answer_id, id, journal_progress, once_more};
 
 /// Who waits for what is left pending looks at a group without anything pending after so many milliseconds at the earliest.
 const LOOK_AGAIN: i64 = 100;
@@ -82,7 +82,7 @@ pub(super) fn greet(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], name
         Some(owner) => found.consumer_mut(owner).seen = now,
         None => {
             found.add_consumer(name, now);
-            ctx.effects.dirty += 1;
+            ctx.changed_quietly(key, 1);
             ctx.notify(key, class::STREAM, "xgroup-createconsumer");
             if journalled {
                 ctx.effects.rewrite(ctx.space.db, &[&b"XGROUP"[..], b"CREATECONSUMER", key.bytes, group, name]);
@@ -117,19 +117,14 @@ impl Reader<'_, '_> {
         let most = if reading.count == 0 { usize::MAX } else { usize::try_from(reading.count).unwrap_or(usize::MAX) };
         let (mut count, mut deliveries) = (0, Vec::new());
         let idle_since = reading.claim.map(|idle| now.saturating_sub(idle));
-        let late = idle_since.map_or(Vec::new(), |since| group.made_until(since, most));
+        let late = idle_since.map_or(Vec::new(), |since| overdue(log, group, since, most, &mut deliveries));
         for id in late {
-            let Some(pending) = group.pending(id).copied() else { continue };
-            let Some(entry) = log.get(id) else {
-                deliveries.push(Delivery::of(group, pending));
-                group.forget(id);
-                continue;
-            };
+            let (Some(pending), Some(entry)) = (group.pending(id).copied(), log.get(id)) else { continue };
             let told = (now.saturating_sub(pending.time), pending.count);
             if !self.budget.answer(ctx.reply, |reply| answer_claimed(reply, &entry, told)) {
                 break;
             }
-            let pending = Pending::new(id, now, pending.count.saturating_add(1), owner);
+            let pending = Pending::new(id, now, once_more(pending.count), owner);
             group.assign(pending);
             group.consumer_mut(owner).active = now;
             deliveries.push(Delivery::of(group, pending));
@@ -163,7 +158,7 @@ impl Reader<'_, '_> {
             *due = Some(due.map_or(UnixMillis(next), |due| due.min(UnixMillis(next))));
         }
         let (last_id, read) = (group.last_id, group.entries_read);
-        ctx.effects.dirty += u64::from(count > 0 || !deliveries.is_empty());
+        ctx.changed_quietly(&self.key, u64::from(count > 0 || !deliveries.is_empty()));
         deliveries.iter().for_each(|delivery| delivery.journal(ctx, &self.key, self.group));
         if count > late {
             journal_progress(ctx, &self.key, self.group, last_id, read);
@@ -194,12 +189,30 @@ impl Reader<'_, '_> {
             }
             count += 1;
             if let Some(pending) = group.pending(id).copied().filter(|_| entry.is_some()) {
-                group.assign(Pending::new(id, now, pending.count.saturating_add(1), pending.owner));
+                group.assign(Pending::new(id, now, once_more(pending.count), pending.owner));
             }
         }
         ctx.reply.set_array_len(header, count);
-        ctx.effects.dirty += 1;
+        ctx.changed_quietly(&self.key, 1);
         Ok(true)
+    }
+}
+
+/// Up to `most` entries that were delivered at the time `since` or before, the oldest first. Deliveries of deleted entries that are met
+/// on the way are pending no longer, and go into `dropped`.
+fn overdue(log: &Log, group: &mut Group, since: i64, most: usize, dropped: &mut Vec<Delivery>) -> Vec<StreamId> {
+    loop {
+        // Each look goes further by all that has been dropped, so there are few of them.
+        let ids = group.made_until(since, most.saturating_add(dropped.len()));
+        let (mut there, deleted): (Vec<_>, Vec<_>) = ids.into_iter().partition(|id| log.get(*id).is_some());
+        for id in &deleted {
+            dropped.extend(group.pending(*id).map(|pending| Delivery::of(group, *pending)));
+            group.forget(*id);
+        }
+        if deleted.is_empty() || there.len() >= most {
+            there.truncate(most);
+            return there;
+        }
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn xsetid(ctx: &mut Context<'_, '_>) -> Done {
     if max_deleted != StreamId::MIN {
         log.max_deleted = max_deleted;
     }
-    ctx.effects.dirty += 1;
+    ctx.changed_quietly(&key, 1);
     ctx.notify(&key, class::STREAM, "xsetid");
     ctx.reply.ok();
     Ok(())

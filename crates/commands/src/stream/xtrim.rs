@@ -5,6 +5,7 @@
 //!
 //! With a word about deliveries ([`Policy`]) the result is told as well. ACKED trims up to the first entry that a group wants, which costs
 //! nothing, and then looks for single ones behind it: XADD at a bounded number of them, since it is called again and again.
+//! With DELREF and ACKED, `~` means no more than that LIMIT holds.
 
 use command::context::{Context, Done};
 use command::effects::class;
@@ -84,20 +85,14 @@ impl<'a> Options<'a> {
                 limit = Some(u64::try_from(count).map_err(|_| error::stream::LIMIT_NEGATIVE)?);
             } else if is_xadd && is(word, "NOMKSTREAM") {
                 options.no_stream = true;
-            } else if let Some(policy) = Policy::read(word) {
-                if options.policy.replace(policy).is_some() {
-                    return Err(error::common::SYNTAX);
-                }
-            } else if is_xadd && (is(word, "IDMP") || is(word, "IDMPAUTO")) {
-                let name = if is(word, "IDMP") { args.get(at + 2).map(Name::Told) } else { Some(Name::Content) };
-                let message = args.get(at + 1).zip(name).ok_or(error::common::SYNTAX)?;
-                if options.message.replace(message).is_some() {
-                    return Err(error::common::SYNTAX);
-                }
-                if message.0.is_empty() || matches!(message.1, Name::Told(b"")) {
-                    return Err(error::stream::IDMP_EMPTY);
-                }
-                at += if matches!(message.1, Name::Told(_)) { 2 } else { 1 };
+            } else if let Some(policy) = Policy::read(word).filter(|_| options.policy.is_none()) {
+                options.policy = Some(policy);
+            } else if is_xadd && is(word, "IDMP") && at + 2 < args.len() {
+                options.name(args.at(at + 1), Name::Told(args.at(at + 2)))?;
+                at += 2;
+            } else if is_xadd && is(word, "IDMPAUTO") && has_more {
+                options.name(args.at(at + 1), Name::Content)?;
+                at += 1;
             } else if is_xadd {
                 break;
             } else {
@@ -114,6 +109,17 @@ impl<'a> Options<'a> {
         }
         options.limit(ctx, limit, is_xadd)?;
         Ok(options)
+    }
+
+    /// Takes the name of the message.
+    fn name(&mut self, producer: &'a [u8], name: Name<'a>) -> Result<(), Error> {
+        match (self.message.replace((producer, name)), producer, name) {
+            (Some(_), ..) => Err(error::stream::IDMP_TWICE),
+            (_, b"", Name::Content) => Err(error::stream::IDMPAUTO_NO_PRODUCER),
+            (_, b"", _) => Err(error::stream::IDMP_NO_PRODUCER),
+            (.., Name::Told(b"")) => Err(error::stream::IDMP_NO_NAME),
+            _ => Ok(()),
+        }
     }
 
     /// How many entries may go: what is told, or what a hundred full blocks hold. Who has been told a result trims all.
@@ -172,6 +178,7 @@ impl Trimming {
             let (count, spent) = stream.log.trim(&trim);
             return Trimmed { count, spent: to_be_freed(spent), from: None, gone };
         };
+        trim.approximate &= policy == Policy::Keep;
         if policy == Policy::Acked {
             trim.before = first_wanted(&stream.groups);
         }
@@ -182,10 +189,11 @@ impl Trimming {
         if let Some(before) = before {
             gone.forget_trimmed(&before, stream);
         }
-        if policy == Policy::Acked && !trim.approximate && !stream.groups.is_empty() {
+        if policy == Policy::Acked && first >= trim.before && !stream.groups.is_empty() {
             let Parts { log, groups, .. } = &mut **stream;
             let unwanted = unwanted(log, groups, trim.keep, looks);
-            count += unwanted.into_iter().filter(|id| gone.remove(log, *id)).count();
+            let allowed = if trim.limit == 0 { usize::MAX } else { (trim.limit as usize).saturating_sub(count) };
+            count += unwanted.into_iter().take(allowed).filter(|id| gone.remove(log, *id)).count();
         }
         Trimmed { count, spent: to_be_freed(spent), from, gone }
     }

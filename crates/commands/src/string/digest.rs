@@ -13,19 +13,21 @@ const DIGITS: usize = 16;
 pub(super) fn digest(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     match ctx.space.read_string(&key)?.map(of) {
-        Some(digest) => ctx.reply.bulk(format!("{digest:016x}").as_bytes()),
+        Some(digest) => ctx.reply.bulk(digest.as_bytes()),
         None => ctx.reply.null(),
     }
     Ok(())
 }
 
 /// The digest of a string.
-pub(super) fn of(value: StringRef<'_>) -> u64 {
-    value.with_bytes(xxh3_64)
+fn of(value: StringRef<'_>) -> String {
+    format!("{:016x}", value.with_bytes(xxh3_64))
 }
 
-/// A digest as clients tell it.
-pub(super) fn parse(arg: &[u8]) -> Result<u64, Error> {
-    let digits = std::str::from_utf8(arg).ok().filter(|text| text.len() == DIGITS && !text.starts_with('+'));
-    digits.and_then(|text| u64::from_str_radix(text, 16).ok()).ok_or(error::string::NOT_DIGEST)
+/// Whether a client has told the digest of this string.
+pub(super) fn matches(told: &[u8], value: StringRef<'_>) -> Result<bool, Error> {
+    if told.len() != DIGITS {
+        return Err(error::string::NOT_DIGEST);
+    }
+    Ok(told.eq_ignore_ascii_case(of(value).as_bytes()))
 }

@@ -31,14 +31,15 @@ pub(super) fn delifeq(ctx: &mut Context<'_, '_>) -> Done {
 
 pub(super) fn delex(ctx: &mut Context<'_, '_>) -> Done {
     let (key, args) = (ctx.key(1), ctx.args);
-    let holds = match (args.get(2), args.get(3)) {
-        (None, _) => ctx.space.find_to_write(&key).is_some(),
-        (Some(word), Some(arg)) if args.len() == 4 => {
-            let comparison = Comparison::parse(word, arg)?.ok_or(error::common::SYNTAX)?;
-            let present = ctx.space.string_to_write(&key)?;
-            present.is_some() && comparison.holds(present)
-        }
-        _ => return Err(error::common::SYNTAX.into()),
+    if !matches!(args.len(), 2 | 4) {
+        return Err(error::common::wrong_arity(ctx.row.fullname).into());
+    }
+    let holds = match args.get(2) {
+        None => ctx.space.find_to_write(&key).is_some(),
+        Some(word) => match ctx.space.read_string(&key).map_err(|_| error::string::DELEX_TYPE)? {
+            None => false,
+            present => Comparison::parse(word, args.at(3)).ok_or(error::string::DELEX_CONDITION)?.holds(present)?,
+        },
     };
     if holds {
         delete(ctx, &key);

@@ -16,18 +16,29 @@ use resp::error::{self, Error};
 use structures::extended::Extended;
 use structures::number;
 
-use crate::options::{Time, TimeUnit, expired_already, integer, is};
+use crate::options::{Time, TimeUnit, expired_already, is};
 
 /// What is added.
 #[derive(Clone, Copy)]
-enum Step<'a> {
-    Integer(&'a [u8]),
-    Float(&'a [u8]),
+enum Step {
+    Integer(i64),
+    Float(Extended),
+}
+
+impl Step {
+    fn integer(arg: &[u8]) -> Result<Self, Error> {
+        number::parse_i64(arg).map(Step::Integer).ok_or_else(|| error::string::not_integer("Increment"))
+    }
+
+    fn float(arg: &[u8]) -> Result<Self, Error> {
+        let by = Extended::parse(arg).ok_or_else(|| error::string::not_float("Increment"))?;
+        if by.is_finite() { Ok(Step::Float(by)) } else { Err(error::string::INCREX_BY_INFINITY) }
+    }
 }
 
 #[derive(Default)]
 struct Options<'a> {
-    step: Option<Step<'a>>,
+    step: Option<Step>,
     lower: Option<&'a [u8]>,
     upper: Option<&'a [u8]>,
     saturate: bool,
@@ -44,31 +55,35 @@ impl<'a> Options<'a> {
         let mut at = 2;
         while let Some(word) = args.get(at) {
             let wants_time = options.time.is_none() && !options.persist;
-            if is(word, "SATURATE") {
+            if is(word, "SATURATE") && !options.saturate {
                 options.saturate = true;
-            } else if is(word, "ENX") {
+            } else if is(word, "ENX") && !options.only_new && !options.persist {
                 options.only_new = true;
-            } else if is(word, "PERSIST") && wants_time {
+            } else if is(word, "PERSIST") && wants_time && !options.only_new {
                 options.persist = true;
             } else {
                 at += 1;
                 let arg = args.get(at).ok_or(error::common::SYNTAX)?;
                 match TimeUnit::read(word) {
                     Some(unit) if wants_time => options.time = Some(Time { unit, amount: arg }),
-                    None if is(word, "BYINT") && options.step.is_none() => options.step = Some(Step::Integer(arg)),
-                    None if is(word, "BYFLOAT") && options.step.is_none() => options.step = Some(Step::Float(arg)),
-                    None if is(word, "LBOUND") => options.lower = Some(arg),
-                    None if is(word, "UBOUND") => options.upper = Some(arg),
+                    None if is(word, "BYINT") && options.step.is_none() => options.step = Some(Step::integer(arg)?),
+                    None if is(word, "BYFLOAT") && options.step.is_none() => options.step = Some(Step::float(arg)?),
+                    None if is(word, "LBOUND") && options.lower.is_none() => options.lower = Some(arg),
+                    None if is(word, "UBOUND") && options.upper.is_none() => options.upper = Some(arg),
                     _ => return Err(error::common::SYNTAX),
                 }
             }
             at += 1;
         }
-        match (options.only_new, options.persist, options.time) {
-            (true, true, _) => Err(error::common::SYNTAX),
-            (true, _, None) => Err(error::string::INCREX_ENX),
-            _ => Ok(options),
+        Ok(options)
+    }
+
+    /// When the key is to expire, if that was said.
+    fn expire(&self, ctx: &Context<'_, '_>) -> Result<Option<UnixMillis>, Error> {
+        if self.only_new && self.time.is_none() {
+            return Err(error::string::INCREX_ENX);
         }
+        self.time.map(|time| time.at(ctx)).transpose()
     }
 
     /// Both bounds, read by `parse`.
@@ -84,34 +99,31 @@ impl<'a> Options<'a> {
 
 pub(super) fn increx(ctx: &mut Context<'_, '_>) -> Done {
     let options = Options::parse(ctx)?;
-    let expire = options.time.map(|time| time.at(ctx)).transpose()?;
     match options.step {
-        Some(Step::Float(by)) => by_float(ctx, &options, expire, by),
-        Some(Step::Integer(by)) => by_integer(ctx, &options, expire, integer(by)?),
-        None => by_integer(ctx, &options, expire, 1),
+        Some(Step::Float(by)) => by_float(ctx, &options, by),
+        Some(Step::Integer(by)) => by_integer(ctx, &options, by),
+        None => by_integer(ctx, &options, 1),
     }
 }
 
-fn by_integer(ctx: &mut Context<'_, '_>, options: &Options<'_>, expire: Option<UnixMillis>, by: i64) -> Done {
-    let (lower, upper) = options.bounds(number::parse_i64, error::string::bound_not_integer)?;
+fn by_integer(ctx: &mut Context<'_, '_>, options: &Options<'_>, by: i64) -> Done {
+    let (lower, upper) = options.bounds(number::parse_i64, error::string::not_integer)?;
     let (lower, upper) = (lower.unwrap_or(i64::MIN), upper.unwrap_or(i64::MAX));
     if lower > upper {
         return Err(error::string::INCREX_BOUNDS.into());
     }
-    let key = ctx.key(1);
+    let (key, expire) = (ctx.key(1), options.expire(ctx)?);
     let former = match ctx.space.string_to_write(&key)? {
         Some(value) => value.int().ok_or(error::common::NOT_INTEGER)?,
         None => 0,
     };
     let wide = i128::from(former) + i128::from(by);
     let new = wide.clamp(lower.into(), upper.into()) as i64;
-    let (new, added) = match i128::from(new) == wide || options.saturate {
-        true => (new, new.checked_sub(former).ok_or(error::common::OVERFLOW)?),
-        false => (former, 0),
-    };
-    if i128::from(new) == wide || options.saturate {
-        ctx.space.set_int(&key, new, Expiry::Keep);
-        finish(ctx, &key, options, expire, "incrby", number::int(new).as_bytes());
+    let counts = i128::from(new) == wide || options.saturate;
+    let new = if counts { new } else { former };
+    let added = new.checked_sub(former).ok_or(error::string::INCREX_OVERFLOW)?;
+    if counts {
+        store(ctx, &key, options, expire, "incrby", &number::int(new));
     }
     ctx.reply.array(2);
     ctx.reply.integer(new);
@@ -119,36 +131,25 @@ fn by_integer(ctx: &mut Context<'_, '_>, options: &Options<'_>, expire: Option<U
     Ok(())
 }
 
-fn by_float(ctx: &mut Context<'_, '_>, options: &Options<'_>, expire: Option<UnixMillis>, by: &[u8]) -> Done {
-    let (lower, upper) = options.bounds(Extended::parse, error::string::bound_not_float)?;
-    if lower.zip(upper).is_some_and(|(lower, upper)| lower.exceeds(upper)) {
+fn by_float(ctx: &mut Context<'_, '_>, options: &Options<'_>, by: Extended) -> Done {
+    let (lower, upper) = options.bounds(Extended::parse, error::string::not_float)?;
+    let (lower, upper) = (lower.unwrap_or(Extended::MAX.negated()), upper.unwrap_or(Extended::MAX));
+    if lower.exceeds(upper) {
         return Err(error::string::INCREX_BOUNDS.into());
     }
-    let by = Extended::parse(by).ok_or(error::common::NOT_FLOAT)?;
-    let key = ctx.key(1);
+    let (key, expire) = (ctx.key(1), options.expire(ctx)?);
     let former = match ctx.space.string_to_write(&key)? {
         Some(value) => value.with_bytes(Extended::parse).ok_or(error::common::NOT_FLOAT)?,
         None => Extended::from(0.0),
     };
-    let sum = former.plus(by).filter(|_| by.is_finite()).ok_or(error::common::NAN_OR_INFINITY)?;
-    let bound = match (lower, upper) {
-        (_, Some(upper)) if sum.exceeds(upper) => Some(upper),
-        (Some(lower), _) if lower.exceeds(sum) => Some(lower),
-        _ => None,
-    };
-    let is_within = bound.is_none() && sum.is_finite();
-    let (new, added) = match (is_within, options.saturate) {
-        (true, _) => (sum, by),
-        (false, false) => (former, Extended::from(0.0)),
-        (false, true) => {
-            let new = bound.filter(Extended::is_finite).ok_or(error::common::NAN_OR_INFINITY)?;
-            (new, new.plus(former.negated()).ok_or(error::common::NAN_OR_INFINITY)?)
-        }
-    };
+    let sum = former.plus(by).filter(|_| former.is_finite()).ok_or(error::string::INCREX_OF_INFINITY)?;
+    let bound = if sum.exceeds(upper) { Some(upper) } else { lower.exceeds(sum).then_some(lower) };
+    let counts = bound.is_none() && sum.is_finite() || options.saturate;
+    let new = if counts { bound.unwrap_or(sum) } else { former };
+    let added = new.plus(former.negated()).filter(Extended::is_finite).ok_or(error::string::INCREX_ADDS_INFINITY)?;
     let text = new.to_text();
-    if is_within || options.saturate {
-        ctx.space.set_string(&key, &text, Expiry::Keep);
-        finish(ctx, &key, options, expire, "incrbyfloat", &text);
+    if counts {
+        store(ctx, &key, options, expire, "incrbyfloat", &text);
     }
     ctx.reply.array(2);
     ctx.reply.double_text(&text);
@@ -156,8 +157,8 @@ fn by_float(ctx: &mut Context<'_, '_>, options: &Options<'_>, expire: Option<Uni
     Ok(())
 }
 
-/// The number is stored: what becomes of the key's expiry, who is told of it, and what is journalled.
-fn finish(
+/// Stores the number with the expiry that is due; a time that is past deletes the key instead.
+fn store(
     ctx: &mut Context<'_, '_>,
     key: &Key<'_>,
     options: &Options<'_>,
@@ -166,14 +167,17 @@ fn finish(
     text: &[u8],
 ) {
     let db = ctx.space.db;
-    ctx.changed(key, class::STRING, event, 1);
     let has_expiry = ctx.space.expire_of(key).is_some();
     let expire = expire.filter(|_| !(options.only_new && has_expiry));
-    match expire {
-        Some(at) if expired_already(ctx, at) => {
-            ctx.delete(key);
+    if expire.is_some_and(|at| expired_already(ctx, at)) {
+        if ctx.delete(key) {
             ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
         }
+        return;
+    }
+    ctx.space.set_string(key, text, Expiry::Keep);
+    ctx.changed(key, class::STRING, event, 1);
+    match expire {
         Some(at) => {
             ctx.space.set_expire(key, Some(at));
             ctx.notify(key, class::GENERIC, "expire");

@@ -38,7 +38,7 @@ fn check_pairs(ctx: &Context<'_, '_>) -> Done {
 fn store(ctx: &mut Context<'_, '_>) {
     for at in (1..ctx.args.len()).step_by(2) {
         let key = ctx.key(at);
-        ctx.space.set_string(&key, ctx.args.at(at + 1), Expiry::None);
+        ctx.overwrite(&key, |ctx| ctx.space.set_string(&key, ctx.args.at(at + 1), Expiry::None));
         ctx.changed(&key, class::STRING, "set", 1);
     }
 }

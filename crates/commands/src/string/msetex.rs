@@ -48,7 +48,7 @@ pub(super) fn msetex(ctx: &mut Context<'_, '_>) -> Done {
     };
     for at in (2..end).step_by(2) {
         let key = ctx.key(at);
-        ctx.space.set_string(&key, ctx.args.at(at + 1), expiry);
+        ctx.overwrite(&key, |ctx| ctx.space.set_string(&key, ctx.args.at(at + 1), expiry));
         ctx.changed(&key, class::STRING, "set", 1);
         if expire.is_some() {
             ctx.notify(&key, class::GENERIC, "expire");

@@ -47,25 +47,26 @@ pub(crate) struct Comparison<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum With<'a> {
     Value(&'a [u8]),
-    Digest(u64),
+    Digest(&'a [u8]),
 }
 
 impl<'a> Comparison<'a> {
     /// The comparison that a word asks for, if it does.
-    pub(crate) fn parse(word: &[u8], arg: &'a [u8]) -> Result<Option<Self>, Error> {
+    pub(crate) fn parse(word: &[u8], arg: &'a [u8]) -> Option<Self> {
         let words = [("IFEQ", false, true), ("IFNE", false, false), ("IFDEQ", true, true), ("IFDNE", true, false)];
-        let Some((_, by_digest, equal)) = words.into_iter().find(|(name, ..)| is(word, name)) else { return Ok(None) };
-        let with = if by_digest { With::Digest(digest::parse(arg)?) } else { With::Value(arg) };
-        Ok(Some(Self { with, equal }))
+        let (_, by_digest, equal) = words.into_iter().find(|(name, ..)| is(word, name))?;
+        let with = if by_digest { With::Digest(arg) } else { With::Value(arg) };
+        Some(Self { with, equal })
     }
 
     /// Whether it holds for what is there. No string is equal to one that is absent.
-    pub(crate) fn holds(self, present: Option<StringRef<'_>>) -> bool {
-        let same = present.is_some_and(|present| match self.with {
-            With::Value(wanted) => present == StringRef::Bytes(wanted),
-            With::Digest(wanted) => digest::of(present) == wanted,
-        });
-        same == self.equal
+    pub(crate) fn holds(self, present: Option<StringRef<'_>>) -> Result<bool, Error> {
+        let same = match (present, self.with) {
+            (None, _) => false,
+            (Some(present), With::Value(wanted)) => present == StringRef::Bytes(wanted),
+            (Some(present), With::Digest(wanted)) => digest::matches(wanted, present)?,
+        };
+        Ok(same == self.equal)
     }
 }
 
@@ -135,7 +136,7 @@ impl<'a> Options<'a> {
                 options.lifetime = Lifetime::Persist;
             } else {
                 let comparison = match word_at(at + 1) {
-                    Some(arg) if verb == Verb::Set && condition == Condition::Always => Comparison::parse(word, arg)?,
+                    Some(arg) if verb == Verb::Set && condition == Condition::Always => Comparison::parse(word, arg),
                     _ => None,
                 };
                 options.condition = Condition::Compared(comparison.ok_or(error::common::SYNTAX)?);

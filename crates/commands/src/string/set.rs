@@ -97,7 +97,7 @@ fn holds(ctx: &mut Context<'_, '_>, key: &Key<'_>, condition: Condition<'_>) -> 
         Condition::Always => true,
         Condition::Absent => ctx.space.find_to_write(key).is_none(),
         Condition::Present => ctx.space.find_to_write(key).is_some(),
-        Condition::Compared(comparison) => comparison.holds(ctx.space.string_to_write(key)?),
+        Condition::Compared(comparison) => comparison.holds(ctx.space.string_to_write(key)?)?,
     })
 }
 

@@ -5,32 +5,35 @@
 use std::ops::Bound;
 
 use command::context::{Context, Done};
-use resp::error::{self, Error};
+use resp::error;
 use structures::number;
 use value::VectorSet;
 
 use super::count_args;
 
-/// An end of the range; `any` stands for none.
-fn limit(text: &[u8], any: u8) -> Result<Bound<&[u8]>, Error> {
+/// An end of the range.
+fn limit(text: &[u8]) -> Option<Bound<&[u8]>> {
     match text {
-        [b'[', name @ ..] => Ok(Bound::Included(name)),
-        [b'(', name @ ..] => Ok(Bound::Excluded(name)),
-        [sign] if *sign == any => Ok(Bound::Unbounded),
-        b"-" | b"+" => Err(error::vector_set::RANGE_ENDS),
-        _ => Err(error::vector_set::RANGE_END),
+        [b'[', name @ ..] => Some(Bound::Included(name)),
+        [b'(', name @ ..] => Some(Bound::Excluded(name)),
+        b"-" | b"+" => Some(Bound::Unbounded),
+        _ => None,
     }
 }
 
 pub(super) fn vrange(ctx: &mut Context<'_, '_>) -> Done {
     count_args(ctx, 4..=5)?;
     let args = ctx.args;
-    let (start, end) = (limit(args.at(2), b'-')?, limit(args.at(3), b'+')?);
     let most = match args.get(4).map(number::parse_i64) {
         None => usize::MAX,
         Some(Some(count)) => usize::try_from(count).unwrap_or(usize::MAX),
         Some(None) => return Err(error::vector_set::RANGE_COUNT.into()),
     };
+    let start = limit(args.at(2)).ok_or(error::vector_set::RANGE_START)?;
+    let end = limit(args.at(3)).ok_or(error::vector_set::RANGE_END)?;
+    if args.at(2) == b"+" || args.at(3) == b"-" {
+        return Err(error::vector_set::RANGE_ENDS.into());
+    }
     let key = ctx.key(1);
     let Some(set) = ctx.space.read::<VectorSet>(&key)? else {
         ctx.reply.empty_array();

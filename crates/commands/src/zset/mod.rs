@@ -15,6 +15,7 @@ mod algebra;
 mod range;
 mod zadd;
 mod zcount;
+mod zmove;
 mod zmpop;
 mod zpop;
 mod zrandmember;
@@ -26,6 +27,7 @@ mod zscore;
 mod zunion;
 
 pub(crate) const TABLE: &[Binding] = &[
+    keys("bzmove", zmove::bzmove),
     keys("bzmpop", zmpop::bzmpop),
     keys("bzpopmax", zpop::bzpopmax),
     keys("bzpopmin", zpop::bzpopmin),
@@ -39,6 +41,8 @@ pub(crate) const TABLE: &[Binding] = &[
     keys("zintercard", zunion::zintercard),
     keys("zinterstore", zunion::zinterstore),
     keys("zlexcount", zcount::zlexcount),
+    keys("zmove", zmove::zmove),
+    keys("zmovemember", zmove::zmovemember),
     keys("zmpop", zmpop::zmpop),
     keys("zmscore", zscore::zmscore),
     keys("zpopmax", zpop::zpopmax),
@@ -96,7 +100,7 @@ pub(crate) fn store(ctx: &mut Context<'_, '_>, target: &Key<'_>, result: Zset, e
     if len == 0 {
         ctx.delete(target);
     } else {
-        ctx.space.insert_value(target, Value::Zset(result), Expiry::None);
+        ctx.overwrite(target, |ctx| ctx.space.insert_value(target, Value::Zset(result), Expiry::None));
         ctx.changed(target, class::ZSET, event, 1);
     }
     ctx.reply.length(len);

@@ -26,11 +26,7 @@ impl Wanted {
             |arg, e: Error| number::parse_i64(arg).and_then(|n| usize::try_from(n).ok()).filter(|&n| n > 0).ok_or(e);
         let numkeys = positive(args.at(at), error::common::NUMKEYS_NOT_POSITIVE)?;
         let place = numkeys.saturating_add(at + 1);
-        let from = match args.get(place) {
-            Some(word) if is(word, "MIN") => Extreme::Min,
-            Some(word) if is(word, "MAX") => Extreme::Max,
-            _ => return Err(error::common::SYNTAX),
-        };
+        let from = Extreme::parse(args.get(place).ok_or(error::common::SYNTAX)?)?;
         let count = match (args.get(place + 1), args.get(place + 2)) {
             (None, _) => 1,
             (Some(word), Some(count)) if is(word, "COUNT") => positive(count, error::common::COUNT_NOT_POSITIVE)?,

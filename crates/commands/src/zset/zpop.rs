@@ -17,7 +17,7 @@ use structures::number;
 use value::Zset;
 
 use super::{answer, begin};
-use crate::options::deadline;
+use crate::options::{deadline, is};
 
 /// An end of a sorted set.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,6 +27,15 @@ pub(super) enum Extreme {
 }
 
 impl Extreme {
+    /// The end that a word names.
+    pub(super) fn parse(word: &[u8]) -> Result<Self, error::Error> {
+        match word {
+            _ if is(word, "MIN") => Ok(Extreme::Min),
+            _ if is(word, "MAX") => Ok(Extreme::Max),
+            _ => Err(error::common::SYNTAX),
+        }
+    }
+
     /// The command that pops from here.
     pub(super) fn verb(self) -> &'static [u8] {
         if self == Extreme::Min { b"ZPOPMIN" } else { b"ZPOPMAX" }

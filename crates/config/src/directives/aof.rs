@@ -37,6 +37,8 @@ section! {
     auto_aof_rewrite_min_size: u64 = 64 * MB => "auto-aof-rewrite-min-size", memory(0, SIZE_MAX);
     /// Start although the last record is cut off.
     aof_load_truncated: bool = true => "aof-load-truncated", YES_NO;
+    /// Bytes at the end of the last file that a load may cut off when they are damaged.
+    aof_load_corrupt_tail_max_size: u64 = 0 => "aof-load-corrupt-tail-max-size", int(0, super::LONG_MAX);
     /// Write the base as an RDB file.
     aof_use_rdb_preamble: bool = true => "aof-use-rdb-preamble", YES_NO;
     /// Note the time between records.

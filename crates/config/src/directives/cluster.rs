@@ -1,7 +1,7 @@
 //! The gossip cluster.
 
 use super::{INT_MAX, LONG_MAX, NO_CLUSTER};
-use crate::kind::{Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, text};
+use crate::kind::{slot_stats, Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, text};
 use crate::reason::{self, Reason};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -94,7 +94,13 @@ section! {
     /// Zone that this node stands in, told to clients.
     availability_zone: Vec<u8> = Vec::new() => "availability-zone", text(zone);
     /// Count commands and bytes per slot.
-    slot_stats_enabled: bool = false => "cluster-slot-stats-enabled", YES_NO;
+    slot_stats_enabled: bool = false => "cluster-slot-stats-enabled", slot_stats();
+    /// Bytes by which the target of a slot migration may lag when writes are paused for it.
+    slot_migration_handoff_max_lag_bytes: u64 = 1 << 20 => "cluster-slot-migration-handoff-max-lag-bytes",
+        memory(0, super::SIZE_MAX), accepted NO_CLUSTER;
+    /// Milliseconds that this pause may last.
+    slot_migration_write_pause_timeout: u64 = 10_000 => "cluster-slot-migration-write-pause-timeout", int(0, LONG_MAX),
+        accepted NO_CLUSTER;
     /// Slot migrations remembered.
     slot_migration_log_max_len: u64 = 1000 => "cluster-slot-migration-log-max-len", int(0, LONG_MAX),
         accepted NO_CLUSTER;

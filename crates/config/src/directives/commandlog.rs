@@ -1,6 +1,6 @@
 //! The logs of slow commands, large requests and large replies.
 
-use super::LONG_MAX;
+use super::{INT_MAX, LONG_MAX};
 use crate::kind::int;
 
 section! {
@@ -20,4 +20,8 @@ section! {
     reply_larger_than: i64 = 1 << 20 => "commandlog-reply-larger-than", int(-1, LONG_MAX);
     /// Large replies remembered.
     large_reply_max_len: u64 = 128 => "commandlog-large-reply-max-len", int(0, LONG_MAX);
+    /// Arguments that an entry of these logs keeps; the last one tells how many more there were.
+    entry_max_argc: u32 = 32 => "slowlog-entry-max-argc", int(2, INT_MAX);
+    /// Bytes that it keeps of each.
+    entry_max_string_len: u64 = 128 => "slowlog-entry-max-string-len", int(1, LONG_MAX);
 }

@@ -28,6 +28,10 @@ section! {
     zset_max_listpack_value: u64 = 64 => "zset-max-listpack-value" | "zset-max-ziplist-value", memory(0, SIZE_MAX);
     /// Bytes of a sparse HyperLogLog.
     hll_sparse_max_bytes: u64 = 3000 => "hll-sparse-max-bytes", memory(0, SIZE_MAX);
+    /// Seconds for which a stream remembers the name of a message, unless XCFGSET says otherwise.
+    stream_idmp_duration: u32 = 100 => "stream-idmp-duration", int(1, 86_400);
+    /// Names that it remembers of each producer.
+    stream_idmp_maxsize: u32 = 100 => "stream-idmp-maxsize", int(1, 10_000);
     /// Bytes of a stream's node; 0 no limit.
     stream_node_max_bytes: u64 = 4096 => "stream-node-max-bytes", memory(0, SIZE_MAX);
     /// Entries of a stream's node; 0 no limit.

@@ -13,9 +13,12 @@ choice! {
         VolatileRandom = "volatile-random",
         /// The key that expires soonest.
         VolatileTtl = "volatile-ttl",
+        /// The least recently modified of the keys that expire.
+        VolatileLrm = "volatile-lrm",
         AllkeysLru = "allkeys-lru",
         AllkeysLfu = "allkeys-lfu",
         AllkeysRandom = "allkeys-random",
+        AllkeysLrm = "allkeys-lrm",
         /// Nothing: writes are refused.
         Noeviction = "noeviction",
     }
@@ -25,6 +28,11 @@ impl MaxmemoryPolicy {
     /// Whether the time of the last access decides.
     pub fn is_lru(self) -> bool {
         matches!(self, MaxmemoryPolicy::VolatileLru | MaxmemoryPolicy::AllkeysLru)
+    }
+
+    /// Whether the time of the last change decides.
+    pub fn is_lrm(self) -> bool {
+        matches!(self, MaxmemoryPolicy::VolatileLrm | MaxmemoryPolicy::AllkeysLrm)
     }
 
     /// Whether accesses are counted instead of dated.
@@ -51,6 +59,9 @@ section! {
     lfu_decay_time: u32 = 1 => "lfu-decay-time", int(0, INT_MAX);
     /// How hard the active cycle looks for expired keys, 1 to 10.
     active_expire_effort: u32 = 1 => "active-expire-effort", int(1, 10);
+    /// Show in INFO how much memory the keys of each type take.
+    key_memory_histograms: bool = false => "key-memory-histograms", YES_NO,
+        accepted "Sizes of keys are not summed up; `redis-cli --memkeys` finds the large ones.";
     /// Go on resizing tables while idle.
     activerehashing: bool = true => "activerehashing", YES_NO,
         accepted "A table grows by small steps, each whole, so nothing is left to be moved while the server is idle.";

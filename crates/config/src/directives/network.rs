@@ -31,15 +31,15 @@ section! {
     /// Mark of listening sockets for routing rules.
     socket_mark_id: u32 = 0 => "socket-mark-id", int(0, UINT_MAX), [immutable];
     /// Port of a page for who watches: metrics, health, readiness; 0 listens on none.
-    metrics_port: u16 = 0 => "metrics-port", int(0, 65535), [immutable];
+    metrics_port: u16 = 0 => "metrics-port", int(0, 65535), [immutable, restatable];
     /// Addresses of that page.
-    metrics_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "metrics-bind", addresses(), [immutable];
+    metrics_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "metrics-bind", addresses(), [immutable, restatable];
     /// Port of a console for browsers, where users of this server log in; 0 listens on none.
-    console_port: u16 = 0 => "console-port", int(0, 65535), [immutable];
+    console_port: u16 = 0 => "console-port", int(0, 65535), [immutable, restatable];
     /// Addresses of the console. What goes over them is not encrypted.
-    console_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "console-bind", addresses(), [immutable];
+    console_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "console-bind", addresses(), [immutable, restatable];
     /// Collector of OpenTelemetry that is told of slow commands, as http://host:4318; without one nobody is.
-    otlp_endpoint: Option<Vec<u8>> = None => "otlp-endpoint", optional_text(anything), [immutable];
+    otlp_endpoint: Option<Vec<u8>> = None => "otlp-endpoint", optional_text(anything), [immutable, restatable];
     /// Multipath TCP on listening sockets.
     mptcp: bool = false => "mptcp", YES_NO, [immutable], accepted NO_MPTCP;
     /// Multipath TCP towards the primary.

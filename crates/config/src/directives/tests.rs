@@ -184,6 +184,21 @@ fn the_suites_files_are_read() {
 }
 
 #[test]
+fn a_list_of_what_slots_count_means_yes() {
+    for (value, meant) in [("\"cpu net\"", Some(true)), ("MEM cpu", Some(true)), ("no", Some(false)), ("cpu x", None)] {
+        let read = load(format!("cluster-slot-stats-enabled {value}").as_bytes(), Mode::Server, &mut Nowhere);
+        assert_eq!(read.ok().map(|read| read.config.cluster.slot_stats_enabled), meant, "{value}");
+    }
+}
+
+#[test]
+fn what_only_we_read_at_the_start_can_be_set_to_what_it_is() {
+    let bind = |to: &[u8]| set(&Config::default(), &[(b"metrics-bind", to)], Origin::default());
+    assert!(bind(b"127.0.0.1").unwrap().changed.is_empty());
+    assert!(bind(b"::1").is_err());
+}
+
+#[test]
 fn what_was_set_in_vain_is_named() {
     assert!(in_vain(&Config::default()).is_empty());
     let text = "activerehashing no\nactivedefrag no\ntls-dh-params-file x\nport 1\n";

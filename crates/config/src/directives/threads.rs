@@ -33,6 +33,12 @@ section! {
         int(0, INT_MAX), [hidden], accepted NO_COPY;
     /// Requests of a pipeline that are understood, and whose keys are fetched into the cache, before the first of them runs.
     prefetch_batch_max_size: u32 = 16 => "prefetch-batch-max-size", int(0, 128);
+    /// The same in Redis' words.
+    lookahead: u32 = 16 => "lookahead", int(1, INT_MAX),
+        accepted "`prefetch-batch-max-size` says how far a pipeline is read ahead.";
+    /// Start no threads for vector sets.
+    vset_force_single_threaded_execution: bool = false => "vset-force-single-threaded-execution", YES_NO,
+        accepted "Commands of vector sets always run on the thread of their client.";
 }
 
 const ALL_THREADS: &str = "Every thread reads, executes and writes for its own clients.";

@@ -2,7 +2,7 @@
 
 use units::LogLevel;
 
-use super::{Given, Kind, RewriteLine, joined, only};
+use super::{Given, Kind, RewriteLine, YES_NO, joined, only};
 use crate::reason::{self, Reason};
 use std::marker::PhantomData;
 
@@ -138,5 +138,27 @@ impl Kind for ShutdownKind {
 
     fn lines(&self, name: &str, value: &ShutdownFlags, default: &ShutdownFlags) -> Vec<RewriteLine> {
         vec![RewriteLine::new(name, &self.show(value), value != default)]
+    }
+}
+
+pub(crate) struct SlotStats;
+
+/// Yes or no. Redis also takes a list of what is to be counted, which means yes.
+pub(crate) const fn slot_stats() -> SlotStats {
+    SlotStats
+}
+
+impl Kind for SlotStats {
+    type Value = bool;
+    const TAKES_WORDS: bool = true;
+
+    fn parse(&self, words: &[Vec<u8>], given: Given<'_, bool>) -> Result<bool, Reason> {
+        let text = words.join(&b' ').to_ascii_lowercase();
+        let is_list = text.split(|byte| *byte == b' ').all(|word| matches!(word, b"cpu" | b"net" | b"mem" | b"yes"));
+        if is_list { Ok(true) } else { YES_NO.parse(&[text], given) }
+    }
+
+    fn show(&self, value: &bool) -> Vec<u8> {
+        YES_NO.show(value)
     }
 }

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use resp::error::{self, Error};
+use cluster::Slot;
+use resp::args::Args;
+use resp::error::{self, Error, hotkeys as text};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
 use crate::run::hotkeys::{Cost, Session, Top, finish};
+use crate::server::Server;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("hotkeys|get", get),
@@ -19,28 +22,71 @@ pub(super) const TABLE: &[ControlBinding] = &[
 
 /// Keys that are shown, if COUNT says nothing, and the most that it may say.
 const SHOWN: usize = 10;
-const MOST_SHOWN: i64 = 1000;
+const MOST_SHOWN: i64 = 64;
+const MOST_SECONDS: i64 = 1_000_000;
 /// Keys that are counted for each one that is shown, and how many at least.
 const COUNTED: usize = 10;
 const LEAST_COUNTED: usize = 500;
 const SLOTS: i64 = 16384;
 
-fn between(arg: Option<&[u8]>, first: i64, last: i64) -> Result<i64, Error> {
-    let number = number::parse_i64(arg.ok_or(error::common::SYNTAX)?).ok_or(error::common::NOT_INTEGER)?;
-    match (first..=last).contains(&number) {
-        true => Ok(number),
-        false => Err(error::common::out_of_range_between(first, last)),
-    }
+fn between(arg: &[u8], first: i64, last: i64) -> Option<i64> {
+    number::parse_i64(arg).filter(|number| (first..=last).contains(number))
 }
 
 fn is(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
 }
 
+/// Whether METRICS names time and bytes, and where the options behind it begin.
+fn metrics(args: Args<'_>) -> Result<(bool, bool, usize), Error> {
+    let count = args.get(3).filter(|_| is(args.at(2), "METRICS")).ok_or(text::NO_METRICS)?;
+    let end = 4 + between(count, 1, 2).ok_or(text::METRICS_COUNT)? as usize;
+    if end > args.len() {
+        return Err(text::TOO_FEW_METRICS);
+    }
+    let names = |metric| match (4..end).filter(|at| is(args.at(*at), metric)).count() {
+        2.. => Err(text::same_metric(metric)),
+        times => Ok(times == 1),
+    };
+    match (names("CPU")?, names("NET")?) {
+        (false, false) => Err(text::UNKNOWN_METRICS),
+        (time, bytes) => Ok((time, bytes, end)),
+    }
+}
+
+/// The slots behind the word SLOTS, their number first.
+fn chosen_slots(server: &Server, args: Args<'_>) -> Result<BTreeSet<u16>, Error> {
+    let count = between(args.at(0), 1, SLOTS).ok_or(text::SLOTS_COUNT)? as usize;
+    if count >= args.len() {
+        return Err(text::TOO_FEW_SLOTS);
+    }
+    let (own, mut chosen) = (own_slots(server), BTreeSet::new());
+    for arg in args.from(1).iter().take(count) {
+        let slot = between(arg, 0, SLOTS - 1).ok_or(error::cluster::SLOT_OUT_OF_RANGE)? as u16;
+        if !own.contains(&slot) {
+            return Err(text::foreign_slot(slot));
+        }
+        if !chosen.insert(slot) {
+            return Err(text::SAME_SLOT);
+        }
+    }
+    Ok(chosen)
+}
+
+/// The slots whose keys are here.
+fn own_slots(server: &Server) -> BTreeSet<u16> {
+    let view = server.cluster.as_ref().map(|node| node.view());
+    Slot::all().filter(|slot| view.as_ref().is_none_or(|view| view.is_my_shards(*slot))).map(Slot::number).collect()
+}
+
 fn start(call: &mut Call<'_, '_>) -> Done {
     let (args, server) = (call.args, call.executor.server);
     let (now, cpu) = (server.engine.now().0, server.host.cpu());
-    let (mut time, mut bytes) = (false, false);
+    let mut current = server.stats.hot_keys.session.lock();
+    if current.as_ref().is_some_and(|session| !session.is_over(now)) {
+        return Err(text::RUNS);
+    }
+    let (time, bytes, mut at) = metrics(args)?;
     let mut session = Session {
         by_time: None,
         by_bytes: None,
@@ -56,47 +102,30 @@ fn start(call: &mut Call<'_, '_>) -> Done {
         selected: Cost::default(),
         sampled: Cost::default(),
     };
-    let mut at = 2;
     while let Some(word) = args.get(at) {
-        let arg = args.get(at + 1);
-        at += 2;
-        if is(word, "METRICS") {
-            for _ in 0..between(arg, 1, 2)? {
-                match args.get(at) {
-                    Some(metric) if is(metric, "CPU") && !time => time = true,
-                    Some(metric) if is(metric, "NET") && !bytes => bytes = true,
-                    _ => return Err(error::common::SYNTAX),
-                }
-                at += 1;
-            }
-        } else if is(word, "COUNT") {
-            session.shown = between(arg, 1, MOST_SHOWN)? as usize;
+        let arg = args.get(at + 1).ok_or(error::common::SYNTAX)?;
+        if is(word, "COUNT") {
+            session.shown = between(arg, 1, MOST_SHOWN).ok_or(text::COUNT)? as usize;
         } else if is(word, "DURATION") {
-            let seconds = between(arg, 0, i64::from(u32::MAX))?;
-            session.ends = (seconds > 0).then_some(now + seconds * 1000);
+            session.ends = Some(now + between(arg, 1, MOST_SECONDS).ok_or(text::DURATION)? * 1000);
         } else if is(word, "SAMPLE") {
-            session.sample = between(arg, 1, i64::from(u32::MAX))?.unsigned_abs();
+            session.sample = between(arg, 1, i32::MAX.into()).ok_or(text::SAMPLE)?.unsigned_abs();
         } else if is(word, "SLOTS") {
             if server.cluster.is_none() {
-                return Err(error::server::HOTKEYS_SLOTS);
+                return Err(text::NO_CLUSTER);
             }
-            for _ in 0..between(arg, 1, SLOTS)? {
-                session.slots.insert(between(args.get(at), 0, SLOTS - 1)? as u16);
-                at += 1;
+            if !session.slots.is_empty() {
+                return Err(text::SLOTS_TWICE);
             }
+            session.slots = chosen_slots(server, args.from(at + 1))?;
+            at += session.slots.len();
         } else {
             return Err(error::common::SYNTAX);
         }
-    }
-    if !time && !bytes {
-        return Err(error::server::HOTKEYS_METRICS);
+        at += 2;
     }
     let top = || Top { most: LEAST_COUNTED.max(COUNTED * session.shown), ..Top::default() };
     (session.by_time, session.by_bytes) = (time.then(top), bytes.then(top));
-    let mut current = server.stats.hot_keys.session.lock();
-    if current.as_ref().is_some_and(|session| !session.is_over(now)) {
-        return Err(error::server::HOTKEYS_RUNS);
-    }
     *current = Some(session);
     server.stats.hot_keys.runs.store(true, Ordering::Relaxed);
     call.client.out.ok();
@@ -107,7 +136,10 @@ fn stop(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let now = server.engine.now().0;
     let mut current = server.stats.hot_keys.session.lock();
-    let session = current.as_mut().filter(|session| !session.is_over(now)).ok_or(error::server::HOTKEYS_RESTS)?;
+    let Some(session) = current.as_mut().filter(|session| !session.is_over(now)) else {
+        call.client.out.null();
+        return Ok(());
+    };
     finish(call.executor, session, now);
     server.stats.hot_keys.runs.store(false, Ordering::Relaxed);
     call.client.out.ok();
@@ -119,7 +151,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     let now = server.engine.now().0;
     let mut current = server.stats.hot_keys.session.lock();
     if current.as_ref().is_some_and(|session| !session.is_over(now)) {
-        return Err(error::server::HOTKEYS_RUNS);
+        return Err(text::STOP_FIRST);
     }
     *current = None;
     call.client.out.ok();
@@ -148,18 +180,18 @@ fn get(call: &mut Call<'_, '_>) -> Done {
     let Cost { nanos, bytes } = session.all;
     let mut numbers = vec![("tracking-active", u64::from(session.stopped.is_none())), ("sample-ratio", session.sample)];
     let has_slots = !session.slots.is_empty();
-    if has_slots && session.sample > 1 {
-        numbers.push(("sampled-commands-selected-slots-us", session.sampled.nanos / 1000));
-        numbers.push(("net-bytes-sampled-commands-selected-slots", session.sampled.bytes));
-    }
-    if has_slots {
-        numbers.push(("all-commands-selected-slots-us", session.selected.nanos / 1000));
-        numbers.push(("net-bytes-all-commands-selected-slots", session.selected.bytes));
-    }
+    let is_sampled = has_slots && session.sample > 1;
+    let sums = [
+        is_sampled.then_some(("sampled-commands-selected-slots-us", session.sampled.nanos / 1000)),
+        has_slots.then_some(("all-commands-selected-slots-us", session.selected.nanos / 1000)),
+        Some(("all-commands-all-slots-us", nanos / 1000)),
+        is_sampled.then_some(("net-bytes-sampled-commands-selected-slots", session.sampled.bytes)),
+        has_slots.then_some(("net-bytes-all-commands-selected-slots", session.selected.bytes)),
+        Some(("net-bytes-all-commands-all-slots", bytes)),
+    ];
+    numbers.extend(sums.into_iter().flatten());
     let ended = session.stopped.unwrap_or(now);
     numbers.extend([
-        ("all-commands-all-slots-us", nanos / 1000),
-        ("net-bytes-all-commands-all-slots", bytes),
         ("collection-start-time-unix-ms", session.started.unsigned_abs()),
         ("collection-duration-ms", ended.saturating_sub(session.started).unsigned_abs()),
     ]);
@@ -180,7 +212,10 @@ fn get(call: &mut Call<'_, '_>) -> Done {
         // The slots stand behind the two numbers that every answer begins with.
         if place == 1 {
             out.bulk(b"selected-slots");
-            show_slots(out, &session.slots);
+            match has_slots {
+                true => show_slots(out, &session.slots),
+                false => show_slots(out, &own_slots(server)),
+            }
         }
     }
     for (name, top, unit) in tops {
@@ -203,9 +238,6 @@ fn show_slots(out: &mut resp::reply::Reply, slots: &BTreeSet<u16>) {
             Some((_, last)) if *last + 1 == *slot => *last = *slot,
             _ => ranges.push((*slot, *slot)),
         }
-    }
-    if ranges.is_empty() {
-        ranges.push((0, SLOTS as u16 - 1));
     }
     out.array(ranges.len());
     for (first, last) in ranges {

@@ -320,14 +320,14 @@ fn patience(tenacity: u32) -> Option<u64> {
 
 fn only_volatile(policy: MaxmemoryPolicy) -> bool {
     use MaxmemoryPolicy as P;
-    matches!(policy, P::VolatileLru | P::VolatileLfu | P::VolatileRandom | P::VolatileTtl)
+    matches!(policy, P::VolatileLru | P::VolatileLfu | P::VolatileLrm | P::VolatileRandom | P::VolatileTtl)
 }
 
 /// `luck` is a random number: what decides where the policy leaves it to chance.
 fn score(policy: MaxmemoryPolicy, clock: &AccessClock, view: &View<'_>, luck: u64) -> Score {
     use MaxmemoryPolicy as P;
     match policy {
-        P::VolatileLru | P::AllkeysLru => u64::from(clock.idle_seconds(view.access())),
+        P::VolatileLru | P::AllkeysLru | P::VolatileLrm | P::AllkeysLrm => u64::from(clock.idle_seconds(view.access())),
         P::VolatileLfu | P::AllkeysLfu => 255 - u64::from(clock.frequency(view.access()).min(255)),
         P::VolatileTtl => u64::MAX - view.expire().map_or(u64::MAX, |at| at.0.max(0) as u64),
         P::VolatileRandom | P::AllkeysRandom | P::Noeviction => luck,
@@ -373,7 +373,9 @@ mod tests {
 
     #[test]
     fn what_the_policy_names_goes_before_commands_are_refused() {
-        for (policy, rest) in [("noeviction", 40), ("volatile-lru", 20), ("volatile-ttl", 20), ("allkeys-lfu", 0)] {
+        for (policy, rest) in
+            [("noeviction", 40), ("volatile-lru", 20), ("volatile-ttl", 20), ("volatile-lrm", 20), ("allkeys-lfu", 0)]
+        {
             let (mut node, a) = short_of_memory(policy);
             assert!(node.say(a, "SET x y").starts_with("-OOM "), "{policy}");
             assert_eq!(node.say(a, "DBSIZE"), format!(":{rest}\r\n"), "{policy}");
@@ -396,13 +398,14 @@ mod tests {
         assert_eq!(node.heard(b).matches("$7\r\nmessage\r\n").count(), 40);
     }
 
-    /// Names and databases of what is evicted, in order, when all that may go must.
-    fn order(policy: &str, fill: &[(u32, &str)]) -> Vec<String> {
+    /// Names and databases of what is evicted, in order, when all that may go must. `pause` milliseconds follow each command.
+    fn order(policy: &str, pause: i64, fill: &[(u32, &str)]) -> Vec<String> {
         let mut node = Node::with_threads(&format!("maxmemory 1000\nmaxmemory-policy {policy}"), 1, 8);
         let (a, b) = (node.connect(), node.connect());
         for (db, line) in fill {
             node.say(a, &format!("SELECT {db}"));
             node.say(a, line);
+            node.pass(pause);
         }
         node.say(a, "CONFIG SET notify-keyspace-events Ee");
         node.say(b, "PSUBSCRIBE __keyevent@*__:evicted");
@@ -420,14 +423,23 @@ mod tests {
         fill.extend((0..12).map(|n| (n % 3, format!("SET e{n:02} v EX {}", 1000 - 10 * n))));
         let fill: Vec<(u32, &str)> = fill.iter().map(|(db, line)| (*db, line.as_str())).collect();
         let expected: Vec<String> = (0..12).rev().map(|n| format!("{}e{n:02}", n % 3)).collect();
-        assert_eq!(order("volatile-ttl", &fill), expected);
+        assert_eq!(order("volatile-ttl", 0, &fill), expected);
+    }
+
+    #[test]
+    fn only_changes_keep_a_key_under_lrm() {
+        let made = ["SET a 1", "XADD b 1 f v", "SET c 1", "SADD d m", "SET e 1"];
+        let used = ["XGROUP CREATE b g 0", "EXPIRE a 100", "SADD d m", "GET c", "TOUCH c"];
+        let fill: Vec<(u32, &str)> = made.into_iter().chain(used).map(|line| (0, line)).collect();
+        assert_eq!(order("allkeys-lrm", 1000, &fill), ["0c", "0d", "0e", "0b", "0a"]);
+        assert_eq!(order("allkeys-lru", 1000, &fill), ["0e", "0b", "0a", "0d", "0c"]);
     }
 
     #[test]
     fn chance_takes_from_every_database() {
         let lines: Vec<String> = (0..60).map(|n| format!("SET k{n} v")).collect();
         let fill: Vec<(u32, &str)> = lines.iter().enumerate().map(|(n, line)| (n as u32 % 3, line.as_str())).collect();
-        let gone = order("allkeys-random", &fill);
+        let gone = order("allkeys-random", 0, &fill);
         assert_eq!(gone.len(), 60);
         for db in ["0", "1", "2"] {
             let early = gone[..30].iter().filter(|name| name.starts_with(db)).count();

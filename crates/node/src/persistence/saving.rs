@@ -298,7 +298,7 @@ fn begin_for(executor: &mut Executor<'_>, target: Target) -> Result<(), Error> {
 /// What a file tells of accesses.
 fn accesses(engine: &Engine, control: &Control, now: UnixMillis) -> Accesses {
     let policy = control.config.memory.maxmemory_policy;
-    let told = policy.is_lru() || policy.is_lfu();
+    let told = policy.is_lru() || policy.is_lrm() || policy.is_lfu();
     if told { Accesses::told(engine.access_clock(now)) } else { Accesses::default() }
 }
 

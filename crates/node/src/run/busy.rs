@@ -66,6 +66,8 @@ pub struct About {
     pub is_function: bool,
     /// Our primary has sent it: it is not for our clients to end.
     pub is_obeyed: bool,
+    /// It stands in an append-only file that is being loaded.
+    pub is_loaded: bool,
     /// It has changed data, and that cannot be taken back.
     pub is_final: bool,
 }
@@ -143,6 +145,7 @@ impl Busy {
 impl LongUnit {
     fn refusal(&self) -> Error {
         match self.about.is_function {
+            _ if self.about.is_loaded => error::common::loading(PRODUCT),
             true => error::common::busy_function(PRODUCT),
             false => error::common::busy_script(PRODUCT),
         }

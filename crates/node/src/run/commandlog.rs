@@ -19,10 +19,6 @@ use session::Client;
 use super::Executor;
 use crate::cluster::stats::request_bytes;
 
-/// Longest list of arguments and longest argument that an entry keeps.
-const MAX_ARGS: usize = 32;
-const MAX_ARG_BYTES: usize = 128;
-
 /// What an entry was noted for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
@@ -138,7 +134,7 @@ fn note(executor: &mut Executor<'_>, id: RowId, nanos: u64, reply: usize, client
             id: log.next_id,
             at: executor.server.engine.now().0,
             value,
-            args: trimmed(row, args),
+            args: trimmed(row, args, config),
             peer: client.card.address(),
             name: client.card.texts.lock().name.clone(),
         };
@@ -148,16 +144,17 @@ fn note(executor: &mut Executor<'_>, id: RowId, nanos: u64, reply: usize, client
     }
 }
 
-fn trimmed(row: &Row, args: Args<'_>) -> Vec<Vec<u8>> {
-    let kept = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
+fn trimmed(row: &Row, args: Args<'_>, config: &Commandlog) -> Vec<Vec<u8>> {
+    let (most, longest) = (config.entry_max_argc as usize, config.entry_max_string_len as usize);
+    let kept = if args.len() > most { most - 1 } else { args.len() };
     let mut list: Vec<Vec<u8>> = crate::client::redact::shown(row, &args)
         .take(kept)
         .map(|arg| {
-            if arg.len() <= MAX_ARG_BYTES {
+            if arg.len() <= longest {
                 return arg.to_vec();
             }
-            let mut cut = arg[..MAX_ARG_BYTES].to_vec();
-            cut.extend_from_slice(format!("... ({} more bytes)", arg.len() - MAX_ARG_BYTES).as_bytes());
+            let mut cut = arg[..longest].to_vec();
+            cut.extend_from_slice(format!("... ({} more bytes)", arg.len() - longest).as_bytes());
             cut
         })
         .collect();

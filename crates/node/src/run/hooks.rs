@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use acl::Asked;
 use bytes::Bytes;
-use command::effects::{Event, class};
+use command::effects::Event;
 use command::registry::{Lookup, RowId};
 use command::row::Flags;
 use engine::unit::{Admitted, Hooks};
@@ -45,14 +45,9 @@ impl Hooks for NodeHooks<'_> {
             return;
         }
         for event in events {
-            if notify & class::KEYSPACE != 0 {
-                let channel = [format!("__keyspace@{}__:", event.db.0).as_bytes(), &event.key].concat();
-                publish(self.server, self.counters, &channel, event.name.as_bytes(), offset);
-            }
-            if notify & class::KEYEVENT != 0 {
-                let channel = format!("__keyevent@{}__:{}", event.db.0, event.name);
-                publish(self.server, self.counters, channel.as_bytes(), &event.key, offset);
-            }
+            event.messages(notify, |channel, message| {
+                publish(self.server, self.counters, channel, message, offset);
+            });
         }
     }
 

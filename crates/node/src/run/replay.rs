@@ -13,7 +13,7 @@ use resp::error;
 use session::{Client, ClientCard};
 use structures::number;
 
-use super::busy::Nobody;
+use super::busy::{Meanwhile, Nobody};
 use super::{Executor, Purpose};
 use crate::cluster::notes::Note;
 use crate::run::handlers::Bound;
@@ -45,6 +45,16 @@ impl Default for Replay {
 impl Replay {
     /// Executes one command. The lease holds what the command needs.
     pub fn execute(&mut self, executor: &mut Executor<'_>, args: Args<'_>) -> Result<(), Refused> {
+        self.execute_beside(executor, args, &mut Nobody)
+    }
+
+    /// The same on a thread that has clients, who are answered if it is a script that runs for long.
+    pub fn execute_beside(
+        &mut self,
+        executor: &mut Executor<'_>,
+        args: Args<'_>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> Result<(), Refused> {
         let name = args.at(0);
         if name.eq_ignore_ascii_case(b"select") {
             let databases = i64::from(executor.control().env.databases);
@@ -67,7 +77,7 @@ impl Replay {
         self.client.out.bytes.clear();
         executor.purpose = Purpose::Replay;
         let ready = executor.ready(id, args);
-        executor.perform(&mut self.client, &control, &ready, &mut Nobody);
+        executor.perform(&mut self.client, &control, &ready, meanwhile);
         executor.purpose = Purpose::Client;
         self.commands += 1;
         match self.client.out.error_at(0) {

@@ -29,9 +29,3 @@ pub const LOLWUT: Error = Error::fixed("ERR Syntax error. Use: LOLWUT [columns r
 
 // --- MODULE
 pub const NO_MODULES: Error = Error::fixed("ERR This server has no loadable modules");
-
-// --- HOTKEYS
-pub const HOTKEYS_RUNS: Error = Error::fixed("ERR a session of HOTKEYS is running, end it by HOTKEYS STOP");
-pub const HOTKEYS_RESTS: Error = Error::fixed("ERR no session of HOTKEYS is running");
-pub const HOTKEYS_METRICS: Error = Error::fixed("ERR METRICS must name CPU, NET or both");
-pub const HOTKEYS_SLOTS: Error = Error::fixed("ERR SLOTS can be used only in cluster mode");

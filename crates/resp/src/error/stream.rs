@@ -68,9 +68,14 @@ pub const XAUTOCLAIM_COUNT: Error = Error::fixed("ERR COUNT must be > 0");
 pub const XAUTOCLAIM_MEMORY: Error =
     Error::fixed("ERR Insufficient memory, failed allocating transient memory, COUNT too high.");
 
-pub const NUMIDS: Error = Error::fixed("ERR numids should be greater than 0 and match the provided number of IDs");
+pub const NUMIDS: Error = Error::fixed("ERR Number of IDs must be a positive integer");
+pub const TOO_FEW_IDS: Error = Error::fixed("ERR The `numids` parameter must match the number of arguments");
 pub const XNACK_MODE: Error = Error::fixed("ERR mode must be SILENT, FAIL, or FATAL");
-pub const XNACK_RETRYCOUNT: Error = Error::fixed("ERR Invalid RETRYCOUNT option argument for XNACK");
+pub const XNACK_RETRYCOUNT: Error = Error::fixed("ERR Invalid RETRYCOUNT value, must be >= 0");
+pub const XNACK_NUMIDS: Error = Error::fixed("ERR numids must be a positive integer");
+pub const XNACK_TOO_FEW_IDS: Error = Error::fixed("ERR number of IDs doesn't match numids");
+pub const XNACK_NO_IDS: Error = Error::fixed("ERR syntax error, expected IDS keyword");
+pub const CLAIM_NOT_INTEGER: Error = Error::fixed("ERR min-idle-time is not an integer or out of range");
 pub const CLAIM_MIN_IDLE: Error = Error::fixed("ERR min-idle-time must be a positive integer");
 pub const MAXCOUNT: Error = Error::fixed("ERR MAXCOUNT must be a positive integer");
 pub const MAXCOUNT_BELOW_COUNT: Error = Error::fixed("ERR MAXCOUNT must be greater than or equal to COUNT");
@@ -78,11 +83,17 @@ pub const MAXSIZE: Error = Error::fixed("ERR MAXSIZE must be a positive integer"
 
 pub const IDMP_DURATION: Error = Error::fixed("ERR IDMP-DURATION must be between 1 and 86400 seconds");
 pub const IDMP_MAXSIZE: Error = Error::fixed("ERR IDMP-MAXSIZE must be between 1 and 10000 entries");
+pub const XCFGSET_NOTHING: Error = Error::fixed("ERR At least one parameter must be specified");
 pub const IDMP_NEEDS_AUTO_ID: Error =
-    Error::fixed("ERR syntax error, IDMP and IDMPAUTO can be used only with an auto-generated ID (*)");
-pub const IDMP_EMPTY: Error = Error::fixed("ERR a producer ID or idempotent ID must not be empty");
-pub const IDMP_TAKEN: Error = Error::fixed("ERR the idempotent ID belongs to another entry of the stream");
-pub const IDMP_NO_ENTRY: Error = Error::fixed("ERR the stream has no entry with this ID");
+    Error::fixed("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
+pub const IDMP_TWICE: Error = Error::fixed("ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+pub const IDMP_NO_PRODUCER: Error = Error::fixed("ERR syntax error, IDMP requires a non-empty producer ID");
+pub const IDMP_NO_NAME: Error = Error::fixed("ERR syntax error, IDMP requires a non-empty idempotent ID");
+pub const IDMPAUTO_NO_PRODUCER: Error = Error::fixed("ERR syntax error, IDMPAUTO requires a non-empty producer ID");
+pub const RECORD_NO_PRODUCER: Error = Error::fixed("ERR producer ID must be non-empty");
+pub const RECORD_NO_NAME: Error = Error::fixed("ERR idempotent ID must be non-empty");
+pub const IDMP_TAKEN: Error = Error::fixed("ERR IID already exists for this producer with a different stream ID");
+pub const IDMP_NO_ENTRY: Error = Error::fixed("ERR No such message in stream");
 
 /// `symbol` is what could stand for an ID: `$` for XREAD, `>` for XREADGROUP.
 pub fn unbalanced_streams(fullname: &str, symbol: char) -> Error {
@@ -111,4 +122,12 @@ pub fn no_group(group: &[u8], key: &[u8]) -> Error {
 
 pub fn unknown_xclaim_option(option: &[u8]) -> Error {
     naming("ERR Unrecognized XCLAIM option '", option, "'")
+}
+
+pub fn unknown_xnack_option(option: &[u8]) -> Error {
+    naming("ERR Unrecognized XNACK option '", option, "'")
+}
+
+pub fn said_twice(option: &[u8]) -> Error {
+    naming("ERR ", &option.to_ascii_uppercase(), " specified multiple times")
 }

@@ -5,7 +5,13 @@ use super::Error;
 pub const TOO_LONG: Error = Error::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
 pub const OFFSET_OUT_OF_RANGE: Error = Error::fixed("ERR offset is out of range");
 pub const DECREMENT_OVERFLOW: Error = Error::fixed("ERR decrement would overflow");
-pub const NOT_DIGEST: Error = Error::fixed("ERR a digest has exactly 16 hexadecimal characters");
+pub const NOT_DIGEST: Error = Error::fixed("ERR must be exactly 16 hexadecimal characters");
+pub const DELEX_CONDITION: Error = Error::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+pub const DELEX_TYPE: Error = Error::fixed("ERR Key should be of string type if conditions are specified");
+pub const INCREX_BY_INFINITY: Error = Error::fixed("ERR BYFLOAT increment cannot be Infinity");
+pub const INCREX_OF_INFINITY: Error = Error::fixed("ERR value cannot be Infinity");
+pub const INCREX_ADDS_INFINITY: Error = Error::fixed("ERR applied increment would be Infinity");
+pub const INCREX_OVERFLOW: Error = Error::fixed("ERR applied increment would overflow");
 pub const INCREX_BOUNDS: Error = Error::fixed("ERR LBOUND can't be greater than UBOUND");
 pub const INCREX_ENX: Error = Error::fixed("ERR ENX flag requires an expiration");
 pub const MSETEX_NUMKEYS: Error = Error::fixed("ERR invalid numkeys value or out of range");
@@ -17,11 +23,11 @@ pub const LCS_MEMORY: Error =
     Error::fixed("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
 pub const LCS_ALLOCATION: Error = Error::fixed("ERR Insufficient memory, failed allocating transient memory for LCS");
 
-/// `bound` is LBOUND or UBOUND.
-pub fn bound_not_integer(bound: &str) -> Error {
-    super::formatted(format_args!("ERR {bound} is not an integer or out of range"))
+/// `what` is LBOUND, UBOUND or Increment.
+pub fn not_integer(what: &str) -> Error {
+    super::formatted(format_args!("ERR {what} is not an integer or out of range"))
 }
 
-pub fn bound_not_float(bound: &str) -> Error {
-    super::formatted(format_args!("ERR {bound} is not a valid float"))
+pub fn not_float(what: &str) -> Error {
+    super::formatted(format_args!("ERR {what} is not a valid float"))
 }

@@ -18,9 +18,8 @@ pub const NO_KEY: Error = Error::fixed("ERR key does not exist");
 pub const OPTION: Error = Error::fixed("ERR invalid option");
 pub const RANDOM_COUNT: Error = Error::fixed("ERR COUNT value is not an integer");
 pub const RANGE_ENDS: Error = Error::fixed("ERR '-' can only be used as first argument, '+' only as second");
-pub const RANGE_END: Error = Error::fixed(
-    "ERR invalid range: a limit begins with '[' or '(', or is '-' for the first element or '+' for the last",
-);
+pub const RANGE_START: Error = Error::fixed("ERR invalid start range format");
+pub const RANGE_END: Error = Error::fixed("ERR invalid end range format");
 pub const RANGE_COUNT: Error = Error::fixed("ERR invalid COUNT value");
 
 pub fn other_dimension(got: usize, has: usize) -> Error {

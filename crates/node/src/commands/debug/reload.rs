@@ -67,7 +67,7 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
     }
     loading::flush(executor);
     server.functions.flush();
-    if let Err(reason) = load::load_log(executor) {
+    if let Err(reason) = load::load_log(executor, call.meanwhile) {
         server.host.log(LogLevel::Warning, &reason);
         return Err(error::debug::RELOAD_AOF);
     }

@@ -21,6 +21,7 @@ use resp::args::{Args, OwnedArgs};
 use super::recover::read_manifest;
 use crate::persistence::loading::{How, Loader, Told};
 use crate::run::Executor;
+use crate::run::busy::Meanwhile;
 use crate::run::replay::{Refused, Replay};
 use crate::server::Server;
 use crate::world::World;
@@ -69,6 +70,8 @@ pub struct Reader<'c, 's> {
     pub world: &'c World,
     turns: Option<Turns>,
     piece: usize,
+    /// The other clients of the thread, if it has any.
+    meanwhile: Option<&'c mut dyn Meanwhile>,
 }
 
 struct Turns {
@@ -80,14 +83,20 @@ impl<'c, 's> Reader<'c, 's> {
     /// Loads under the world that the executor has.
     pub fn alone(executor: &'c mut Executor<'s>) -> Self {
         let world = &executor.server.persistence.aof.world;
-        Reader { executor, world, turns: None, piece: READ }
+        Reader { executor, world, turns: None, piece: READ, meanwhile: None }
     }
 
     /// Loads in turns. The executor's wakes go to `sleeper`; `attempt` is its own.
     pub fn in_turns(executor: &'c mut Executor<'s>, sleeper: Arc<Sleeper>, attempt: Attempt) -> Self {
         let world = &executor.server.persistence.aof.world;
         let interval = executor.control().config.snapshot.loading_process_events_interval_bytes as usize;
-        let mut reader = Reader { executor, world, turns: Some(Turns { sleeper, attempt }), piece: interval.min(READ) };
+        let mut reader = Reader {
+            executor,
+            world,
+            turns: Some(Turns { sleeper, attempt }),
+            piece: interval.min(READ),
+            meanwhile: None,
+        };
         reader.take_world();
         reader
     }
@@ -231,7 +240,20 @@ impl<'c, 's> Reader<'c, 's> {
                     }
                     Ok(Some(Item::Annotation(_))) => {}
                     Ok(None) => break,
-                    Err(e) => return Err(Failure::Fatal(log_text::aof::bad_format(&name, &e.to_string(), may_be_cut))),
+                    Err(e) => {
+                        let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
+                        if may_be_cut
+                            && let Tail::CutOff { good_up_to, .. } = scanner.tail()
+                            && let Some(lost) = self.world.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
+                            && allowed.contains(&lost)
+                        {
+                            self.world.warning(log_text::aof::truncating(&name, good_up_to));
+                            self.world.disk.cut(path, good_up_to).map_err(fail)?;
+                            self.world.warning(log_text::aof::damaged_tail(&name, lost));
+                            return Ok(());
+                        }
+                        return Err(Failure::Fatal(log_text::aof::bad_format(&name, &e.to_string(), may_be_cut)));
+                    }
                 }
             }
             self.pause(n, replay.commands - std::mem::replace(&mut commands, replay.commands))?;
@@ -255,7 +277,11 @@ impl<'c, 's> Reader<'c, 's> {
     /// A command that this server does not have is as bad as a damaged file: what it changed would be missing. Whoever wants
     /// the rest all the same says so. `at` is where its unit begins.
     fn execute(&mut self, replay: &mut Replay, args: Args<'_>, name: &str, at: u64) -> Result<(), Failure> {
-        let Err(refused) = replay.execute(self.executor, args) else { return Ok(()) };
+        let done = match &mut self.meanwhile {
+            Some(meanwhile) => replay.execute_beside(self.executor, args, *meanwhile),
+            None => replay.execute(self.executor, args),
+        };
+        let Err(refused) = done else { return Ok(()) };
         crate::stats::add(&self.executor.counters.unexpected_errors, 1);
         let behavior = self.executor.control().config.replication.propagation_error_behavior;
         match refused {
@@ -282,14 +308,15 @@ pub fn load_snapshot(executor: &mut Executor<'_>, how: How) -> Result<(), String
 }
 
 /// Loads the append-only file into an empty keyspace. The lease has the world.
-pub fn load_log(executor: &mut Executor<'_>) -> Result<(), String> {
+pub fn load_log(executor: &mut Executor<'_>, meanwhile: &mut dyn Meanwhile) -> Result<(), String> {
     let config = executor.control().config.clone();
     let server: &Server = executor.server;
     // It may be where `dir` was before.
     let dir = server.persistence.aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
     let manifest = read_manifest(&server.persistence.aof.world, &dir, &Names::new(&config.aof.appendfilename))?
         .unwrap_or_default();
-    Reader::alone(executor).log(&dir, &manifest, &config).map(|_| ()).map_err(Failure::text)
+    let mut reader = Reader { meanwhile: Some(meanwhile), ..Reader::alone(executor) };
+    reader.log(&dir, &manifest, &config).map(|_| ()).map_err(Failure::text)
 }
 
 /// The microseconds that so many keys take under `key-load-delay`: a negative one says how many keys share one.

@@ -216,7 +216,8 @@ impl<'c, 's> Calls<'c, 's> {
     pub(crate) fn look(&mut self) -> Result<(), Ended> {
         self.make_way()?;
         let is_final = self.is_final && self.has_written;
-        let about = || About { is_final, is_obeyed: self.outer.obeys(), ..(self.about)() };
+        let is_loaded = self.outer == Purpose::Replay;
+        let about = || About { is_final, is_loaded, is_obeyed: self.outer.obeys(), ..(self.about)() };
         if self.watch.look(self.executor, self.meanwhile, &about) {
             return Ok(());
         }
