@@ -36,6 +36,10 @@ section! {
     array_sparse_kmin: u32 = 5 => "array-sparse-kmin", int(0, 256), accepted OWN_SLICES;
     /// Bytes of a sparse HyperLogLog.
     hll_sparse_max_bytes: u64 = 3000 => "hll-sparse-max-bytes", memory(0, SIZE_MAX);
+    /// Seconds for which a stream remembers the name of a message, unless XCFGSET says otherwise.
+    stream_idmp_duration: u32 = 100 => "stream-idmp-duration", int(1, 86_400);
+    /// Names that it remembers of each producer.
+    stream_idmp_maxsize: u32 = 100 => "stream-idmp-maxsize", int(1, 10_000);
     /// Bytes of a stream's node; 0 no limit.
     stream_node_max_bytes: u64 = 4096 => "stream-node-max-bytes", memory(0, SIZE_MAX);
     /// Entries of a stream's node; 0 no limit.
