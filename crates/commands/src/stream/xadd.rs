@@ -81,7 +81,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
         Some(arg) => Wish::parse(arg)?,
         None => return Err(error::common::wrong_arity(ctx.row.fullname).into()),
     };
-    if options.message.is_some() && !matches!(wish, Wish::Auto) {
+    if options.message.is_some() && !matches!(wish, Wish::Auto) && !ctx.env.obey {
         return Err(error::stream::IDMP_NEEDS_AUTO_ID.into());
     }
     let first = options.end + 1;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use command::context::{Context, Done};
 use keyspace::{Key, Rare};
 use resp::error;
+use structures::number;
 use value::stream::Told;
 use value::{Stream, StreamId};
 
