@@ -200,6 +200,7 @@ impl Sentinel {
         self.instance_mut(id).last_hello = self.now;
         self.raise_epoch(group, hello.current_epoch, out);
         self.follow_config(group, id, primary, hello.config_epoch, out);
+        self.ask_returned(group, out);
     }
 
     fn ignore_hello(&mut self, why: &str, payload: &[u8], out: &mut Outbox) {

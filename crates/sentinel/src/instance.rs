@@ -105,6 +105,7 @@ pub(crate) struct Instance {
     pub hand_over: HandOver,
     pub hand_over_since: Ms,
     pub guard: Guard,
+    pub guard_since: Ms,
     /// Its replication history and the one before it, newest first.
     pub history: Vec<Vec<u8>>,
     pub script_kill_sent: bool,
@@ -179,6 +180,7 @@ impl Instance {
             announced: true,
             offset: 0,
             end: 0,
+            guard_since: now,
             last_hello: now,
             says_down: false,
             last_answer: now,

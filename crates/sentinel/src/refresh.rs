@@ -16,7 +16,7 @@ use units::LogLevel;
 use crate::event::{Action, Outbox};
 use crate::failover::State;
 use crate::info::Report;
-use crate::instance::{Guard, HandOver, InstanceId, Ms, Reconf, Role};
+use crate::instance::{GroupId, Guard, HandOver, InstanceId, Ms, Reconf, Role};
 use crate::machine::Sentinel;
 use crate::text::text;
 
@@ -76,6 +76,7 @@ impl Sentinel {
         let instance = self.instance(id);
         let rebooted = instance.runid.as_ref().is_some_and(|known| known != runid);
         if rebooted {
+            self.instance_mut(id).guard_since = self.now;
             self.notify(LogLevel::Notice, "+reboot", id, "", out);
             if self.instance(id).is_primary() && self.group_of(id).reboot_down_after != 0 {
                 self.instance_mut(id).rebooted_since = Some(self.now);
@@ -101,7 +102,9 @@ impl Sentinel {
         instance.offset = report.offset.unwrap_or(instance.offset);
         instance.end = report.end.unwrap_or(instance.end);
         instance.announced = report.announced.unwrap_or(instance.announced);
-        instance.guard = report.guard;
+        if std::mem::replace(&mut instance.guard, report.guard) != report.guard {
+            instance.guard_since = now;
+        }
         if let Some(running) = report.hands_over {
             let state = if running { HandOver::Running } else { HandOver::Idle };
             if instance.hand_over != state {
@@ -187,12 +190,30 @@ impl Sentinel {
         let wait = self.periods.publish * 4;
         let long_enough = self.now - instance.role_reported_since > wait && instance.no_down_for(wait, self.now);
         // One that has come back knows that it may have been replaced, and has clients who wait.
-        let long_enough = long_enough || instance.guard == Guard::Waits;
+        let long_enough = long_enough || self.is_known_as_replaced(id);
         if !instance.promoted && long_enough && self.primary_looks_sane(id) {
             self.put_right(id, "+convert-to-slave", out);
             // When it obeys, it may be promoted by somebody before we have asked for its role again.
             let now = self.now;
             self.instance_mut(id).role_reported_since = now;
+        }
+    }
+
+    /// Whether a server that waits for its role need not wait for the usual time. It may as well be the new primary, and we the
+    /// ones who were away: so we have voted for nobody since our configuration, and most Sentinels have told theirs since it waits.
+    fn is_known_as_replaced(&self, id: InstanceId) -> bool {
+        let (server, group) = (self.instance(id), self.group_of(id));
+        let heard = group.sentinels.values().filter(|other| self.instance(**other).last_hello > server.guard_since);
+        server.guard == Guard::Waits
+            && group.leader_epoch <= group.config_epoch
+            && 2 * (1 + heard.count()) > 1 + group.sentinels.len()
+    }
+
+    /// A hello has come: servers that have waited for it are looked at again.
+    pub(crate) fn ask_returned(&mut self, group: GroupId, out: &mut Outbox) {
+        let replicas = self.group(group).replicas.values().copied();
+        for id in replicas.filter(|id| self.is_known_as_replaced(*id)).collect::<Vec<_>>() {
+            self.send_info(id, out);
         }
     }
 

@@ -113,7 +113,10 @@ impl Sentinel {
     /// Whether a replica has not been without the primary for much longer than the primary is down.
     fn is_linked(&self, id: GroupId, replica: &Instance) -> bool {
         let primary = self.primary_of(id);
-        let down_for = primary.s_down_since.filter(|_| primary.s_down).map_or(0, |since| self.now - since);
+        // One that says it is a replica has been of no use since then, long before it counts as down.
+        let follows_since = (primary.role_reported == Role::Replica).then_some(primary.role_reported_since);
+        let since = primary.s_down_since.into_iter().chain(follows_since).min();
+        let down_for = since.filter(|_| primary.s_down).map_or(0, |since| self.now - since);
         replica.primary_link_down_ms <= down_for + self.group(id).down_after * 10
     }
 

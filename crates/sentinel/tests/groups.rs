@@ -128,6 +128,30 @@ fn a_restarted_replica_with_a_history_of_its_own_is_obeyed_and_put_right() {
 }
 
 #[test]
+fn a_sentinel_that_has_missed_a_failover_leaves_the_new_primary_alone() {
+    for seed in 0..8 {
+        let mut it = settled(seed);
+        it.crash(2);
+        it.server(2).priority = 1;
+        it.kill(1);
+        it.await_switch("mymaster", 2, 60_000);
+        it.run(5_000);
+        // Both primaries come back, and so does a Sentinel that knows only of the first.
+        let begin = it.now;
+        it.kill(2);
+        for number in [1, 2] {
+            it.restart(number);
+            it.server(number).waits = true;
+        }
+        it.start(2);
+        // Sooner than one that does not wait.
+        it.run_until(6_000, |it| it.server(1).primary == Some(server_at(2)));
+        it.await_switch("mymaster", 2, 6_000);
+        assert!(it.server(2).primary.is_none() && it.any_heard("+convert-to-slave", begin), "{}", it.story());
+    }
+}
+
+#[test]
 fn a_replica_that_was_led_astray_is_put_right() {
     let mut it = settled(5);
     it.server(2).primary = Some(server_at(99));

@@ -42,6 +42,8 @@ pub struct Server {
     pub loading: bool,
     /// It tells that it takes no writes after a death before it knows who leads.
     pub guards: bool,
+    /// It has come back, and as a primary it waits to hear that.
+    pub waits: bool,
     /// Role changes that it was told, in order.
     pub orders: Vec<String>,
     authenticated: Vec<(usize, ConnId)>,
@@ -69,6 +71,7 @@ impl Server {
             loses_orders: 0,
             loading: false,
             guards: true,
+            waits: false,
             orders: Vec::new(),
             authenticated: Vec::new(),
             subscribers: Vec::new(),
@@ -294,7 +297,9 @@ fn info(servers: &BTreeMap<Place, Server>, place: Place) -> String {
             text += "replica_announced:1\r\n";
         }
     }
-    if server.guards {
+    if server.waits && server.primary.is_none() {
+        text += "sentinel_guard:waits\r\n";
+    } else if server.guards {
         text += "sentinel_guard:ready\r\n";
     }
     if server.knows_failover {
