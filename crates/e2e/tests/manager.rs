@@ -220,10 +220,12 @@ fn every_manager_drives_our_cluster() {
 fn kill_after(scene: &Scene, slots: usize, words: &[&str]) {
     let mut child = scene.command(&scene.ours(), words).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let mut said = Vec::new();
+    let lines = lines.inspect(|line| said.push(line.clone()));
     let begun = lines.filter(|line| line.contains("Moving slot") && line.contains("127.0.0.1")).take(slots).count();
     child.kill().unwrap();
     child.wait().unwrap();
-    assert_eq!(begun, slots, "{words:?}");
+    assert_eq!(begun, slots, "{words:?}: {said:#?}");
 }
 
 #[test]

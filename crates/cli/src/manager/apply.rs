@@ -85,9 +85,10 @@ fn assemble<'a>(manager: &'a Manager, plan: &Plan) -> Result<Cluster<'a>, Failur
     }
     for (host, port) in &places {
         if let Ok(mut cluster) = Cluster::load(manager, host, *port, false) {
+            // Nodes may still be at the last commands of a manager that was killed.
+            cluster.settle()?;
             let repaired = plan.repaired_slots();
             if !repaired.is_empty() {
-                cluster.settle()?;
                 cluster.insist_on_all_primaries("slots")?;
                 cluster.count_keys(&repaired)?;
             }

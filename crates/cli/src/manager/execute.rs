@@ -149,9 +149,11 @@ impl Cluster<'_> {
         let opened = self.set_slots(to, slots, "IMPORTING", Some(from), false);
         let opened = opened.and_then(|()| self.set_slots(from, slots, "MIGRATING", Some(to), false));
         if opened.is_err() {
-            // No key has left. What cannot be closed now is found by a check.
+            // No key has left, but for slots that were open before. What cannot be closed now is found by a check.
+            let was_open = |slot: &Slot| self.picture.node(to).is_some_and(|node| node.importing_from(*slot).is_some());
+            let fresh: Vec<Slot> = slots.iter().copied().filter(|slot| !was_open(slot)).collect();
             for id in [from, to] {
-                let _ = self.set_slots(id, slots, "STABLE", None, false);
+                let _ = self.set_slots(id, &fresh, "STABLE", None, false);
             }
             return opened;
         }
