@@ -42,8 +42,11 @@ use crate::run::script::keeping::Keepers;
 use crate::run::{Duties, Executor};
 use crate::server::{LogLevel, Server};
 
-/// How often a busy unit lets others be served.
-const SERVE_EVERY_NANOS: u64 = 500_000;
+/// The steps in which a unit's length is counted, and the longest that a busy one runs between two turns of the others.
+const STEP_NANOS: u64 = 500_000;
+
+/// The shortest: a turn in which nobody wants anything takes a few microseconds.
+const SPELL_NANOS: u64 = 100_000;
 
 /// Units of all threads that run for longer than `busy-reply-threshold`.
 #[derive(Default)]
@@ -185,7 +188,8 @@ impl<'s> Turn<'s> for NoTurn {
 pub struct Stopwatch<'s> {
     server: &'s Server,
     began: u64,
-    served: u64,
+    /// When others have their next turn.
+    next_turn: u64,
     looked: u64,
     /// How many looks there were, counted from one to the next that came half a millisecond later or more: while the processor is
     /// somebody else's there are none.
@@ -205,7 +209,7 @@ impl<'s> Stopwatch<'s> {
         Stopwatch {
             server,
             began,
-            served: 0,
+            next_turn: 0,
             looked: began,
             steps: 0,
             stepped: began,
@@ -241,11 +245,11 @@ impl<'s> Stopwatch<'s> {
         let server = self.server;
         let now = executor.server.engine.clock().nanos();
         self.looked = now;
-        if now.saturating_sub(self.stepped) >= SERVE_EVERY_NANOS {
+        if now.saturating_sub(self.stepped) >= STEP_NANOS {
             (self.stepped, self.steps) = (now, self.steps + 1);
         }
         let is_long = self.threshold > 0 && now.saturating_sub(self.began) > self.threshold;
-        if (is_long || self.makes_way) && now.saturating_sub(self.served) >= SERVE_EVERY_NANOS {
+        if (is_long || self.makes_way) && now >= self.next_turn {
             if is_long && self.unit.is_none() {
                 let about = about();
                 let millis = (now - self.began) / 1_000_000;
@@ -276,13 +280,14 @@ impl<'s> Stopwatch<'s> {
         } else {
             meanwhile.serve_others();
         }
-        // The unit has as much time until the next turn, however long this one took.
-        self.served = self.server.engine.clock().nanos();
+        // The unit has as much time as the others took: the less they ask, the less they wait.
+        let now = self.server.engine.clock().nanos();
+        self.next_turn = now + now.saturating_sub(self.looked).clamp(SPELL_NANOS, STEP_NANOS);
     }
 
     /// Whether it is time for another look, `now` being known.
     pub fn is_due(&self, now: u64) -> bool {
-        now.saturating_sub(self.looked) >= SERVE_EVERY_NANOS
+        now.saturating_sub(self.looked) >= SPELL_NANOS
     }
 
     /// What the unit does cannot be taken back from now on, so it cannot be killed. False: it was killed before.
