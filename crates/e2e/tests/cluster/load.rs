@@ -1,7 +1,7 @@
 //! Programs of other people's client libraries that write all the time, and when they may fail.
 //!
 //! Each checks what it has written (`redis_py.py`, `ioredis.js`) and prints what fails or is lost, with the time. A failure is
-//! allowed during a failover and nowhere else.
+//! allowed during a failover, and a refused connection until the dead node is back.
 
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,6 +12,8 @@ use e2e::{Shell, absent, ioredis, python};
 #[derive(Default)]
 pub struct Failovers {
     spans: Vec<(u64, u64)>,
+    /// While a node that was replaced was still away.
+    absences: Vec<(u64, u64)>,
 }
 
 /// Programs at work.
@@ -38,6 +40,15 @@ impl Failovers {
         let result = act();
         self.spans.push((begin, now() + SLACK));
         result
+    }
+
+    /// The node that died in the latest one is back. Until now a client that had not asked for the slots again was refused there.
+    pub fn is_back(&mut self) {
+        self.absences.extend(self.spans.last().map(|(begin, _)| (*begin, now() + SLACK)));
+    }
+
+    fn is_one_away(&self, at: u64) -> bool {
+        self.absences.iter().any(|(begin, end)| (*begin..=*end).contains(&at))
     }
 
     /// Whether a command may fail at this time.
@@ -89,6 +100,9 @@ impl Load {
                 let (kind, at) = (words.next(), words.next().and_then(|word| word.parse().ok()));
                 let allowed = match (kind, at) {
                     (Some("error"), Some(_)) if line.ends_with(UNKNOWN_TO_REDIS_PY) => true,
+                    (Some("error"), Some(at)) if line.contains("Connection refused") && failovers.is_one_away(at) => {
+                        true
+                    }
                     (Some("error"), Some(at)) => failovers.allow(at),
                     (Some("lost"), Some(at)) => failovers.excuse(at),
                     // Its summary, and what a library logs about what it has got over.

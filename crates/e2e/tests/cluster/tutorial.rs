@@ -361,6 +361,7 @@ fn crash_a_primary(desk: &mut Desk, eight: &[u16], failovers: &mut Failovers) {
     assert!(desk.about(dead).flags.contains("fail"), "{}", desk.about(dead).flags);
     // It comes back, and follows its former replica.
     desk.start(dead);
+    failovers.is_back();
     desk.settle(eight);
     assert_eq!(desk.id(dead), id, "it knows who it is");
     wait::until("everybody to see it as a replica of its heir", || {
