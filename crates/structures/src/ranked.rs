@@ -10,23 +10,24 @@
 //!  └──────────────┘    │ score │ member  │  └───┬─────────┬────────────────┘
 //!                      └───────┴─────────┘      ▼         ▼
 //!                           ▲               ┌────────┐ ┌────────┐
-//!                           └───────────────│ scores │ │ scores │
-//!                                           │ members│ │ members│
+//!                           └───────────────│ members│ │ members│
 //!                                           └────────┘ └────────┘
 //! ```
 //!
 //! Invariants
-//! 1. Table and tree hold the same members; the score in a member equals the score beside its pointer in the tree.
+//! 1. Table and tree hold the same members; the score in a member equals the score beside its pointer in inner nodes.
 //! 2. A member enters the tree after the table owns it and leaves the tree before the table lets it go; it never moves in memory.
 //! 3. The order is that of scores, then of bytes; 0 and -0 are equal; NaN never enters.
 //! 4. All changes pass the table, so a [`Watch`] sees every member before it changes and a snapshot can walk a huge set step by
 //!    step.
 //!
-//! Costs per member, beside its bytes: 9 in the member, about 11 in the table, 17 in the tree when members come in order (leaves
-//! are 98 % full), 21 when they come at random, up to 24 when scores go on changing at random.
+//! Costs per member, beside its bytes: 9 in the member, about 11 in the table, 6.6 in the tree when members come in order (leaves
+//! are 99 % full), 8 when they come at random.
 //! Redis keeps a skiplist with spans and a hash table: 32 bytes of levels and back pointer on average, the score, an allocation
 //! for the element, and a dictionary entry.
 
+mod cut;
+mod leaf;
 mod member;
 mod node;
 mod tree;
@@ -36,8 +37,9 @@ pub use tree::Elements;
 
 use crate::hash::hash;
 use crate::table::{Found, Probe, Table, Watch};
+use cut::Cut;
+use leaf::LEAF;
 use member::Pointer;
-use node::{Cut, LEAF};
 use std::ops::{Bound, Range};
 use tree::Tree;
 
@@ -100,7 +102,7 @@ impl Unranked {
             a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal).then_with(bytes)
         });
         // SAFETY: the table owns the members, and only `remove_member` takes them out.
-        let tree = unsafe { Tree::from_ordered(&order) };
+        let tree = unsafe { Tree::from_ordered(order.iter().map(|&(_, member)| member)) };
         SortedSet { tree, table: self.table }
     }
 }
@@ -122,11 +124,11 @@ impl SortedSet {
         let table = Table::from_distinct(members.map(|(bytes, score)| {
             assert!(!score.is_nan());
             let member = Member::new(score, bytes);
-            order.push((score, member.pointer()));
+            order.push(member.pointer());
             member
         }));
         // SAFETY: the table owns the members, and only `remove_member` takes them out.
-        let tree = unsafe { Tree::from_ordered(&order) };
+        let tree = unsafe { Tree::from_ordered(order.into_iter()) };
         SortedSet { tree, table }
     }
 
@@ -140,7 +142,7 @@ impl SortedSet {
         self.len() == 0
     }
 
-    /// Bytes of table and tree, without the members' own allocations. O(n / 63).
+    /// Bytes of table and tree, without the members' own allocations. O(n / 85).
     pub fn memory(&self) -> usize {
         self.table.memory() + self.tree.memory()
     }
@@ -173,7 +175,7 @@ impl SortedSet {
                 let pointer = found.get().pointer();
                 found.get_mut().set_score(score);
                 drop(found);
-                if !self.tree.update_in_place(old, pointer, score) {
+                if !self.tree.move_nearby(old, pointer, score) {
                     self.tree.remove(old, pointer);
                     // SAFETY: the table owns the member, and only `remove_member` takes it out.
                     unsafe { self.tree.insert(score, pointer) };
@@ -200,8 +202,7 @@ impl SortedSet {
 
     /// The rank of a member, from 0 for the lowest. O(log n).
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
-        let score = self.score(member)?;
-        Some(self.tree.count_before(&Cut::Element { score, bytes: member, after: false }))
+        self.find(member).map(|found| self.tree.rank(&found))
     }
 
     /// The ranks of the elements with scores between two bounds; its length is the count. O(log n).
@@ -252,7 +253,7 @@ impl SortedSet {
             let mut run = [(0, Pointer::NONE); LEAF];
             let mut next = 0;
             let table = &self.table;
-            let n = self.tree.take_run(ranks.start, left, &mut |_, pointer| {
+            let n = self.tree.take_run(ranks.start, left, &mut |pointer| {
                 // SAFETY: the table still owns the member.
                 let hash = hash(unsafe { pointer.bytes() });
                 table.prefetch(hash);
@@ -278,7 +279,7 @@ impl SortedSet {
 
     fn pop<W: Watch<Member>>(&mut self, rank: usize, watch: &mut W) -> Option<Member> {
         let mut popped = None;
-        self.tree.take_run(rank, 1, &mut |_, pointer| popped = Some(pointer));
+        self.tree.take_run(rank, 1, &mut |pointer| popped = Some(pointer));
         let pointer = popped?;
         // SAFETY: the table still owns the member.
         let hash = hash(unsafe { pointer.bytes() });
@@ -339,17 +340,17 @@ impl Clone for SortedSet {
     /// in time. No snapshot walks the copy.
     fn clone(&self) -> Self {
         let table = self.table.copy(|member| Member::new(member.score(), member.bytes()));
-        let mut find = |members: &[Pointer], copies: &mut [Pointer]| {
+        let mut find = |members: &mut [Pointer]| {
             // SAFETY: the members of the tree are alive.
             let bytes = |member: &Pointer| unsafe { member.bytes() };
             let mut hashes = [0; LEAF];
-            for (own, member) in hashes.iter_mut().zip(members) {
+            for (own, member) in hashes.iter_mut().zip(&*members) {
                 *own = hash(bytes(member));
                 table.prefetch(*own);
             }
             hashes[..members.len()].iter().for_each(|&hash| table.prefetch_entry(hash));
-            for ((copy, member), &hash) in copies.iter_mut().zip(members).zip(&hashes) {
-                *copy = table.find(hash, bytes(member)).expect("every member was copied").pointer();
+            for (member, &hash) in members.iter_mut().zip(&hashes) {
+                *member = table.find(hash, bytes(member)).expect("every member was copied").pointer();
             }
         };
         // SAFETY: the new table owns the members, and only `remove_member` takes them out.

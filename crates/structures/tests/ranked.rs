@@ -268,10 +268,10 @@ fn leaves_are_well_filled() {
     let count = 20_000;
     let mut random: Vec<u32> = (0..count).collect();
     random.shuffle(&mut SmallRng::seed_from_u64(5));
-    // 16.2 bytes at best, half a byte for inner nodes.
-    assert!(bytes_per_member(0..count) < 17.3);
-    assert!(bytes_per_member((0..count).rev()) < 17.3);
-    assert!(bytes_per_member(random.into_iter()) < 22.0);
+    // 6.1 bytes at best, half a byte for inner nodes.
+    assert!(bytes_per_member(0..count) < 6.9);
+    assert!(bytes_per_member((0..count).rev()) < 6.9);
+    assert!(bytes_per_member(random.into_iter()) < 9.0);
 }
 
 #[test]

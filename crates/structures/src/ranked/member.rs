@@ -83,7 +83,7 @@ impl Member {
 
     #[inline]
     pub(super) fn pointer(&self) -> Pointer {
-        Pointer(self.raw)
+        Pointer(self.raw.as_ptr())
     }
 }
 
@@ -112,18 +112,45 @@ impl std::fmt::Debug for Member {
 
 /// A member that somebody else owns.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Pointer(NonNull<u8>);
+pub(super) struct Pointer(*mut u8);
 
 impl Pointer {
     /// Stands where no member is; never followed.
-    pub(super) const NONE: Pointer = Pointer(NonNull::dangling());
+    pub(super) const NONE: Pointer = Pointer(std::ptr::null_mut());
+
+    /// Its 48 bits. The table, which a member enters first, refuses an address that has more.
+    #[inline]
+    pub(super) fn to_parts(self) -> (u16, u32) {
+        let address = self.0.expose_provenance();
+        ((address >> 32) as u16, address as u32)
+    }
+
+    #[inline]
+    pub(super) fn from_parts(high: u16, low: u32) -> Pointer {
+        Pointer(std::ptr::with_exposed_provenance_mut(usize::from(high) << 32 | low as usize))
+    }
+
+    #[inline]
+    pub(super) fn prefetch(self) {
+        crate::table::prefetch(self.0);
+    }
+
+    /// # Safety
+    /// The member is alive.
+    #[inline]
+    pub(super) unsafe fn score(self) -> f64 {
+        // SAFETY: the caller's promise; a member begins with its score.
+        unsafe { self.0.cast::<f64>().read() }
+    }
 
     /// # Safety
     /// The member is alive for `'a`.
     #[inline]
     pub(super) unsafe fn bytes<'a>(self) -> &'a [u8] {
+        // SAFETY: what is alive has an address.
+        let raw = unsafe { NonNull::new_unchecked(self.0) };
         // SAFETY: the caller's promise.
-        unsafe { bytes_of(self.0) }
+        unsafe { bytes_of(raw) }
     }
 }
 

@@ -1,139 +1,17 @@
-//! The nodes of the tree, and positions in them.
+//! The nodes of the tree, and how they split and join.
 //!
-//! A leaf keeps scores and members in two arrays: a search by score reads half a kilobyte in sequence and follows no pointer
-//! unless scores are equal. An inner node keeps, for each child, the child's first element and how many elements it holds.
+//! An inner node keeps, for each child, the child's first element with its score, and how many elements it holds.
 
+use super::cut::Cut;
+use super::leaf::{LEAF, Leaf};
 use super::member::Pointer;
 use crate::pace;
-
-/// Elements in a leaf: with the length it takes 1016 bytes.
-pub(super) const LEAF: usize = 63;
 
 /// Children of an inner node.
 pub(super) const FANOUT: usize = 63;
 
-/// A node that is thinner than this looks for a neighbour to join.
-const THIN: usize = LEAF / 3;
-
 /// Room that stays free after a join, so that the next insertion does not undo it.
 const SPARE: usize = 8;
-
-/// A cut between two elements: the elements before it are a prefix of the order.
-#[derive(Clone, Copy)]
-pub(super) enum Cut<'a> {
-    /// Before or after all elements with this score.
-    Score { score: f64, after: bool },
-    /// Before or after this element.
-    Element { score: f64, bytes: &'a [u8], after: bool },
-    /// Before or after these bytes, where all scores are equal.
-    Lex { bytes: &'a [u8], after: bool },
-}
-
-impl Cut<'_> {
-    /// How many of the elements, which are in order, stand before the cut.
-    #[inline]
-    pub(super) fn position(&self, scores: &[f64], members: &[Pointer]) -> usize {
-        match *self {
-            Cut::Score { score, after: false } => count_below(scores, score),
-            Cut::Score { score, after: true } => count_up_to(scores, score),
-            Cut::Element { score, bytes, after } => {
-                let first = count_below(scores, score);
-                if scores.get(first) != Some(&score) {
-                    return first;
-                }
-                let end = first + count_up_to(&scores[first..], score);
-                first + position_by_bytes(&members[first..end], bytes, after)
-            }
-            Cut::Lex { bytes, after } => position_by_bytes(members, bytes, after),
-        }
-    }
-}
-
-#[inline]
-fn count_below(scores: &[f64], score: f64) -> usize {
-    scores.iter().filter(|&&other| other < score).count()
-}
-
-#[inline]
-fn count_up_to(scores: &[f64], score: f64) -> usize {
-    scores.iter().filter(|&&other| other <= score).count()
-}
-
-fn position_by_bytes(members: &[Pointer], bytes: &[u8], after: bool) -> usize {
-    members.partition_point(|member| {
-        // SAFETY: whoever put the member into the tree promised that it lives as long as it is there.
-        let other = unsafe { member.bytes() };
-        other < bytes || after && other == bytes
-    })
-}
-
-pub(super) struct Leaf {
-    len: usize,
-    scores: [f64; LEAF],
-    members: [Pointer; LEAF],
-}
-
-impl Leaf {
-    pub(super) fn new() -> Leaf {
-        Leaf { len: 0, scores: [0.0; LEAF], members: [Pointer::NONE; LEAF] }
-    }
-
-    #[inline]
-    pub(super) fn len(&self) -> usize {
-        self.len
-    }
-
-    #[inline]
-    pub(super) fn scores(&self) -> &[f64] {
-        &self.scores[..self.len]
-    }
-
-    #[inline]
-    pub(super) fn members(&self) -> &[Pointer] {
-        &self.members[..self.len]
-    }
-
-    #[inline]
-    pub(super) fn position(&self, cut: &Cut<'_>) -> usize {
-        cut.position(self.scores(), self.members())
-    }
-
-    #[inline]
-    pub(super) fn set_score(&mut self, at: usize, score: f64) {
-        self.scores[at] = score;
-    }
-
-    pub(super) fn insert(&mut self, at: usize, score: f64, member: Pointer) {
-        insert(&mut self.scores, self.len, at, score);
-        insert(&mut self.members, self.len, at, member);
-        self.len += 1;
-    }
-
-    pub(super) fn remove(&mut self, at: usize, n: usize) {
-        self.scores.copy_within(at + n..self.len, at);
-        self.members.copy_within(at + n..self.len, at);
-        self.len -= n;
-    }
-
-    /// Moves the last `n` elements to the front of the right neighbour.
-    fn shift_right(&mut self, right: &mut Leaf, n: usize) {
-        right.scores.copy_within(..right.len, n);
-        right.members.copy_within(..right.len, n);
-        let from = self.len - n;
-        right.scores[..n].copy_from_slice(&self.scores[from..self.len]);
-        right.members[..n].copy_from_slice(&self.members[from..self.len]);
-        self.len -= n;
-        right.len += n;
-    }
-
-    /// Moves the first `n` elements of the right neighbour to the end.
-    fn shift_left(&mut self, right: &mut Leaf, n: usize) {
-        self.scores[self.len..self.len + n].copy_from_slice(&right.scores[..n]);
-        self.members[self.len..self.len + n].copy_from_slice(&right.members[..n]);
-        self.len += n;
-        right.remove(0, n);
-    }
-}
 
 pub(super) struct Inner {
     len: usize,
@@ -152,59 +30,62 @@ pub(super) enum Node {
 
 impl Node {
     pub(super) fn leaf() -> Node {
-        Node::Leaf(Box::new(Leaf::new()))
-    }
-
-    /// A leaf with these elements, which are in order and not too many.
-    pub(super) fn leaf_of(elements: &[(f64, Pointer)]) -> Node {
-        let mut leaf = Box::new(Leaf::new());
-        for (at, &(score, member)) in elements.iter().enumerate() {
-            (leaf.scores[at], leaf.members[at]) = (score, member);
-        }
-        leaf.len = elements.len();
-        Node::Leaf(leaf)
+        Node::Leaf(Leaf::of([]))
     }
 
     /// Elements of a leaf, children of an inner node.
     #[inline]
     pub(super) fn width(&self) -> usize {
         match self {
-            Node::Leaf(leaf) => leaf.len,
+            Node::Leaf(leaf) => leaf.len(),
             Node::Inner(inner) => inner.len,
         }
     }
 
     #[inline]
-    pub(super) fn is_full(&self) -> bool {
+    fn capacity(&self) -> usize {
         match self {
-            Node::Leaf(leaf) => leaf.len == LEAF,
-            Node::Inner(inner) => inner.len == FANOUT,
+            Node::Leaf(_) => LEAF,
+            Node::Inner(_) => FANOUT,
         }
+    }
+
+    #[inline]
+    pub(super) fn is_full(&self) -> bool {
+        self.width() == self.capacity()
     }
 
     /// The number of elements.
     pub(super) fn count(&self) -> usize {
         match self {
-            Node::Leaf(leaf) => leaf.len,
+            Node::Leaf(leaf) => leaf.len(),
             Node::Inner(inner) => inner.counts[..inner.len].iter().sum(),
         }
     }
 
-    /// The first element of a node that is not empty.
-    fn first(&self) -> (f64, Pointer) {
+    /// The first member of a node that is not empty.
+    fn first_member(&self) -> Pointer {
         match self {
-            Node::Leaf(leaf) => (leaf.scores[0], leaf.members[0]),
-            Node::Inner(inner) => (inner.scores[0], inner.members[0]),
+            Node::Leaf(leaf) => leaf.member(0),
+            Node::Inner(inner) => inner.members[0],
         }
     }
 
+    /// The same with its score.
+    fn first(&self) -> (f64, Pointer) {
+        let member = self.first_member();
+        // SAFETY: members in the tree are alive.
+        (unsafe { member.score() }, member)
+    }
+
     /// A copy, with the members that `find` puts in the place of those of each leaf.
-    pub(super) fn copy(&self, find: &mut dyn FnMut(&[Pointer], &mut [Pointer])) -> Node {
+    pub(super) fn copy(&self, find: &mut dyn FnMut(&mut [Pointer])) -> Node {
         match self {
             Node::Leaf(leaf) => {
-                let mut copy = Box::new(Leaf { len: leaf.len, scores: leaf.scores, members: [Pointer::NONE; LEAF] });
-                find(leaf.members(), &mut copy.members[..leaf.len]);
-                Node::Leaf(copy)
+                let members = &mut [Pointer::NONE; LEAF][..leaf.len()];
+                members.iter_mut().enumerate().for_each(|(at, member)| *member = leaf.member(at));
+                find(members);
+                Node::Leaf(Leaf::of(members.iter().copied()))
             }
             Node::Inner(inner) => {
                 let mut copy = Box::new(Inner::new());
@@ -218,8 +99,8 @@ impl Node {
     fn split_off(&mut self, at: usize) -> Node {
         match self {
             Node::Leaf(leaf) => {
-                let mut right = Box::new(Leaf::new());
-                leaf.shift_right(&mut right, leaf.len - at);
+                let mut right = Leaf::of([]);
+                leaf.shift_right(&mut right, leaf.len() - at);
                 Node::Leaf(right)
             }
             Node::Inner(inner) => {
@@ -234,7 +115,7 @@ impl Node {
     fn join(&mut self, right: Node) {
         match (self, right) {
             (Node::Leaf(leaf), Node::Leaf(mut right)) => {
-                let n = right.len;
+                let n = right.len();
                 leaf.shift_left(&mut right, n);
             }
             (Node::Inner(inner), Node::Inner(mut right)) => inner.append(&mut right, 0),
@@ -284,6 +165,12 @@ impl Inner {
         cut.position(&self.scores[..self.len], &self.members[..self.len])
     }
 
+    /// Whether an element with this score belongs into child `at`, and not at its front, whatever its bytes are.
+    #[inline]
+    pub(super) fn is_within(&self, at: usize, score: f64) -> bool {
+        self.scores[at] < score && (at + 1 == self.len || score < self.scores[at + 1])
+    }
+
     /// The number of elements before child `at`.
     #[inline]
     pub(super) fn count_before(&self, at: usize) -> usize {
@@ -306,7 +193,7 @@ impl Inner {
     #[inline]
     pub(super) fn note_insertion(&mut self, at: usize, cut: &Cut<'_>, score: f64, member: Pointer) {
         self.counts[at] += 1;
-        if at == 0 && cut.position(&self.scores[..1], &self.members[..1]) == 0 {
+        if at == 0 && !cut.is_behind(self.scores[0], self.members[0]) {
             self.scores[0] = score;
             self.members[0] = member;
         }
@@ -367,13 +254,13 @@ impl Inner {
     /// one of its ends, `first` or `last`, what is there already stays packed.
     pub(super) fn make_room(&mut self, at: usize, cut: &Cut<'_>, first: bool, last: bool) {
         let width = self.child(at).width();
-        let position = match self.child(at) {
+        let position = || match self.child(at) {
             Node::Leaf(leaf) => leaf.position(cut),
             Node::Inner(inner) => inner.position(cut),
         };
-        let split = if last && at + 1 == self.len && position == width {
+        let split = if last && at + 1 == self.len && position() == width {
             width - 1
-        } else if first && at == 0 && position == 0 {
+        } else if first && at == 0 && position() == 0 {
             1
         } else if self.share(at) {
             return;
@@ -388,7 +275,7 @@ impl Inner {
     /// Moves some elements of the full leaf `at` to the emptier neighbour; answers false if none is empty enough.
     fn share(&mut self, at: usize) -> bool {
         let free = |other: Option<usize>| match other.and_then(|other| self.children.get(other)) {
-            Some(Some(Node::Leaf(leaf))) => LEAF - leaf.len,
+            Some(Some(Node::Leaf(leaf))) => LEAF - leaf.len(),
             _ => 0,
         };
         let (left_free, right_free) = (free(at.checked_sub(1)), free(Some(at + 1)));
@@ -418,13 +305,16 @@ impl Inner {
             self.remove_child(at);
             return;
         }
-        (self.scores[at], self.members[at]) = self.child(at).first();
-        if width >= THIN {
+        if self.members[at] != self.child(at).first_member() {
+            (self.scores[at], self.members[at]) = self.child(at).first();
+        }
+        // A thin node looks for a neighbour to join.
+        let capacity = self.child(at).capacity();
+        if width >= capacity / 3 {
             return;
         }
         for left in [Some(at), at.checked_sub(1)].into_iter().flatten().filter(|left| left + 1 < self.len) {
-            // Leaves and inner nodes are equally wide.
-            if self.child(left).width() + self.child(left + 1).width() <= LEAF - SPARE {
+            if self.child(left).width() + self.child(left + 1).width() <= capacity - SPARE {
                 let right = self.remove_child(left + 1);
                 self.child_mut(left).join(right);
                 self.refresh(left);

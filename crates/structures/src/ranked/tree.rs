@@ -7,8 +7,10 @@
 //!    neighbour; at the ends of the tree it is split next to the end, so that elements that come in order leave full leaves.
 //! 5. Nodes that have become thin are joined with a neighbour if both fit in one; elements are never moved around just for balance.
 
-use super::member::Pointer;
-use super::node::{Cut, FANOUT, Inner, LEAF, Leaf, Node};
+use super::cut::Cut;
+use super::leaf::{LEAF, Leaf};
+use super::member::{Member, Pointer};
+use super::node::{FANOUT, Inner, Node};
 use std::ops::Range;
 
 pub(super) struct Tree {
@@ -25,8 +27,8 @@ unsafe impl Sync for Tree {}
 #[derive(Clone, Copy)]
 enum Target<'a> {
     Rank(usize),
-    /// The last element before the cut.
-    Before(Cut<'a>),
+    /// A member, and the cut behind it.
+    Member(Pointer, Cut<'a>),
 }
 
 impl Tree {
@@ -43,8 +45,10 @@ impl Tree {
     ///
     /// # Safety
     /// The members live as [`Tree::insert`] asks for.
-    pub(super) unsafe fn from_ordered(members: &[(f64, Pointer)]) -> Tree {
-        let mut level: Vec<Node> = members.chunks(LEAF - 1).map(Node::leaf_of).collect();
+    pub(super) unsafe fn from_ordered(mut members: impl ExactSizeIterator<Item = Pointer>) -> Tree {
+        let len = members.len();
+        let leaves = (0..len.div_ceil(LEAF - 1)).map(|_| Leaf::of(members.by_ref().take(LEAF - 1)));
+        let mut level: Vec<Node> = leaves.map(Node::Leaf).collect();
         while level.len() > 1 {
             let mut children = level.into_iter().peekable();
             level = Vec::new();
@@ -54,14 +58,14 @@ impl Tree {
                 level.push(Node::Inner(inner));
             }
         }
-        Tree { root: level.pop().unwrap_or_else(Node::leaf), len: members.len() }
+        Tree { root: level.pop().unwrap_or_else(Node::leaf), len }
     }
 
     /// A tree of the same shape over other members, which `find` names leaf by leaf.
     ///
     /// # Safety
     /// The members that `find` names have the same bytes, and live as [`Tree::insert`] asks for.
-    pub(super) unsafe fn copy(&self, find: &mut dyn FnMut(&[Pointer], &mut [Pointer])) -> Tree {
+    pub(super) unsafe fn copy(&self, find: &mut dyn FnMut(&mut [Pointer])) -> Tree {
         Tree { root: self.root.copy(find), len: self.len }
     }
 
@@ -84,7 +88,11 @@ impl Tree {
         let mut node = &mut self.root;
         loop {
             match node {
-                Node::Leaf(leaf) => return leaf.insert(leaf.position(&cut), score, member),
+                Node::Leaf(leaf) => {
+                    // Scores that are times come in order.
+                    let is_last = last && leaf.len() > 0 && leaf.is_before(leaf.len() - 1, &cut);
+                    return leaf.insert(if is_last { leaf.len() } else { leaf.position(&cut) }, member);
+                }
                 Node::Inner(inner) => {
                     let mut at = inner.position(&cut).saturating_sub(1);
                     if inner.child(at).is_full() {
@@ -100,53 +108,57 @@ impl Tree {
         }
     }
 
-    /// Takes a member out that stands in the tree with this score. O(log n).
+    /// Takes a member out that was inserted with this score; it may have another by now. O(log n).
     pub(super) fn remove(&mut self, score: f64, member: Pointer) {
         // SAFETY: members in the tree are alive.
         let bytes = unsafe { member.bytes() };
-        let target = Target::Before(Cut::Element { score, bytes, after: true });
-        let removed = self.take(target, 1, &mut |_, other| debug_assert!(other == member));
+        let target = Target::Member(member, Cut::Element { score, bytes, after: true });
+        let removed = self.take(target, 1, &mut |other| debug_assert!(other == member));
         debug_assert_eq!(removed, 1);
     }
 
-    /// Changes the score of a member if it keeps its place by that, and answers whether it did. O(log n).
-    pub(super) fn update_in_place(&mut self, old: f64, member: Pointer, new: f64) -> bool {
+    /// Puts a member whose score has changed into its new place if that is in the same leaf, and answers whether it did. O(log n).
+    pub(super) fn move_nearby(&mut self, old: f64, member: Pointer, new: f64) -> bool {
         // SAFETY: members in the tree are alive.
         let bytes = unsafe { member.bytes() };
         let from = Cut::Element { score: old, bytes, after: true };
         let mut node = &mut self.root;
-        loop {
+        let leaf = loop {
             match node {
                 Node::Inner(inner) => {
                     let at = inner.position(&from).saturating_sub(1);
-                    node = inner.child_mut(at);
-                }
-                Node::Leaf(leaf) => {
-                    let at = leaf.position(&from).saturating_sub(1);
-                    debug_assert!(leaf.members().get(at) == Some(&member));
-                    if at == 0 || at + 1 >= leaf.len() {
+                    if !inner.is_within(at, new) {
                         return false;
                     }
-                    let to = Cut::Element { score: new, bytes, after: false };
-                    let around = [at - 1, at + 1];
-                    let position =
-                        to.position(&around.map(|at| leaf.scores()[at]), &around.map(|at| leaf.members()[at]));
-                    if position == 1 {
-                        leaf.set_score(at, new);
-                    }
-                    return position == 1;
+                    node = inner.child_mut(at);
                 }
+                Node::Leaf(leaf) => break leaf,
             }
+        };
+        let at = leaf.place_of(member);
+        // The score of the first is noted above.
+        if at == 0 {
+            return false;
         }
+        let to = Cut::Element { score: new, bytes, after: false };
+        let stays = match new < old {
+            true => leaf.is_before(at - 1, &to),
+            false => at + 1 == leaf.len() || !leaf.is_before(at + 1, &to),
+        };
+        if !stays {
+            leaf.remove(at, 1);
+            leaf.insert(leaf.position(&to), member);
+        }
+        true
     }
 
     /// Takes elements from rank `rank` on, at most `max` and at most to the end of their leaf, shows them in order, and answers
     /// how many. O(log n).
-    pub(super) fn take_run(&mut self, rank: usize, max: usize, out: &mut dyn FnMut(f64, Pointer)) -> usize {
+    pub(super) fn take_run(&mut self, rank: usize, max: usize, out: &mut dyn FnMut(Pointer)) -> usize {
         self.take(Target::Rank(rank), max, out)
     }
 
-    fn take(&mut self, target: Target<'_>, max: usize, out: &mut dyn FnMut(f64, Pointer)) -> usize {
+    fn take(&mut self, target: Target<'_>, max: usize, out: &mut dyn FnMut(Pointer)) -> usize {
         let taken = take(&mut self.root, target, max, out);
         self.len -= taken;
         while let Node::Inner(inner) = &mut self.root {
@@ -161,11 +173,24 @@ impl Tree {
 
     /// How many elements stand before the cut. O(log n).
     pub(super) fn count_before(&self, cut: &Cut<'_>) -> usize {
+        let (before, leaf) = self.leaf_at(cut);
+        before + leaf.position(cut)
+    }
+
+    /// The rank of a member of the tree. O(log n).
+    pub(super) fn rank(&self, member: &Member) -> usize {
+        let (before, leaf) = self.leaf_at(&Cut::Element { score: member.score(), bytes: member.bytes(), after: true });
+        before + leaf.place_of(member.pointer())
+    }
+
+    /// The last leaf that begins before the cut, and how many elements stand before it.
+    #[inline]
+    fn leaf_at(&self, cut: &Cut<'_>) -> (usize, &Leaf) {
         let mut before = 0;
         let mut node = &self.root;
         loop {
             match node {
-                Node::Leaf(leaf) => return before + leaf.position(cut),
+                Node::Leaf(leaf) => return (before, leaf),
                 Node::Inner(inner) => {
                     let at = inner.position(cut).saturating_sub(1);
                     before += inner.count_before(at);
@@ -196,7 +221,7 @@ impl Tree {
         Elements { tree: self, ranks: ranks.start.min(end)..end, front: None, back: None }
     }
 
-    /// Bytes of the nodes. O(n / 63).
+    /// Bytes of the nodes. O(n / 85).
     pub(super) fn memory(&self) -> usize {
         fn of(node: &Node) -> usize {
             match node {
@@ -239,19 +264,15 @@ impl Tree {
     }
 }
 
-fn take(node: &mut Node, target: Target<'_>, max: usize, out: &mut dyn FnMut(f64, Pointer)) -> usize {
+fn take(node: &mut Node, target: Target<'_>, max: usize, out: &mut dyn FnMut(Pointer)) -> usize {
     match node {
         Node::Leaf(leaf) => {
             let at = match target {
                 Target::Rank(rank) => rank,
-                Target::Before(cut) => leaf.position(&cut).saturating_sub(1),
+                Target::Member(member, _) => leaf.place_of(member),
             };
             let n = max.min(leaf.len().saturating_sub(at));
-            leaf.scores()[at..]
-                .iter()
-                .zip(&leaf.members()[at..])
-                .take(n)
-                .for_each(|(&score, &member)| out(score, member));
+            (at..at + n).for_each(|at| out(leaf.member(at)));
             leaf.remove(at, n);
             n
         }
@@ -261,7 +282,7 @@ fn take(node: &mut Node, target: Target<'_>, max: usize, out: &mut dyn FnMut(f64
                     let (at, rank) = inner.child_of_rank(rank);
                     (at, Target::Rank(rank))
                 }
-                Target::Before(cut) => (inner.position(&cut).saturating_sub(1), target),
+                Target::Member(_, cut) => (inner.position(&cut).saturating_sub(1), target),
             };
             let n = take(inner.child_mut(at), target, max, out);
             inner.note_removal(at, n);
@@ -279,9 +300,24 @@ pub struct Elements<'a> {
     back: Option<(&'a Leaf, usize)>,
 }
 
+#[inline]
 fn element(leaf: &Leaf, at: usize) -> (&[u8], f64) {
+    let member = leaf.member(at);
     // SAFETY: members in the tree are alive, and the tree is borrowed as long as the leaf.
-    (unsafe { leaf.members()[at].bytes() }, leaf.scores()[at])
+    let bytes = unsafe { member.bytes() };
+    // SAFETY: as above.
+    (bytes, unsafe { member.score() })
+}
+
+impl<'a> Elements<'a> {
+    /// Goes to a leaf, and asks for the memory of its members that are to come.
+    fn enter(&self, rank: usize, forwards: bool) -> (&'a Leaf, usize) {
+        let (leaf, at) = self.tree.seek(rank);
+        let more = self.ranks.len();
+        let coming = if forwards { at + 1..leaf.len().min(at + 1 + more) } else { at.saturating_sub(more)..at };
+        coming.for_each(|at| leaf.member(at).prefetch());
+        (leaf, at)
+    }
 }
 
 impl<'a> Iterator for Elements<'a> {
@@ -292,7 +328,7 @@ impl<'a> Iterator for Elements<'a> {
         let rank = self.ranks.next()?;
         let (leaf, at) = match self.front {
             Some((leaf, at)) if at < leaf.len() => (leaf, at),
-            _ => self.tree.seek(rank),
+            _ => self.enter(rank, true),
         };
         self.front = Some((leaf, at + 1));
         Some(element(leaf, at))
@@ -316,7 +352,7 @@ impl DoubleEndedIterator for Elements<'_> {
         let rank = self.ranks.next_back()?;
         let (leaf, at) = match self.back {
             Some((leaf, end)) if end > 0 => (leaf, end - 1),
-            _ => self.tree.seek(rank),
+            _ => self.enter(rank, false),
         };
         self.back = Some((leaf, at));
         Some(element(leaf, at))
