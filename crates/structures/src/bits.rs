@@ -56,33 +56,45 @@ pub fn count(bytes: &[u8]) -> u64 {
 #[cfg(all(target_arch = "x86_64", not(miri)))]
 const WIDE: usize = 64;
 
-/// 32 bytes at a time: each half of a byte picks its count from a table of 16, and the counts are added up byte by byte for as
-/// long as none can overflow.
+/// Eight times 32 bytes are added bit by bit, as in a circuit (Harley and Seal), and only what is carried into the eights is counted:
+/// each half of a byte picks its count from a table of 16.
 #[cfg(all(target_arch = "x86_64", not(miri)))]
 #[target_feature(enable = "avx2,popcnt")]
 fn count_wide(bytes: &[u8]) -> u64 {
     use std::arch::x86_64::{
-        _mm256_add_epi8, _mm256_add_epi64, _mm256_and_si256, _mm256_extract_epi64, _mm256_loadu_si256, _mm256_sad_epu8,
-        _mm256_set1_epi8, _mm256_setr_epi8, _mm256_setzero_si256, _mm256_shuffle_epi8, _mm256_srli_epi16,
+        __m256i, _mm256_add_epi8, _mm256_add_epi64, _mm256_and_si256, _mm256_extract_epi64, _mm256_loadu_si256,
+        _mm256_or_si256, _mm256_sad_epu8, _mm256_set1_epi8, _mm256_setr_epi8, _mm256_setzero_si256,
+        _mm256_shuffle_epi8, _mm256_srli_epi16, _mm256_xor_si256,
     };
-    /// Each adds at most 8.
-    const RUN: usize = 31;
     let counts = _mm256_setr_epi8(
         0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4, 0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4,
     );
     let (half, zero) = (_mm256_set1_epi8(0x0f), _mm256_setzero_si256());
-    let (chunks, rest) = bytes.as_chunks::<32>();
-    let mut total = zero;
-    for run in chunks.chunks(RUN) {
-        let mut sums = zero;
-        for chunk in run {
-            // SAFETY: a chunk is 32 readable bytes; the load wants no alignment.
-            let chunk = unsafe { _mm256_loadu_si256(chunk.as_ptr().cast()) };
-            let low = _mm256_shuffle_epi8(counts, _mm256_and_si256(chunk, half));
-            let high = _mm256_shuffle_epi8(counts, _mm256_and_si256(_mm256_srli_epi16::<4>(chunk), half));
-            sums = _mm256_add_epi8(sums, _mm256_add_epi8(low, high));
-        }
-        total = _mm256_add_epi64(total, _mm256_sad_epu8(sums, zero));
+    let count = |bits| {
+        let low = _mm256_shuffle_epi8(counts, _mm256_and_si256(bits, half));
+        let high = _mm256_shuffle_epi8(counts, _mm256_and_si256(_mm256_srli_epi16::<4>(bits), half));
+        _mm256_sad_epu8(_mm256_add_epi8(low, high), zero)
+    };
+    // Adds two to `sum`, and answers what is carried.
+    let add = |sum: &mut __m256i, a, b| {
+        let either = _mm256_xor_si256(a, b);
+        let carry = _mm256_or_si256(_mm256_and_si256(a, b), _mm256_and_si256(either, *sum));
+        *sum = _mm256_xor_si256(either, *sum);
+        carry
+    };
+    // A load across two cache lines costs as much as two.
+    let (head, bytes) = bytes.split_at(bytes.as_ptr().align_offset(32).min(bytes.len()));
+    let (blocks, rest) = bytes.as_chunks::<256>();
+    let [mut ones, mut twos, mut fours, mut total] = [zero; 4];
+    for block in blocks {
+        // SAFETY: these are 32 readable bytes; the load wants no alignment.
+        let load = |n: usize| unsafe { _mm256_loadu_si256(block[32 * n..][..32].as_ptr().cast()) };
+        let left = add(&mut twos, add(&mut ones, load(0), load(1)), add(&mut ones, load(2), load(3)));
+        let right = add(&mut twos, add(&mut ones, load(4), load(5)), add(&mut ones, load(6), load(7)));
+        total = _mm256_add_epi64(total, count(add(&mut fours, left, right)));
+    }
+    for digit in [fours, twos, ones] {
+        total = _mm256_add_epi64(_mm256_add_epi64(total, total), count(digit));
     }
     let lanes = [
         _mm256_extract_epi64::<0>(total),
@@ -90,7 +102,7 @@ fn count_wide(bytes: &[u8]) -> u64 {
         _mm256_extract_epi64::<2>(total),
         _mm256_extract_epi64::<3>(total),
     ];
-    lanes.iter().map(|lane| *lane as u64).sum::<u64>() + count_plain(rest)
+    lanes.iter().map(|lane| *lane as u64).sum::<u64>() + count_plain(head) + count_plain(rest)
 }
 
 #[inline]
@@ -275,11 +287,13 @@ mod tests {
 
     #[test]
     fn wide_instructions_count_as_plain_ones() {
-        for len in [0, 1, 63, 64, 65, 31 * 32 - 1, 31 * 32, 31 * 32 + 33, 10_000] {
+        for len in [0, 1, 63, 64, 65, 255, 256, 300, 1025, 10_000] {
             for (low, step) in [(0xff, 0), (0, 0), (7, 31)] {
                 let bytes: Vec<u8> = (0..len).map(|at| (low + at * step) as u8).collect();
                 assert_eq!(count(&bytes), bytes.iter().map(|byte| u64::from(byte.count_ones())).sum::<u64>(), "{len}");
-                assert_eq!(count(&bytes), count_plain(&bytes));
+                for from in 0..len.min(3) {
+                    assert_eq!(count(&bytes[from..]), count_plain(&bytes[from..]));
+                }
             }
         }
     }

@@ -66,6 +66,12 @@ use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
+/// How much of an entry is asked for ahead of its use.
+const USUAL_ENTRY: usize = 48;
+
+/// A table of so many entries stays in the cache while it is worked on.
+pub const CACHED: usize = 4096;
+
 /// Bits of a cursor: a cursor is the top part of a hash.
 pub const CURSOR_BITS: u32 = 48;
 
@@ -205,14 +211,28 @@ impl<E: Thin> Table<E> {
             let (home, tag) = segment.home(hash);
             // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
             let bucket = unsafe { segment.bucket(home) };
+            let mut is_home = false;
             for slot in bucket.matches(tag) {
-                prefetch(bucket.word(slot).pointer().as_ptr());
+                let entry = bucket.word(slot).pointer().as_ptr();
+                // A key may reach into the next line.
+                prefetch(entry);
+                prefetch(entry.wrapping_add(USUAL_ENTRY - 1));
+                is_home = true;
+            }
+            if !is_home {
+                let spills = bucket.spills();
+                for code in (1..segment::PLACES).filter(|code| spills >> code & 1 == 1) {
+                    prefetch(segment.base().wrapping_add(segment.place(home, code)).cast());
+                }
             }
         }
     }
 
     /// Both for lookups that follow each other.
     pub fn prefetch_all(&self, hashes: &[u64]) {
+        if self.len() <= CACHED {
+            return;
+        }
         hashes.iter().for_each(|&hash| self.prefetch(hash));
         hashes.iter().for_each(|&hash| self.prefetch_entry(hash));
     }

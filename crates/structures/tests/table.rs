@@ -445,3 +445,33 @@ fn entries_may_come_in_the_order_of_their_hashes() {
         table.check();
     }
 }
+
+/// Counts how often it is asked: once for each removal, and for each segment that is about to be made anew.
+struct Asked(std::cell::Cell<usize>);
+
+impl Watch<Plain> for Asked {
+    const ACTIVE_POSSIBLE: bool = true;
+
+    fn active(&self) -> u8 {
+        self.0.update(|count| count + 1);
+        0
+    }
+
+    fn hand_over(&mut self, _: u8, _: &Plain, _: u16) {}
+}
+
+#[test]
+fn entries_may_leave_in_the_order_of_their_hashes() {
+    let count = if cfg!(miri) { 500 } else { 20_000 };
+    let mut table = filled(0..count);
+    let full = table.memory();
+    let mut keys: Vec<_> = (0..count).map(key).collect();
+    keys.sort_by_key(|key| hash(key));
+    let mut asked = Asked(0.into());
+    for key in &keys[..keys.len() * 9 / 10] {
+        assert!(table.remove(hash(key), key, &mut asked).is_some());
+    }
+    table.check();
+    assert!(table.memory() < full / 2, "{} of {full}", table.memory());
+    assert!(asked.0.get() < keys.len() * 5 / 4, "{}", asked.0.get());
+}

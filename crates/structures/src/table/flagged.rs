@@ -5,7 +5,7 @@
 //! bound that is too low costs one visit in vain, never a missed entry.
 
 use super::find::Found;
-use super::{CURSOR_BITS, Table, Thin, peek};
+use super::{CURSOR_BITS, Table, Thin, peek, prefetch};
 
 impl<E: Thin> Table<E> {
     #[inline]
@@ -45,15 +45,19 @@ impl<E: Thin> Table<E> {
             if self.tallies[at].flagged > 0 && self.tallies[at].earliest <= now {
                 spent += segment.buckets() - 1;
                 let mut earliest = u64::MAX;
-                for index in 0..segment.buckets() {
+                let flagged = || {
                     // SAFETY: a segment of the directory is alive, and the table is borrowed mutably.
-                    let bucket = unsafe { segment.bucket(index) };
-                    for slot in (0..bucket.len()).filter(|&slot| bucket.word(slot).flag()) {
-                        // SAFETY: the slot is in use.
-                        let entry = unsafe { peek::<E>(bucket.word(slot)) };
-                        earliest = earliest.min(f(&entry));
-                    }
-                }
+                    let buckets = (0..segment.buckets()).map(|index| unsafe { segment.bucket(index) });
+                    buckets
+                        .flat_map(|bucket| (0..bucket.len()).map(|slot| bucket.word(slot)))
+                        .filter(|word| word.flag())
+                };
+                flagged().for_each(|word| prefetch(word.pointer().as_ptr()));
+                flagged().for_each(|word| {
+                    // SAFETY: the slot is in use.
+                    let entry = unsafe { peek::<E>(word) };
+                    earliest = earliest.min(f(&entry));
+                });
                 self.tallies[at].earliest = earliest;
             }
             at += self.span(segment);

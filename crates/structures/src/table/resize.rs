@@ -5,6 +5,8 @@
 //!            entries that come in the order of their hashes (from a scan, from a snapshot of this very table) stand so close
 //!            together that neither takes them: then as many bits deeper as it needs, with empty neighbours on the way
 //!  shrink    below 60 % of the slots: first two neighbours into one if they fit, else to a smaller size
+//!            entries that leave in the order of their hashes (expiry, SCAN and DEL) leave a rest that fits no smaller one: then it
+//!            is tried again only when half of that has gone
 //! ```
 //!
 //! A new segment is filled before the old one is let go; both ends of every step are handed over to the watch beforehand, and
@@ -33,6 +35,12 @@ pub(super) fn limit(n: usize) -> usize {
 #[inline]
 fn low(n: usize) -> usize {
     n * SLOTS * 6 / 10
+}
+
+/// The sizes in which so many entries are tried when segments shrink.
+fn smaller_sizes(len: usize) -> impl Iterator<Item = usize> {
+    let least = fitting(len);
+    std::iter::once(least).chain(larger(least))
 }
 
 impl<E: Thin> Table<E> {
@@ -174,8 +182,9 @@ impl<E: Thin> Table<E> {
     /// Frees what the segment at `at` does not need any more, if it is worth it.
     #[inline]
     pub(super) fn shrink_after_remove<W: Watch<E>>(&mut self, at: usize, watch: &mut W) {
-        let segment = self.segments[at];
-        if (self.tallies[at].len as usize) < low(segment.buckets()) && segment.buckets() > 1 || self.len == 0 {
+        let (n, len) = (self.segments[at].buckets(), self.tallies[at].len as usize);
+        let is_time = || len + 1 == low(n) || (len + 1).is_power_of_two();
+        if len < low(n) && n > 1 && is_time() || self.len == 0 {
             self.shrink(at, watch);
         }
     }
@@ -191,8 +200,7 @@ impl<E: Thin> Table<E> {
             at = first;
         }
         let segment = self.segments[at];
-        let mut size = fitting(self.tallies[at].len as usize);
-        while size < segment.buckets() {
+        for size in smaller_sizes(self.tallies[at].len as usize).filter(|size| *size < segment.buckets()) {
             self.hand_over_segment(segment, watch);
             let target = Segment::new(size, segment.depth(), self.parity);
             if self.distribute(&[at], &[target]).is_some() {
@@ -202,7 +210,6 @@ impl<E: Thin> Table<E> {
             }
             // SAFETY: the target was never shown to anyone; the entries are still owned by the old segment.
             unsafe { target.free() };
-            size = larger(size).unwrap_or(LARGEST);
         }
     }
 
@@ -236,8 +243,7 @@ impl<E: Thin> Table<E> {
         self.hand_over_segment(other, watch);
         let depth = segment.depth() - 1;
         let (first, second) = (at.min(other_at), at.max(other_at));
-        let mut n = Some(fitting(len));
-        while let Some(size) = n {
+        for size in smaller_sizes(len) {
             let target = Segment::new(size, depth, self.parity);
             if let Some([mut tally, _]) = self.distribute(&[first, second], &[target]) {
                 tally.earliest = self.tallies[first].earliest.min(self.tallies[second].earliest);
@@ -251,7 +257,6 @@ impl<E: Thin> Table<E> {
             }
             // SAFETY: the target was never shown to anyone; the entries are still owned by the old segments.
             unsafe { target.free() };
-            n = larger(size);
         }
         None
     }
