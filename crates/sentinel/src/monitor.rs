@@ -13,6 +13,7 @@
 //! but the link is not taken for broken.
 
 use crate::event::{ConnKind, Outbox};
+use crate::failover::State;
 use crate::instance::{Guard, HandOver, InstanceId, Ms};
 use crate::link::{Asked, is_password_error};
 use crate::machine::Sentinel;
@@ -52,8 +53,14 @@ impl Sentinel {
                 Some(last) if instance.promoted && group.failover.waits_for_promotion() => now - last > WATCHFUL,
                 Some(last) => now - last > if watched { self.periods.info.min(1_000) } else { self.periods.info },
             };
+            // A candidate that was not connected when all were asked, or whose question was lost with its connection.
+            let connected = link.age(ConnKind::Commands, now).map(|age| now - age);
+            let is_missed = instance.is_replica()
+                && group.failover.state == State::SelectReplica
+                && instance.info_refresh < Some(group.failover.state_since)
+                && instance.info_asked < connected;
             // One question at a time, asked again when the answer is long in coming.
-            if due && instance.info_asked.is_none_or(|asked| now - asked > 1_000) {
+            if is_missed || due && instance.info_asked.is_none_or(|asked| now - asked > 1_000) {
                 self.send_info(id, out);
             }
         }

@@ -22,7 +22,8 @@
 //!
 //! *Fresh* means: asked for after the failover was decided. In the original an INFO may be five seconds old here, and the
 //! replica that has acknowledged the last write may look older than one that has not. So the leader asks every candidate
-//! again and waits for the answers, at most a second, in which a replica that does not answer shows what it is worth.
+//! again and waits for the answers, at most a second, in which a replica that does not answer shows what it is worth. It also waits
+//! for one that has just closed the connection: every Sentinel that gives a server an order makes it do that.
 
 use crate::event::Outbox;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
@@ -31,6 +32,9 @@ use std::cmp::Reverse;
 
 /// How long candidates have to answer the INFO before the choice.
 const ANSWER_TIME: Ms = 1_000;
+
+/// A connection that was reset stands again within this time, if its server lives.
+const RETURN_TIME: Ms = 300;
 
 /// What is known of the candidates' INFOs.
 pub(crate) enum Candidates {
@@ -54,7 +58,11 @@ impl Sentinel {
     /// The replica to promote, once the candidates have been heard since `asked_at`.
     pub(crate) fn choose(&self, id: GroupId, asked_at: Ms) -> Candidates {
         let fresh = |replica: &&Instance| replica.info_refresh.is_some_and(|at| at >= asked_at);
-        if self.now - asked_at < ANSWER_TIME && !self.reachable(id).all(|replica| fresh(&replica)) {
+        let is_awaited = |replica: &Instance| match self.link(replica.id) {
+            link if link.disconnected() => link.refused.is_none_or(|(first, _)| self.now - first < RETURN_TIME),
+            _ => !fresh(&replica),
+        };
+        if self.now - asked_at < ANSWER_TIME && self.alive(id).any(is_awaited) {
             return Candidates::Waiting;
         }
         let heard = || self.reachable(id).filter(fresh).filter(|replica| self.is_linked(id, replica));
@@ -99,11 +107,15 @@ impl Sentinel {
 
     /// Replicas that could serve, whatever their last INFO said of their data.
     fn reachable(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+        self.alive(id).filter(|replica| !self.link(replica.id).disconnected())
+    }
+
+    /// The same, with those that are not connected at this moment.
+    fn alive(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         self.group(id).replicas.values().map(|id| self.instance(*id)).filter(|replica| {
             let link = self.link(replica.id);
             !replica.s_down
                 && !replica.foreign
-                && !link.disconnected()
                 && link.auth_error.is_none()
                 && self.now - link.last_avail <= self.periods.ping * 5
                 && replica.priority != 0

@@ -300,6 +300,22 @@ fn the_best_replica_is_the_one_with_the_most_data_of_this_history() {
 }
 
 #[test]
+fn the_best_replica_is_waited_for_when_it_has_just_closed_its_connections() {
+    let mut it = Universe::new(1, &FILE.replace("6379 2", "6379 1"), 50).with_servers(2);
+    it.start_all();
+    it.settle("mymaster");
+    it.run(2_000);
+    it.server(3).offset = 900;
+    it.kill(1);
+    while !it.any_heard("+failover-state-select-slave", 0) {
+        assert!(it.now < 60_000, "{}", it.story());
+        it.run(1);
+    }
+    it.hang_up(server_at(3), sentinel::Broken::Closed);
+    it.await_switch("mymaster", 3, 30_000);
+}
+
+#[test]
 fn priority_decides_before_the_offset_and_zero_never() {
     let mut it = settled(45);
     it.server(2).priority = 0;

@@ -170,7 +170,7 @@ impl Universe {
     }
 
     /// Ends all connections to a place.
-    fn hang_up(&mut self, place: Place, why: Broken) {
+    pub fn hang_up(&mut self, place: Place, why: Broken) {
         let gone: Vec<(usize, ConnId)> =
             self.conns.iter().filter(|(_, target)| **target == place).map(|(key, _)| *key).collect();
         for (node, conn) in gone {
