@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use client::{Address, Caller, Client, Options, Value};
 use e2e::{Program, Server, absent, wait};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tls::Flags;
 
 fn certificate(name: &str) -> PathBuf {
@@ -217,4 +218,16 @@ fn the_sentinels_of_a_peer_fail_over_our_servers() {
 fn our_sentinels_fail_over_the_servers_of_a_peer() {
     let Some(peer) = peer_with_tls() else { return };
     fail_over(&peer, &Program::ours());
+}
+
+/// Some libraries connect, and shake hands with their first command.
+#[test]
+fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
+    let (server, port) = server(&[]);
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    let mut silent: Vec<_> = (0..1200).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    assert_eq!(call(port, Some("client"), &["PING"]), simple("PONG"));
+    silent[0].write_all(b"PING\r\n").unwrap();
+    server.wait_for_log("it does not speak TLS, and this port does");
 }

@@ -10,10 +10,10 @@
 //!
 //! Invariants
 //! 1. An I/O thread sees a connection only when its handshake is done.
-//! 2. What newcomers can occupy is bounded: each has `PATIENCE`, and of more than `MOST` the one that has waited longest
-//!    has to go.
+//! 2. What newcomers can occupy is bounded: sessions by the `lobby`, sockets by half of what the process may open.
 
-use std::collections::VecDeque;
+mod lobby;
+
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
@@ -28,13 +28,14 @@ use mio::{Events, Interest, Poll, Token};
 use parking_lot::Mutex;
 use tls::{ServerConfig, Session};
 
+use self::lobby::Lobby;
 use crate::reactor::{ConnInfo, Inbox, Incoming, Stream};
-use crate::{cores, crash, errno, log};
+use crate::{cores, crash, errno, log, rlimit};
 
-/// How long a handshake may take.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How many are under way on one thread.
-const MOST: usize = 1000;
+/// How many handshakes are begun before those under way are looked at again.
+const AT_ONCE: usize = 16;
+/// How many newcomers may wait for theirs, however many files can be opened.
+const MOST_WAITING: u64 = 20_000;
 /// How many failures are told in a second.
 const MOST_LINES: u32 = 10;
 const WAKER: Token = Token(usize::MAX);
@@ -67,7 +68,8 @@ impl Handshakes {
     /// Starts one thread for every four processors, at most four; finished connections go to these inboxes.
     pub fn start(inboxes: &[Arc<Inbox>]) -> io::Result<Self> {
         let mut threads = Vec::new();
-        for _ in 0..cores::available().div_ceil(4).clamp(1, 4) {
+        let count = cores::available().div_ceil(4).clamp(1, 4);
+        for _ in 0..count {
             let poll = Poll::new()?;
             let shared = Arc::new(Shared {
                 queue: Mutex::default(),
@@ -86,10 +88,10 @@ impl Handshakes {
                         poll,
                         places: Vec::new(),
                         free: Vec::new(),
-                        order: VecDeque::new(),
+                        lobby: Lobby::default(),
                         lines: None,
                     }
-                    .run();
+                    .run(count);
                 })?;
             threads.push((shared, Some(thread)));
         }
@@ -127,7 +129,7 @@ struct Place {
 }
 
 enum Stage {
-    /// Nothing has come yet.
+    /// Nothing was read yet.
     Silent(TcpStream, Arc<ServerConfig>),
     Talks(Stream),
 }
@@ -146,17 +148,20 @@ struct Thread {
     poll: Poll,
     places: Vec<Option<Place>>,
     free: Vec<usize>,
-    /// Places in the order in which they were taken; some have been left since.
-    order: VecDeque<(usize, Instant)>,
+    lobby: Lobby,
     /// The latest second in which a failure was told, and how many were.
     lines: Option<(Instant, u32)>,
 }
 
 impl Thread {
-    fn run(mut self) {
+    /// It is one of so many `threads`.
+    fn run(mut self, threads: usize) {
         let mut events = Events::with_capacity(256);
         while !self.shared.over.load(Ordering::Acquire) {
-            let timeout = self.oldest().map(|(_, since)| (since + PATIENCE).saturating_duration_since(Instant::now()));
+            let timeout = match self.lobby.has_next() {
+                true => Some(Duration::ZERO),
+                false => self.lobby.deadline().map(|(due, _)| due.saturating_duration_since(Instant::now())),
+            };
             match self.poll.poll(&mut events, timeout) {
                 Ok(()) => {}
                 Err(e) if e.kind() == ErrorKind::Interrupted => continue,
@@ -171,8 +176,16 @@ impl Thread {
                     self.go_on(event.token().0);
                 }
             }
-            while let Some((at, since)) = self.oldest()
-                && since.elapsed() >= PATIENCE
+            for _ in 0..AT_ONCE {
+                let Some((since, at)) = self.lobby.next(Instant::now()) else { break };
+                self.begin(at, since);
+            }
+            let room = (rlimit::open_files() / 2).min(MOST_WAITING) as usize / threads;
+            while let Some(at) = self.lobby.surplus(room) {
+                self.refuse(at, "too many wait for their handshake of TLS, and this one has waited longest");
+            }
+            while let Some((due, at)) = self.lobby.deadline()
+                && due <= Instant::now()
             {
                 self.refuse(at, "the handshake of TLS has taken too long");
             }
@@ -180,23 +193,7 @@ impl Thread {
         }
     }
 
-    /// The handshake that has been under way for longest.
-    fn oldest(&mut self) -> Option<(usize, Instant)> {
-        while let Some((at, since)) = self.order.front() {
-            if self.places[*at].as_ref().is_some_and(|place| place.since == *since) {
-                return Some((*at, *since));
-            }
-            self.order.pop_front();
-        }
-        None
-    }
-
     fn welcome(&mut self, Newcomer { socket, info, config }: Newcomer) {
-        if self.places.len() - self.free.len() >= MOST
-            && let Some((at, _)) = self.oldest()
-        {
-            self.refuse(at, "too many handshakes of TLS are under way, and this one has taken longest");
-        }
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(None);
             self.places.len() - 1
@@ -206,7 +203,7 @@ impl Thread {
         let registered =
             place.stage.source().register(self.poll.registry(), Token(at), Interest::READABLE | Interest::WRITABLE);
         self.places[at] = Some(place);
-        self.order.push_back((at, since));
+        self.lobby.enter((since, at));
         if let Err(e) = registered {
             self.refuse(at, &errno::text(&e));
         }
@@ -214,37 +211,45 @@ impl Thread {
 
     fn leave(&mut self, at: usize) -> Option<Place> {
         let mut place = self.places[at].take()?;
-        self.free.push(at);
-        self.shared.waiting.fetch_sub(1, Ordering::Relaxed);
+        self.vacate(at, place.since);
         // A socket that cannot be taken out is broken, which its next reader finds out.
         let _ = place.stage.source().deregister(self.poll.registry());
         Some(place)
     }
 
+    fn vacate(&mut self, at: usize, since: Instant) {
+        self.lobby.leave((since, at));
+        self.free.push(at);
+        self.shared.waiting.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Somebody who has called has his turn.
+    fn begin(&mut self, at: usize, since: Instant) {
+        let Some(Place { stage: Stage::Silent(socket, config), info, .. }) = self.places[at].take() else {
+            unreachable!("who has called is in his place")
+        };
+        match Stream::Tcp(socket).secure(Session::server(config)) {
+            Ok(stream) => self.places[at] = Some(Place { stage: Stage::Talks(stream), info, since }),
+            Err(_) => self.vacate(at, since),
+        }
+        self.go_on(at);
+    }
+
     fn go_on(&mut self, at: usize) {
         let Some(place) = &mut self.places[at] else { return };
-        if let Stage::Silent(socket, config) = &place.stage {
-            let mut first = [0];
-            match socket.peek(&mut first) {
-                Err(e) if e.kind() == ErrorKind::WouldBlock => return,
-                Ok(1) if first[0] != HANDSHAKE => return self.explain(at),
-                // Whoever only looks whether the port is open is no failure.
-                Ok(0) => return drop(self.leave(at)),
-                _ => {}
+        let stream = match &mut place.stage {
+            Stage::Talks(stream) => stream,
+            Stage::Silent(socket, _) => {
+                let mut first = [0];
+                return match socket.peek(&mut first) {
+                    Err(e) if e.kind() == ErrorKind::WouldBlock => {}
+                    Ok(1) if first[0] != HANDSHAKE => self.explain(at),
+                    // Whoever only looks whether the port is open is no failure.
+                    Ok(0) => drop(self.leave(at)),
+                    _ => self.lobby.call((place.since, at)),
+                };
             }
-            let session = Session::server(config.clone());
-            let Some(Place { stage: Stage::Silent(socket, _), info, since }) = self.places[at].take() else { return };
-            let stream = Stream::Tcp(socket).secure(session);
-            match stream {
-                Ok(stream) => self.places[at] = Some(Place { stage: Stage::Talks(stream), info, since }),
-                Err(_) => {
-                    self.free.push(at);
-                    self.shared.waiting.fetch_sub(1, Ordering::Relaxed);
-                    return;
-                }
-            }
-        }
-        let Some(Place { stage: Stage::Talks(stream), .. }) = &mut self.places[at] else { return };
+        };
         match stream.shake_hands() {
             Ok(false) => {}
             Ok(true) => {

@@ -10,6 +10,9 @@ use crate::errno;
 /// Descriptors that the server needs for itself: listeners, files, links.
 pub const RESERVED: u64 = 32;
 
+/// What it may need at most, in a cluster of a thousand nodes.
+const AMPLE: u64 = 4096;
+
 /// What [`adjust`] has come to.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Adjusted {
@@ -21,7 +24,19 @@ pub struct Adjusted {
 
 /// Raises the limit of open files so that `maxclients` clients fit, or says how many fit.
 pub fn adjust(maxclients: u64) -> Adjusted {
-    adjust_with(maxclients, get(), set)
+    let adjusted = adjust_with(maxclients, get(), set);
+    // Threads, the links of a cluster and those who wait for a handshake are no clients, and need descriptors too. They get
+    // what is to be had; without it the server works as far as it goes.
+    if let Ok(limit) = get() {
+        let ample = (2 * maxclients + AMPLE).min(limit.rlim_max);
+        let _ = set(libc::rlimit { rlim_cur: limit.rlim_cur.max(ample), ..limit });
+    }
+    adjusted
+}
+
+/// How many files the process may have open.
+pub(crate) fn open_files() -> u64 {
+    get().map_or(1024, |limit| limit.rlim_cur)
 }
 
 fn get() -> io::Result<libc::rlimit> {

@@ -19,6 +19,9 @@ pub(super) const SUBS: &[Sub] = &[
     sub("pause-cron", "<0|1>", "Let periodic work rest.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.cron_paused)
     }),
+    sub("force-tls-write-error", "<0|1>", "Let connections with TLS take no replies.", (3, 3), false, |call| {
+        switch(call, |server| &server.life.switches.tls_is_full)
+    }),
     sub(
         "config-rewrite-force-all",
         "",
