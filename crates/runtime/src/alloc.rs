@@ -279,6 +279,19 @@ pub fn version() -> String {
     text.split('-').next().unwrap_or_default().to_owned()
 }
 
+/// Has the pages of memory that is about to be filled brought in at once, which costs less than a fault for each.
+pub fn populate(room: &mut [std::mem::MaybeUninit<u8>]) {
+    /// No page is larger.
+    const STEP: usize = 64 * 1024;
+    let skip = room.as_ptr().align_offset(STEP).min(room.len());
+    let pages = &mut room[skip..];
+    #[cfg(target_os = "linux")]
+    if pages.len() >= 2 * STEP {
+        // SAFETY: the advice changes no byte. A system that does not know it has its faults as usual.
+        unsafe { libc::madvise(pages.as_mut_ptr().cast(), pages.len(), libc::MADV_POPULATE_WRITE) };
+    }
+}
+
 /// Returns all free pages to the system now (MEMORY PURGE, the end of FLUSHALL).
 pub fn purge() {
     // SAFETY: the name stands for an action on all arenas, without a value.

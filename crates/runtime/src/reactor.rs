@@ -29,6 +29,7 @@
 //! 3. After `closed` the token is not named to the handler again until `accepted` or [`Reenter::connect`] gives it out anew.
 //! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
 
+mod crowd;
 mod inbox;
 mod waker;
 
@@ -37,7 +38,7 @@ use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
@@ -46,6 +47,7 @@ use tls::Caller;
 pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use waker::Waker;
 
+use self::crowd::Crowd;
 use crate::clock;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
 
@@ -126,6 +128,10 @@ pub trait Handler: Connections {
     fn deadline(&self) -> Option<i64>;
     /// The deadline has come; `now` is in Unix milliseconds.
     fn timeout(&mut self, now: i64, io: &mut dyn Reenter);
+    /// For how long the requests of a crowd may be left to gather.
+    fn gathering(&self) -> Duration {
+        Duration::ZERO
+    }
     /// Whether the loop is to end. Output that is there is written once before it does.
     fn is_over(&self) -> bool {
         false
@@ -174,6 +180,8 @@ struct Conn {
     connecting: bool,
     /// It came through the inbox and counts there.
     dealt: bool,
+    /// When it had its latest turn.
+    served: Option<Instant>,
 }
 
 impl Conn {
@@ -190,6 +198,7 @@ impl Conn {
             paused: false,
             connecting: false,
             dealt,
+            served: None,
         }
     }
 }
@@ -222,6 +231,7 @@ struct Core {
     patience: u32,
     /// A long argument or a long reply is under way. Who sleeps meanwhile finds more of it at once.
     streams: bool,
+    crowd: Crowd,
 }
 
 const NOBODY: usize = usize::MAX;
@@ -244,6 +254,7 @@ impl Reactor {
             busy: false,
             patience: 1,
             streams: false,
+            crowd: Crowd::new(Instant::now()),
         };
         Ok(Reactor { core, events: Events::with_capacity(512) })
     }
@@ -255,6 +266,7 @@ impl Reactor {
 
     /// Turns until the handler is over.
     pub fn run<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
+        crowd::be_punctual();
         while !handler.is_over() {
             self.turn(handler)?;
         }
@@ -267,9 +279,11 @@ impl Reactor {
     /// One turn: waits until something is ready or due, and serves it.
     pub fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
         let core = &mut self.core;
-        core.wait(&mut self.events, handler.deadline())?;
+        core.wait(&mut self.events, handler.deadline(), handler.gathering())?;
+        core.crowd.begin_turn(Instant::now());
         let woken = core.waker.take();
         if woken {
+            core.crowd.hurry();
             core.welcome(handler);
         }
         for _ in 0..core.ready.len() {
@@ -294,14 +308,19 @@ impl Reactor {
 
 impl Core {
     /// Polls, without waiting when there is something to do already, and marks what is ready.
-    fn wait(&mut self, events: &mut Events, deadline: Option<i64>) -> io::Result<()> {
+    fn wait(&mut self, events: &mut Events, deadline: Option<i64>, gathering: Duration) -> io::Result<()> {
         let mut timeout = deadline.map(|at| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64));
-        if !self.ready.is_empty() || !self.flush.is_empty() {
+        if !self.ready.is_empty() || !self.flush.is_empty() || self.waker.is_called() {
             timeout = Some(Duration::ZERO);
         }
         let streams = std::mem::take(&mut self.streams);
-        if timeout != Some(Duration::ZERO) && self.busy && !streams && self.look_again(events)? {
-            return Ok(());
+        if timeout != Some(Duration::ZERO) && self.busy && !streams {
+            if !gathering.is_zero() && self.crowd.can_wait(Instant::now) {
+                std::thread::sleep(gathering);
+            }
+            if self.look_again(events)? {
+                return Ok(());
+            }
         }
         if timeout != Some(Duration::ZERO) && !self.waker.fall_asleep() {
             timeout = Some(Duration::ZERO);
@@ -317,6 +336,7 @@ impl Core {
     fn look_again(&mut self, events: &mut Events) -> io::Result<bool> {
         for _ in 0..self.patience {
             self.poll_once(events, Some(Duration::ZERO))?;
+            self.busy |= self.waker.is_called();
             if self.busy {
                 self.patience = (self.patience * 2).min(MOST_LOOKS);
                 return Ok(true);
@@ -409,6 +429,7 @@ impl Core {
     {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         conn.queued = false;
+        self.crowd.serve(&mut conn.served);
         let mut lent = false;
         let mut read = 0;
         loop {
@@ -613,6 +634,7 @@ fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
         let room = want.min(input.len().max(BIG_STEP));
         if free < room {
             input.reserve_exact(room + BEHIND_BIG);
+            crate::alloc::populate(&mut input.spare_capacity_mut()[..room.min(BIG_STEP)]);
         }
         room
     } else {

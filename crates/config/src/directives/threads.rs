@@ -36,6 +36,8 @@ section! {
     /// The same in Redis' words.
     lookahead: u32 = 16 => "lookahead", int(1, INT_MAX),
         accepted "`prefetch-batch-max-size` says how far a pipeline is read ahead.";
+    /// Microseconds for which a thread lets the requests of many clients gather, to save processor time; 0: never.
+    gather_usec: u32 = 30 => "io-gather-usec", int(0, 100);
     /// Start no threads for vector sets.
     vset_force_single_threaded_execution: bool = false => "vset-force-single-threaded-execution", YES_NO,
         accepted "Commands of vector sets always run on the thread of their client.";

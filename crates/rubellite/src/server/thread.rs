@@ -4,6 +4,7 @@ use std::borrow::BorrowMut;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use node::client::worker::Worker;
 use node::run::busy::Turn;
@@ -208,6 +209,10 @@ impl<'s> Handler for IoThread<'s, Worker<'s>> {
     fn timeout(&mut self, _now: i64, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
         self.worker.timeout(&mut InTurn { io, server: self.server, index: self.index });
+    }
+
+    fn gathering(&self) -> Duration {
+        self.worker.gathering()
     }
 
     fn is_over(&self) -> bool {

@@ -51,8 +51,13 @@ impl Waker {
         self.asleep.store(false, Ordering::SeqCst);
     }
 
+    /// Whether [`Waker::take`] has something to tell. A loop that is awake is not told by its poll.
+    pub(crate) fn is_called(&self) -> bool {
+        self.pending.load(Ordering::Relaxed)
+    }
+
     /// Whether somebody has called since the last time this was asked.
     pub(crate) fn take(&self) -> bool {
-        self.pending.load(Ordering::Relaxed) && self.pending.swap(false, Ordering::SeqCst)
+        self.is_called() && self.pending.swap(false, Ordering::SeqCst)
     }
 }
