@@ -48,8 +48,8 @@ pub struct Sync {
     pub kept: bool,
     /// In which version of the format it is written.
     pub written: Written,
-    /// Keeps the stream behind the cut until the last replica that needs it has a hold of its own.
-    _hold: Option<Hold>,
+    /// Keeps the stream behind the cut for as long as a replica may join.
+    hold: Mutex<Option<Hold>>,
     /// What a streamed copy ends with.
     pub(super) mark: [u8; MARK],
     progress: Mutex<Progress>,
@@ -102,7 +102,7 @@ impl Sync {
             streamed,
             kept,
             written,
-            _hold: server.journal.hold(cut),
+            hold: Mutex::new(server.journal.hold(cut)),
             mark: std::array::from_fn(|at| mark.as_bytes()[at]),
             progress: Mutex::default(),
             taken: Condvar::new(),
@@ -305,6 +305,8 @@ pub(super) fn leave(server: &Server, replica: &Replica, served: bool) {
     // With save points its file is worth something without replicas.
     let kept = !sync.streamed && !server.control.load().config.snapshot.save.is_empty();
     if let Some(current) = saving.current.as_ref().filter(|current| !made && !kept && is_its(current)) {
+        // Who makes the copy may take long to notice.
+        *sync.hold.lock() = None;
         current.cancelled.set();
     }
 }
