@@ -14,7 +14,7 @@ pub enum Class {
     World,
     /// The shards of its keys; the whole keyspace where a pattern among its arguments names further keys (SORT).
     Patterns,
-    /// One shard after the other (SCAN).
+    /// One shard after the other (SCAN, RANDOMKEY).
     Cursor,
     /// The shard of the hash slot that the argument behind the subcommand is, in a cluster (CLUSTER COUNTKEYSINSLOT).
     Slot,

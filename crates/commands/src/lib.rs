@@ -30,6 +30,7 @@ use command::binding::{Binding, Class};
 use resp::args::Args;
 
 pub use keys::clusterscan::ClusterScan;
+pub use keys::randomkey::Draw;
 pub use keys::scan::{Scan, Walk};
 
 /// The handlers of all data commands, type by type.

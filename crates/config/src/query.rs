@@ -8,7 +8,8 @@ use crate::glob;
 pub fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut shown: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
     let mut add = |name: &[u8], directive: &crate::Directive| {
-        if !shown.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
+        // One pattern meets no name twice.
+        if patterns.len() == 1 || !shown.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
             shown.push((name.to_vec(), directive.show(config)));
         }
     };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 
+use command::context::Random;
 use keyspace::{AccessClock, Counts, DbIndex, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
 
 use crate::gate::Gate;
@@ -107,7 +108,17 @@ impl Engine {
         self.counts.iter().map(|shard| shard.keys(db)).sum()
     }
 
-    /// The same of one shard.
+    /// A shard, each as likely as it has keys of a database, without a lock. `O(shards)`.
+    pub fn random_shard(&self, db: DbIndex, random: &mut Random) -> Option<ShardId> {
+        let (place, mut seen) = (random.below(self.keys(db).max(1)), 0);
+        let at = self.counts.iter().position(|shard| {
+            seen += shard.keys(db);
+            place < seen
+        });
+        at.map(|at| ShardId(at as u16))
+    }
+
+    /// What a database holds in one shard.
     pub fn count_in(&self, shard: ShardId, db: DbIndex) -> Tally {
         self.counts[shard.index()].of(db)
     }

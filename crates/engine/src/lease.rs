@@ -344,8 +344,17 @@ impl<'e> Lease<'e> {
     /// The shards held, as the keyspace of a unit. Fixes the unit's `now`.
     #[inline(always)]
     pub fn space(&mut self, db: DbIndex) -> Space<'_> {
+        self.space_for(db, None)
+    }
+
+    /// The same for a command that touches this key alone, if one is given: it need not pay for all shards of its unit.
+    #[inline(always)]
+    pub fn space_for(&mut self, db: DbIndex, key: Option<&[u8]>) -> Space<'_> {
         let shards = match &mut self.held {
-            Some(held) => held.all_mut(),
+            Some(held) => match key.filter(|_| held.count() > 1).map(|key| self.engine.map.of_key(key)) {
+                Some(id) => held.get_mut(id).map(|shard| (id, shard)).into_iter().collect(),
+                None => held.all_mut(),
+            },
             None => SmallVec::new(),
         };
         let mut space = Space::new(self.engine.map, shards, db, self.now);

@@ -101,7 +101,7 @@ impl<T> Shards<T> {
     /// given up otherwise; the caller parks there ([`Shards::park`]) or cancels.
     pub fn try_acquire(&self, ids: &[ShardId], turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
         debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
-        let mut held = Held { shards: self, guards: SmallVec::new() };
+        let mut held = Held { shards: self, guards: SmallVec::with_capacity(ids.len()) };
         let mut spins = SPINS;
         let mut turn_taken = false;
         for &id in ids {
@@ -337,7 +337,11 @@ impl<'a, T> Held<'a, T> {
 
     #[inline(never)]
     fn several_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
-        self.iter_mut().collect()
+        match self.guards.spilled() {
+            // A plain list is filled without a question about room at each step.
+            true => SmallVec::from_vec(self.iter_mut().collect()),
+            false => self.iter_mut().collect(),
+        }
     }
 
     /// Who has one shard keeps it, or takes another in its place, if that is free and nobody waits for it. `false` leaves
@@ -353,6 +357,11 @@ impl<'a, T> Held<'a, T> {
         self.guards.iter().map(|(id, _)| *id)
     }
 
+    /// How many they are.
+    pub fn count(&self) -> usize {
+        self.guards.len()
+    }
+
     /// Whether a shard is held.
     pub fn contains(&self, id: ShardId) -> bool {
         self.position(id).is_ok()
@@ -360,7 +369,7 @@ impl<'a, T> Held<'a, T> {
 
     /// Whether all of `ids` are held.
     pub fn covers(&self, ids: &[ShardId]) -> bool {
-        ids.iter().all(|&id| self.contains(id))
+        self.ids().eq(ids.iter().copied()) || ids.iter().all(|&id| self.contains(id))
     }
 
     /// Whether a unit waits for one of these shards: who keeps them over several units should release between two.
@@ -397,7 +406,7 @@ impl<T> Drop for Held<'_, T> {
             fence(Ordering::SeqCst);
             return self.shards.slots[id.index()].after_unlock();
         }
-        let ids: SmallVec<[ShardId; 4]> = self.ids().collect();
+        let ids: SmallVec<[ShardId; 32]> = self.ids().collect();
         self.guards.clear();
         fence(Ordering::SeqCst);
         for id in ids {

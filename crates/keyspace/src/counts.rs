@@ -84,10 +84,15 @@ impl Counts {
     }
 
     /// The databases that have keys, by number.
-    pub fn all(&self) -> Vec<(DbIndex, Tally)> {
-        let far: Vec<_> = self.far.lock().iter().map(|(db, tally)| (DbIndex(*db), *tally)).collect();
-        let near = (0..self.near.len() as u16).map(DbIndex).map(|db| (db, self.of(db)));
-        near.filter(|(_, tally)| tally.keys > 0).chain(far).collect()
+    pub fn all(&self) -> SmallVec<[(DbIndex, Tally); 2]> {
+        let mut all = SmallVec::new();
+        for (db, count) in (0..).map(DbIndex).zip(&self.near) {
+            if count.keys.load(Ordering::Relaxed) > 0 {
+                all.extend(Some((db, self.of(db))).filter(|(_, tally)| tally.keys > 0));
+            }
+        }
+        self.far.lock().iter().for_each(|(db, tally)| all.push((DbIndex(*db), *tally)));
+        all
     }
 
     fn publish(&self, at: DbIndex, db: &Db) {

@@ -28,9 +28,12 @@ pub struct ShardMap {
 }
 
 impl ShardMap {
-    /// A map onto `shards` shards, a power of two up to 2^10.
+    /// How many shards there can be.
+    pub const MOST: usize = 1024;
+
+    /// A map onto `shards` shards, a power of two.
     pub fn new(shards: usize) -> Self {
-        assert!(shards.is_power_of_two() && shards <= 1 << 10, "the number of shards is a power of two up to 1024");
+        assert!(shards.is_power_of_two() && shards <= Self::MOST, "the number of shards is a power of two up to 1024");
         ShardMap { mask: (shards - 1) as u16, by_slot: false }
     }
 

@@ -392,7 +392,13 @@ impl<'a> Space<'a> {
         if self.shards.len() == self.map.shards() {
             return Some(id.index());
         }
-        self.shards.iter().position(|(held, _)| *held == id)
+        // Shards are spread evenly, so each stands near the place that its number suggests.
+        let held = &self.shards[..];
+        let mut at = (id.index() * held.len()) >> self.map.bits();
+        while held.get(at)?.0 < id {
+            at += 1;
+        }
+        held[..=at].iter().rposition(|(held, _)| *held == id)
     }
 
     /// The place of a key's shard among those held. A unit that touches a key outside the shards it planned for has a
@@ -444,10 +450,10 @@ impl<'a> Space<'a> {
     }
 
     fn look_up(&mut self, key: &Key<'_>, touch: bool) -> Option<View<'_>> {
-        let alive = self.drop_expired(key).is_some();
+        let at = self.position_of(key);
+        let alive = self.drop_expired_at(at, key).is_some();
         let coin = self.toss();
         let (db, clock) = (self.db, self.clock);
-        let at = self.position_of(key);
         let found =
             if alive { self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes) } else { None };
         match &found {
@@ -475,11 +481,11 @@ impl<'a> Space<'a> {
     /// Looks a key up for a command that may change it: a use, whether or not it does, but neither a hit nor a miss. The
     /// change that follows is the same use.
     pub fn find_to_write(&mut self, key: &Key<'_>) -> Option<View<'_>> {
-        self.drop_expired(key)?;
+        let at = self.position_of(key);
+        self.drop_expired_at(at, key)?;
         let coin = self.toss();
         let (db, clock, touch) = (self.db, self.clock, self.lookup == Lookup::Touch);
         self.has_counted(key);
-        let at = self.position_of(key);
         let found = self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes)?;
         if touch {
             note_use(&found, clock, coin);
@@ -499,8 +505,8 @@ impl<'a> Space<'a> {
 
     /// Looks a key up without a trace: no statistics, no access clock. An expired key is absent.
     pub fn peek(&mut self, key: &Key<'_>) -> Option<View<'_>> {
-        self.drop_expired(key)?;
         let (db, at) = (self.db, self.position_of(key));
+        self.drop_expired_at(at, key)?;
         self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).map(View)
     }
 
@@ -544,16 +550,22 @@ impl<'a> Space<'a> {
     /// Whether the key can be seen; deletes it when its time has come and the policy says so.
     pub(crate) fn alive(&mut self, key: &Key<'_>) -> bool {
         let (db, at) = (self.db, self.position_of(key));
-        self.drop_expired(key).is_some()
+        self.drop_expired_at(at, key).is_some()
             && self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).is_some()
     }
 
     /// `None`: the key's time has come, and it is absent for this unit; then it is deleted if the policy says so.
     #[inline(always)]
     pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
+        self.drop_expired_at(self.position_of(key), key)
+    }
+
+    /// The same for who knows the place of its shard.
+    #[inline(always)]
+    fn drop_expired_at(&mut self, at: usize, key: &Key<'_>) -> Option<()> {
         let db = self.db;
         // Only a table with expiring keys pays for a look of its own; the second one then hits the cache.
-        if self.shard(key).dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
+        if self.shards[at].1.dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
             return Some(());
         }
         self.drop_if_due(key)

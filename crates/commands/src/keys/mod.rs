@@ -20,7 +20,7 @@ mod keys;
 mod memory;
 mod r#move;
 mod object;
-mod randomkey;
+pub(crate) mod randomkey;
 mod rename;
 mod restore;
 pub(crate) mod scan;
@@ -53,7 +53,7 @@ pub(crate) const TABLE: &[Binding] = &[
     keys("pexpireat", expire::pexpireat),
     keys("pexpiretime", ttl::pexpiretime),
     keys("pttl", ttl::pttl),
-    world("randomkey", randomkey::randomkey),
+    Binding { name: "randomkey", class: Class::Cursor, handler: randomkey::randomkey },
     keys("rename", rename::rename),
     keys("renamenx", rename::renamenx),
     keys("restore", restore::restore),

@@ -142,6 +142,11 @@ pub trait Walk {
     /// Gives away the names of keys that were met after their time; whoever holds their shard deletes them by looking.
     fn expired(&mut self) -> Vec<Box<[u8]>>;
 
+    /// False: only who holds all shards can tell.
+    fn has_answer(&self) -> bool {
+        true
+    }
+
     /// Answers the cursor and what was found.
     fn answer(&self, reply: &mut Reply);
 }

@@ -70,6 +70,11 @@ pub(crate) const TOGETHER: usize = 16;
 fn sift<'s>(set: &'s Set, others: &[&Set], test: impl Fn(u64, &[u8]) -> bool, mut f: impl FnMut(Item<'s>) -> bool) {
     let looks = others.iter().any(|set| set.encoding() == "hashtable");
     let mut members = set.iter();
+    if others.iter().all(|set| set.len() <= structures::table::CACHED) {
+        let holds = |bytes: &[u8]| test(if looks { hash(bytes) } else { 0 }, bytes);
+        members.all(|member| !member.with_bytes(holds) || f(member));
+        return;
+    }
     loop {
         let some: SmallVec<[Item<'s>; TOGETHER]> = members.by_ref().take(TOGETHER).collect();
         let hashes: SmallVec<[u64; TOGETHER]> =

@@ -107,6 +107,9 @@ type Few<'s> = SmallVec<[(u64, ItemText<'s>, f64); TOGETHER]>;
 /// Shows members with their hashes to `f` as long as it answers true. They are looked for in the `others` a few at a time, so
 /// that memory is waited for once and not for each.
 fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, ItemText<'s>, f64) -> bool) {
+    if others.iter().all(|input| input.members.len() <= structures::table::CACHED) {
+        return members.all(|member, score| f(member.with_bytes(hash), member.text(), score));
+    }
     let mut few: Few<'s> = SmallVec::new();
     let mut show = |few: &mut Few<'s>| {
         let hashes: SmallVec<[u64; TOGETHER]> = few.iter().map(|(hash, ..)| *hash).collect();

@@ -60,6 +60,8 @@ pub struct Expirer<'s> {
     scratch: Scratch,
     random: Random,
     due: Vec<Box<[u8]>>,
+    /// Where the next cycle begins: behind the shard in which one has run out of time, so that none is always last.
+    first: usize,
     /// What is left of this cycle's naps.
     naps: u32,
     /// The last key of a replica's own clients that was looked at.
@@ -77,6 +79,7 @@ impl<'s> Expirer<'s> {
             scratch: Scratch::default(),
             random: Random::new(server.host.entropy()),
             due: Vec::new(),
+            first: 0,
             naps: 0,
             own_at: None,
         }
@@ -90,7 +93,7 @@ impl<'s> Expirer<'s> {
         self.naps = NAPS;
         self.own_keys();
         let began = self.server.engine.clock().nanos();
-        for shard in 0..self.server.engine.map.shards() {
+        for shard in (self.first..self.server.engine.map.shards()).chain(0..self.first) {
             let shard = ShardId(shard as u16);
             // Nearly every place is empty, and a lock for each of them would keep an idle server awake.
             for (db, tally) in self.server.engine.expiring(shard) {
@@ -100,6 +103,7 @@ impl<'s> Expirer<'s> {
                     let mut cursor = 0;
                     while self.step(shard, db, *what, &mut cursor) {
                         if self.server.engine.clock().nanos() - began > budget_nanos {
+                            self.first = shard.index() + 1;
                             return;
                         }
                     }

@@ -38,7 +38,7 @@ pub struct Parts {
 /// One shard for one thread, so that a turn takes one lock; else many for each thread, so that they seldom meet, even in
 /// commands of ten keys. A shard without keys takes about a kilobyte.
 fn shards_for(threads: usize) -> usize {
-    if threads == 1 { 1 } else { (threads * 64).next_power_of_two().min(1024) }
+    if threads == 1 { 1 } else { (threads * 64).next_power_of_two().min(keyspace::ShardMap::MOST) }
 }
 
 /// Puts a server together. It has no data yet. The error is for the log.

@@ -54,6 +54,12 @@ impl Executor<'_> {
         Some((Slot::new(slot?)?, is_exec))
     }
 
+    /// The same for a script that has declared no key, once it has run.
+    pub(crate) fn slot_of_script(&self) -> Option<(Slot, bool)> {
+        let slot = self.script_slot.filter(|_| self.seen.latest().config.cluster.slot_stats_enabled)?;
+        Some((Slot::new(slot)?, false))
+    }
+
     /// Charges a request that is over, or queued, to a slot. `reply` is how many bytes it has added to the output.
     pub(crate) fn charge(&self, client: &Client, slot: Slot, args: &Args<'_>, is_exec: bool, reply: usize) {
         let Some(node) = &self.server.cluster else { return };
@@ -208,6 +214,18 @@ impl Executor<'_> {
 #[cfg(test)]
 mod tests {
     use crate::testing::Node;
+
+    #[test]
+    fn a_script_that_declares_no_key_is_charged_to_the_slot_that_it_keeps_to() {
+        let mut node = Node::start("cluster-enabled yes\ncluster-slot-stats-enabled yes");
+        let client = node.connect();
+        node.say(client, "CLUSTER ADDSLOTSRANGE 0 16383");
+        node.pass(60_000);
+        node.say(client, "CLUSTER BUMPEPOCH");
+        assert_eq!(node.say(client, r##"EVAL "#!lua\nreturn redis.call('GET','foo')" 0"##), "$-1\r\n");
+        let stats = node.say(client, "CLUSTER SLOT-STATS SLOTSRANGE 12182 12182");
+        assert!(stats.contains("network-bytes-out\r\n:5\r\n"), "{stats}");
+    }
 
     #[test]
     fn keys_expire_between_the_slow_commands_of_a_pipeline() {

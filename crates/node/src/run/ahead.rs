@@ -48,6 +48,22 @@ const CACHED_KEYS: usize = 1024;
 pub struct Ahead {
     requests: Vec<Request>,
     hashes: Vec<u64>,
+    recent: Recent,
+}
+
+/// Keys that were fetched a moment ago, and are in the cache still. A mistake here costs a hint.
+#[derive(Default)]
+struct Recent(Vec<u16>);
+
+impl Recent {
+    /// Leaves those that are not among them, and takes note of these.
+    fn sift(&mut self, hashes: &mut Vec<u64>) {
+        self.0.resize(CACHED_KEYS, 0);
+        hashes.retain(|hash| {
+            let (place, tag) = ((hash >> 32) as usize % CACHED_KEYS, (hash >> 48) as u16);
+            std::mem::replace(&mut self.0[place], tag) != tag
+        });
+    }
 }
 
 /// One of them.
@@ -194,8 +210,7 @@ impl Executor<'_> {
         if ahead.hashes.is_empty() {
             return;
         }
-        // A pipeline often works on one key.
-        ahead.hashes.dedup();
+        ahead.recent.sift(&mut ahead.hashes);
         let map = self.server.engine.map;
         if map.shards() > 1 {
             let shards = &self.server.engine.shards;

@@ -40,7 +40,7 @@ impl Executor<'_> {
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
-        (self.ran, self.logged) = (None, 0);
+        (self.ran, self.logged, self.script_slot) = (None, 0, None);
         self.actor = client.id();
         let outcome = self.dispatch(client, row, args, meanwhile);
         self.actor = 0;
@@ -53,7 +53,7 @@ impl Executor<'_> {
         if client.unpacked.is_some() || client.rerun.is_some() {
             (client.unpacked, client.rerun) = (None, None);
         }
-        if let Some((slot, is_exec)) = slot {
+        if let Some((slot, is_exec)) = slot.or_else(|| self.slot_of_script()) {
             self.charge(client, slot, &args, is_exec, client.out.len().saturating_sub(start));
         }
         if asked && client.multi.is_none() {
@@ -244,7 +244,7 @@ impl Executor<'_> {
     }
 
     /// Runs a command as a unit of its own, once it has the shards that it names; `None` when it has to begin again.
-    fn run_alone(
+    pub(super) fn run_alone(
         &mut self,
         client: &mut Client,
         control: &Control,

@@ -96,6 +96,8 @@ pub struct Executor<'s> {
     pub(crate) last_end: Option<u64>,
     /// Of the command in progress: how long it ran, once it has, in ns.
     pub(crate) ran: Option<u64>,
+    /// The same: the one slot that its script has kept to.
+    pub(crate) script_slot: Option<u16>,
     /// And how much it has logged, in bytes.
     pub(crate) logged: u64,
 }
@@ -207,6 +209,7 @@ impl<'s> Executor<'s> {
             candidates: Candidates::default(),
             last_end: None,
             ran: None,
+            script_slot: None,
             logged: 0,
         }
     }

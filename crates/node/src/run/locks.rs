@@ -9,7 +9,7 @@ use command::keyspec::KeyFlags;
 use command::row::Row;
 use command::traits::Traits;
 use engine::lease::Taken;
-use keyspace::{DbIndex, ShardId};
+use keyspace::{DbIndex, ShardId, ShardMap};
 use resp::args::Args;
 use session::Client;
 use smallvec::SmallVec;
@@ -19,6 +19,24 @@ use crate::run::{Executor, Shards};
 
 /// A key of a database.
 pub(crate) type Name = (DbIndex, Box<[u8]>);
+
+/// These shards in order, each once.
+pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
+    let (mut words, mut used) = ([0u64; ShardMap::MOST / 64], 0);
+    for id in ids {
+        words[id.index() / 64] |= 1 << (id.index() % 64);
+        used = used.max(id.index() / 64 + 1);
+    }
+    let mut shards = Shards::new();
+    for (first, &(mut word)) in (0..).step_by(64).zip(&words[..used]) {
+        shards.reserve(word.count_ones() as usize);
+        while word != 0 {
+            shards.push(ShardId(first + word.trailing_zeros() as u16));
+            word &= word - 1;
+        }
+    }
+    shards
+}
 
 impl Executor<'_> {
     /// The shards of a command, ascending.
@@ -45,13 +63,7 @@ impl Executor<'_> {
                 shards.extend(slot.filter(|_| map.is_by_slot()).map(|slot| map.of_slot(slot)));
             }
             Class::Keys | Class::Patterns | Class::Cursor => match &row.keys_of(&args) {
-                Ok(keys) => {
-                    shards.extend(keys.iter().map(|at| map.of_key(args.at(at.index as usize))));
-                    if shards.len() > 1 {
-                        shards.sort_unstable();
-                        shards.dedup();
-                    }
-                }
+                Ok(keys) => return ascending(keys.iter().map(|at| map.of_key(args.at(at.index as usize)))),
                 // A script takes what it touches.
                 Err(_) if row.is(Traits::RUNS_SCRIPT) => {}
                 // Its arguments make no sense; what is wrong with them the command itself says best.
@@ -144,6 +156,7 @@ impl Executor<'_> {
     pub(crate) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
         self.server.engine.map.shards() > 1
             && self.lease.world().is_none()
+            && self.lease.all_shards().any(|shard| !shard.waiting.is_empty())
             && shards.iter().any(|id| self.lease.shard_mut(*id).is_some_and(|shard| !shard.waiting.is_empty()))
     }
 

@@ -17,7 +17,7 @@
 //! | whether a command may run | `admission.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
 //! | what others get while a unit runs for long | `busy.rs` |
-//! | SCAN, which goes from shard to shard | `scan.rs` |
+//! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
 //! Whoever begins a unit says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
 //! which surroundings a command has, whether its log is kept, and whether it ends the unit.
@@ -238,7 +238,10 @@ impl<'s> Executor<'s> {
         let env: &Env = own.as_deref().unwrap_or(usual);
         let writes = row.has(Flags::WRITE);
         let sink = self.sink(control);
-        let mut space = self.lease.space(client.db);
+        // A command that ends its unit needs all shards of it, for those who wait.
+        let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys;
+        let key = row.only_key().filter(|_| is_part).and_then(|(index, _)| args.get(index));
+        let mut space = self.lease.space_for(client.db, key);
         prepare(&mut space, control, env, client, writes);
         if purpose.is_one_command() {
             self.scratch.begin();

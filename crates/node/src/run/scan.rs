@@ -1,4 +1,4 @@
-//! SCAN and CLUSTERSCAN outside transactions: a walk from shard to shard, of which it locks one at a time.
+//! SCAN, CLUSTERSCAN and RANDOMKEY outside transactions: a walk from shard to shard, of which it locks one at a time.
 //!
 //! ```text
 //!   gate ─┬─ shard 3 ─ visit ─┬─ gate ─┬─ shard 4 ─ visit ─┬─ … ─ answer
@@ -12,20 +12,32 @@
 use std::sync::Arc;
 
 use ::cluster::{Slot, View};
-use commands::{ClusterScan, Scan, Walk};
+use command::binding::Class;
+use command::context::Random;
+use commands::{ClusterScan, Draw, Scan, Walk};
 use engine::lease::Taken;
 use resp::args::Args;
 use resp::error::{self, Error};
 use session::Client;
 
 use crate::control::Control;
+use crate::run::busy::Nobody;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards, prepare};
 
 impl Executor<'_> {
-    /// Runs SCAN or CLUSTERSCAN; `None` when it has to begin again. The lease has entered the gate.
+    /// Runs one of them; `None` when it has to begin again. The lease has entered the gate.
     pub(crate) fn run_scan(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Option<Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
         let begun = match ready.row.name() {
+            "randomkey" if self.server.engine.map.shards() == 1 || self.lease.world().is_some() => {
+                return self.run_alone(client, control, ready, Class::Cursor, &mut Nobody);
+            }
+            "randomkey" => {
+                let (engine, db) = (&self.server.engine, client.db);
+                let choose = |random: &mut Random| engine.random_shard(db, random);
+                let mut draw = Draw::begin(Random::new(self.random.draw()), &choose);
+                Ok(self.walk(client, control, ready, &mut draw))
+            }
             "clusterscan" => self
                 .begin_cluster_scan(control, &ready.args)
                 .map(|mut walk| self.walk(client, control, ready, &mut walk)),
@@ -110,6 +122,9 @@ impl Executor<'_> {
             let committed = self.commit(client.db);
             self.settle(client, committed);
         }
+        if !walk.has_answer() {
+            return (self.lease.take_world_after_all(&mut client.attempt) == Taken::Parked).then_some(Outcome::Parked);
+        }
         if !control.monitors.is_empty() {
             self.feed_monitors(control, client, ready.row, ready.args);
         }
@@ -127,6 +142,36 @@ fn last_neighbour(view: &View, slot: u16) -> u16 {
 #[cfg(test)]
 mod tests {
     use crate::testing::Node;
+
+    #[test]
+    fn random_keys_are_equally_likely_however_they_lie_in_the_shards() {
+        let mut node = Node::with_threads("", 2, 8);
+        let client = node.connect();
+        assert_eq!(node.say(client, "RANDOMKEY"), "$-1\r\n");
+        for n in 0..10 {
+            node.say(client, &format!("SET k{n} v"));
+        }
+        let all: String = (0..5000).map(|_| node.say(client, "RANDOMKEY")).collect();
+        let counts: Vec<usize> = (0..10).map(|n| all.matches(&format!("k{n}")).count()).collect();
+        assert!(counts.iter().all(|count| (380..620).contains(count)), "{counts:?}");
+        assert!(node.say(client, "INFO commandstats").contains("cmdstat_randomkey:calls=5001,"));
+    }
+
+    #[test]
+    fn the_one_key_is_found_among_many_that_have_expired() {
+        let mut node = Node::with_threads("enable-debug-command yes", 2, 8);
+        let client = node.connect();
+        assert_eq!(node.say(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
+        for n in 0..500 {
+            node.say(client, &format!("SET k{n} v PX 1"));
+        }
+        node.say(client, "SET one v");
+        node.pass(10);
+        assert_eq!(node.say(client, "RANDOMKEY"), "$3\r\none\r\n");
+        node.say(client, "DEL one");
+        assert_eq!(node.say(client, "RANDOMKEY"), "$-1\r\n");
+        assert_eq!(node.say(client, "DBSIZE"), ":0\r\n");
+    }
 
     #[test]
     fn a_cluster_is_walked_alone_and_in_a_transaction() {

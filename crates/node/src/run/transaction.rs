@@ -124,8 +124,7 @@ impl Executor<'_> {
         for (_, key) in client.watch.iter().flat_map(|set| &set.keys) {
             shards.push(map.of_key(key));
         }
-        shards.sort_unstable();
-        shards.dedup();
+        let mut shards = super::locks::ascending(shards.into_iter());
         match self.take(client, &mut shards, &commands) {
             Taken::Yes => {}
             other => {

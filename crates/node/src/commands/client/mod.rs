@@ -90,7 +90,7 @@ fn list(call: &mut Call<'_, '_>) -> Done {
         _ => Filter::parse(call.executor, call.args, false)?,
     };
     let (me, now) = (call.client.id(), call.executor.server.engine.now().0);
-    let mut text = String::new();
+    let mut text = String::with_capacity(1024);
     for card in call.executor.server.clients.cards.all().iter().filter(|card| filter.matches(card, me, now)) {
         line::add_line(&mut text, call.executor.server, card, false);
         text.push('\n');

@@ -157,6 +157,7 @@ impl<'c, 's> Calls<'c, 's> {
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
     pub(crate) fn finish(&mut self) -> Result<(), End> {
         self.come_home();
+        self.executor.script_slot = self.slot.filter(|_| self.outer == Purpose::Client);
         if self.ended.is_none() && !self.is_final && !self.watch.settles() {
             // Killed after its last look.
             self.note_kill();
