@@ -18,6 +18,13 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/run
 
+  release:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/run release
+
   # The crate whose `unsafe` the rest stands on, in an interpreter that sees every wrong access.
   miri:
     runs-on: ubuntu-latest
@@ -27,7 +34,8 @@ jobs:
       - run: rustup toolchain install nightly --profile minimal --component miri,rust-src
       - run: cargo +nightly miri test -p structures --lib
         env:
-          MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-strict-provenance
+          # The leaves of a sorted set keep addresses of six bytes.
+          MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-permissive-provenance
 
   # A minute for each reader of untrusted bytes; every night.
   fuzz:
