@@ -10,7 +10,7 @@
 //!
 //! Invariants
 //! 1. An I/O thread sees a connection only when its handshake is done.
-//! 2. What newcomers can occupy is bounded: sessions by the `lobby`, sockets by half of what the process may open.
+//! 2. What newcomers can occupy is bounded: they are at most `MOST`, and half of what the process may open.
 
 mod lobby;
 
@@ -34,8 +34,8 @@ use crate::{cores, crash, errno, log, rlimit};
 
 /// How many handshakes are begun before those under way are looked at again.
 const AT_ONCE: usize = 16;
-/// How many newcomers may wait for theirs, however many files can be opened.
-const MOST_WAITING: u64 = 20_000;
+/// How many newcomers there may be, however many files can be opened.
+const MOST: u64 = 10_000;
 /// How many failures are told in a second.
 const MOST_LINES: u32 = 10;
 const WAKER: Token = Token(usize::MAX);
@@ -180,9 +180,9 @@ impl Thread {
                 let Some((since, at)) = self.lobby.next(Instant::now()) else { break };
                 self.begin(at, since);
             }
-            let room = (rlimit::open_files() / 2).min(MOST_WAITING) as usize / threads;
+            let room = (rlimit::open_files() / 2).min(MOST) as usize / threads;
             while let Some(at) = self.lobby.surplus(room) {
-                self.refuse(at, "too many wait for their handshake of TLS, and this one has waited longest");
+                self.refuse(at, "too many handshakes of TLS are under way, and this one has taken longest");
             }
             while let Some((due, at)) = self.lobby.deadline()
                 && due <= Instant::now()

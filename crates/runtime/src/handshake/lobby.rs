@@ -1,8 +1,8 @@
 //! Who of the newcomers shakes hands next, and who has to go.
 //!
 //! ```text
-//!   silent ── first byte ──► called ── fewer than `MOST` talk ──► talks ── `PATIENCE` ──► has to go
-//!   └─── a socket each; of too many, the oldest has to go ───┘    └ a session each
+//!   silent ── first byte ──► called ── its turn ──► talks ── `PATIENCE` ──► has to go
+//!   └───────── of too many, who has not got on for longest has to go ─┘
 //! ```
 //!
 //! Silence has no time limit: some libraries begin the handshake with their first command, however much later that is. And when
@@ -11,11 +11,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How long a handshake may take, and how long while others wait for its place.
-const PATIENCE: Duration = Duration::from_secs(10);
-const PATIENCE_IN_A_CROWD: Duration = Duration::from_secs(4);
-/// How many are under way at a time.
-const MOST: usize = 1000;
+/// How long a handshake may take. One program that opens thousands of connections is slow to come back to the first.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Since when a newcomer is in its stage, and its number.
 pub(super) type Ticket = (Instant, usize);
@@ -45,27 +42,26 @@ impl Lobby {
 
     /// Whether somebody's handshake can begin.
     pub(super) fn has_next(&self) -> bool {
-        !self.called.is_empty() && self.talks.len() < MOST
+        !self.called.is_empty()
     }
 
     /// Whose handshake begins now: his new ticket.
     pub(super) fn next(&mut self, now: Instant) -> Option<Ticket> {
-        let (_, number) = self.has_next().then(|| self.called.pop_first())??;
+        let (_, number) = self.called.pop_first()?;
         self.talks.insert((now, number));
         Some((now, number))
     }
 
-    /// Who has to go if only so many may wait.
+    /// Who has to go if only so many may be here.
     pub(super) fn surplus(&self, room: usize) -> Option<usize> {
-        let (_, number) = self.silent.first().or(self.called.first())?;
-        (self.silent.len() + self.called.len() > room).then_some(*number)
+        let stages = [&self.silent, &self.called, &self.talks];
+        let (_, number) = stages.into_iter().filter_map(BTreeSet::first).min()?;
+        (stages.into_iter().map(BTreeSet::len).sum::<usize>() > room).then_some(*number)
     }
 
     /// The next to run out of time, and when.
     pub(super) fn deadline(&self) -> Option<Ticket> {
-        let is_crowded = !self.called.is_empty() && self.talks.len() >= MOST;
-        let patience = if is_crowded { PATIENCE_IN_A_CROWD } else { PATIENCE };
-        self.talks.first().map(|&(since, number)| (since + patience, number))
+        self.talks.first().map(|&(since, number)| (since + PATIENCE, number))
     }
 }
 
@@ -87,14 +83,15 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_takes_turns_and_the_silent_give_way() {
-        let (mut lobby, now) = (Lobby::default(), Instant::now());
-        (0..MOST + 3).for_each(|number| lobby.enter((now, number)));
-        (0..MOST + 2).for_each(|number| lobby.call((now, number)));
-        assert_eq!(std::iter::from_fn(|| lobby.next(now)).count(), MOST);
-        assert_eq!((lobby.surplus(3), lobby.surplus(2)), (None, Some(MOST + 2)));
-        assert_eq!(lobby.deadline(), Some((now + PATIENCE_IN_A_CROWD, 0)));
-        lobby.leave((now, 5));
-        assert_eq!((lobby.next(now), lobby.next(now)), (Some((now, MOST)), None));
+    fn of_too_many_the_one_that_has_stood_still_for_longest_goes() {
+        let (mut lobby, start) = (Lobby::default(), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        lobby.call((at(0), 0));
+        lobby.enter((at(1), 1));
+        assert_eq!(lobby.next(at(2)), Some((at(2), 0)));
+        lobby.enter((at(3), 2));
+        assert_eq!((lobby.surplus(3), lobby.surplus(2)), (None, Some(1)));
+        lobby.leave((at(1), 1));
+        assert_eq!(lobby.surplus(1), Some(0));
     }
 }
