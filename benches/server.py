@@ -157,6 +157,7 @@ class Options(argparse.Namespace):
     rounds: int
     scale: float
     json: pathlib.Path | None
+    generator: pathlib.Path | None
 
 
 def parser(about: str | None) -> argparse.ArgumentParser:
@@ -171,6 +172,7 @@ def parser(about: str | None) -> argparse.ArgumentParser:
     new.add_argument("--rounds", type=int, default=3)
     new.add_argument("--scale", type=float, default=1.0, help="a part of the usual amounts, or a multiple")
     new.add_argument("--json", type=pathlib.Path, help="a file for the figures")
+    new.add_argument("--generator", type=pathlib.Path, help="what makes the load, if not the peers' valkey-benchmark")
     return new
 
 
@@ -191,8 +193,9 @@ def both(options: Options) -> Iterator[tuple[Server, Server]]:
 
 
 def generate(options: Options, server: Server, count: int, arguments: str) -> float:
-    """Load from the peer's own generator, the same for both; answers requests per second."""
-    command: list[str | pathlib.Path] = [options.peers / "bin/valkey-benchmark", "-p", str(server.port), "-n", str(count), "-q"]
+    """Load from one generator for both; answers requests per second."""
+    generator = options.generator or options.peers / "bin/valkey-benchmark"
+    command: list[str | pathlib.Path] = [generator, "-p", str(server.port), "-n", str(count), "-q"]
     text = subprocess.run([*command, *shlex.split(arguments)], capture_output=True, text=True, check=True).stdout
     rates = re.findall(r"([\d.]+) requests per second", text.replace("\r", "\n"))
     return float(rates[-1]) if rates else 0.0

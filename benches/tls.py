@@ -3,17 +3,18 @@
 
   benches/tls.py PEERS OURS [--ours-args '--threads 1']
 
-Both servers have the certificates of this repository's tests. The load generator shares the processors, so the server's
-processor time is told; above 1 we are better.
+Both servers have the certificates of this repository's tests. Where the load generator is the slower part, the server's
+processor time says more than the rate; above 1 we are better.
 """
 
 from __future__ import annotations
 
+import itertools
 import pathlib
 import socket
-import ssl
 import statistics
 
+from pair import Figures, show
 from server import Options, Server, both, generate, keep, parser
 
 CERTIFICATES = pathlib.Path(__file__).resolve().parent.parent / "crates/tls/certificates"
@@ -25,8 +26,8 @@ ROWS = {
     "set": (100_000, f"{USUAL} -t set"),
     "get-p16": (600_000, f"{USUAL} -P 16 -t get"),
     "set-p16": (600_000, f"{USUAL} -P 16 -t set"),
+    "connect": (1000, "-c 20 -k 0 -t ping_mbulk"),
 }
-HANDSHAKES = 1000
 
 
 def secure_port(server: Server) -> int:
@@ -43,49 +44,30 @@ def secure_port(server: Server) -> int:
     return port
 
 
-def operation(options: Options, server: Server, name: str, secure: bool) -> float:
-    """Microseconds of the server's processor time."""
+def operation(options: Options, server: Server, name: str, secure: bool) -> tuple[float, float]:
+    """How many in a second, and microseconds of the server's processor time for one."""
     count, arguments = ROWS[name]
-    count = max(1000, int(count * options.scale))
-    before = server.cpu()
+    count = max(100, int(count * options.scale))
     if secure:
-        generate(options, server, count, f"{SECURE} -p {secure_port(server)} {arguments}")
-    else:
-        generate(options, server, count, arguments)
-    return (server.cpu() - before) / count * 1e6
-
-
-def handshake(options: Options, server: Server) -> float:
-    """The same for a new client, who has never been here."""
-    port, count = secure_port(server), max(50, int(HANDSHAKES * options.scale))
-    context = ssl.create_default_context(cafile=str(AUTHORITY))
-    context.check_hostname = False
-    context.load_cert_chain(CLIENT, KEY)
+        arguments = f"{SECURE} -p {secure_port(server)} {arguments}"
     before = server.cpu()
-    for _ in range(count):
-        with socket.create_connection(("127.0.0.1", port)) as line, context.wrap_socket(line) as secured:
-            secured.sendall(b"PING\r\n")
-            secured.recv(100)
-    return (server.cpu() - before) / count * 1e6
+    rate = generate(options, server, count, arguments)
+    return rate, (server.cpu() - before) / count * 1e6
 
 
 def main() -> None:
     options = parser(__doc__).parse_args(namespace=Options())
-    figures: dict[str, dict[str, float]] = {}
-    print(f"{'us of processor time':22} {'ours':>10} {options.peer:>10}   ratio")
+    figures: Figures = {}
+    print(f"{'':26} {'ours':>14} {options.peer:>14}")
     with both(options) as servers:
-
-        def row(name: str, costs: list[tuple[float, ...]]) -> None:
-            ours, peer = (statistics.median(one[who] for one in costs) for who in (0, 1))
-            figures[name] = {"ours": ours, "peer": peer, "ratio": round(peer / ours, 3)}
-            print(f"{name:22} {ours:10.2f} {peer:10.2f}  {peer / ours:5.2f}x", flush=True)
-
-        for name in ROWS:
-            for secure in (True, False):
-                rounds = range(options.rounds)
-                costs = [tuple(operation(options, server, name, secure) for server in servers) for _ in rounds]
-                row(f"{name}{' tls' if secure else ''}", costs)
-        row("handshake", [tuple(handshake(options, server) for server in servers) for _ in range(options.rounds)])
+        for name, secure in itertools.product(ROWS, (True, False)):
+            row = f"{name} tls" if secure else name
+            if options.only and not any(part in row for part in options.only):
+                continue
+            rounds = [[operation(options, server, name, secure) for server in servers] for _ in range(options.rounds)]
+            for what, (suffix, unit) in enumerate((("", "op/s"), (" cpu", "us/op"))):
+                ours, peer = (statistics.median(one[who][what] for one in rounds) for who in (0, 1))
+                show(figures, row + suffix, ours, peer, unit, more_is_better=not suffix)
     keep(options, figures)
 
 
