@@ -25,7 +25,7 @@ use crate::membership::Blacklist;
 use crate::node::{Node, Nodes};
 use crate::ping::Audience;
 use crate::random::Random;
-use crate::role::Followed;
+use crate::role::{Followed, Synced};
 use crate::seek::Seek;
 use crate::slots::Slots;
 use crate::stats::Stats;
@@ -241,7 +241,9 @@ impl Cluster {
     fn hear_replication(&mut self, replication: Replication) {
         self.todo.view |= (self.replication.offset == 0) != (replication.offset == 0);
         self.replication = replication;
-        self.followed.synced |= self.nodes.myself().is_replica() && matches!(replication.link, PrimaryLink::Up { .. });
+        if self.nodes.myself().is_replica() && matches!(replication.link, PrimaryLink::Up { .. }) {
+            self.followed.synced = Synced::WithPrimary;
+        }
         self.todo.manual |= self.manual.is_running() && self.nodes.myself().is_replica();
     }
 

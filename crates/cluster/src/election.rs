@@ -14,12 +14,12 @@
 //! **The vote**: a primary with slots votes once per epoch, for a replica of a failed primary whose claim is not older
 //! than what the voter knows. The vote is on disk before it is sent.
 //!
-//! **Who may stand**: a replica that has been in sync with this very primary, and not too long ago. An old primary that
-//! comes back and finds its successor failing does not take the slots back: it knows nothing of what was written since.
+//! **Who may stand**: a replica that has been in sync with a primary of this shard, and not too long ago: so the shard goes on
+//! when a successor fails before the other replicas have reached it. An old primary that comes back and finds its successor failing
+//! does not take the slots back: it knows nothing of what was written since.
 //!
 //! Whoever wins takes the election's epoch for its claim to the slots, and says so to everybody.
 
-use crate::PrimaryLink;
 use crate::cluster::Cluster;
 use crate::codec::header::FORCE_ACK;
 use crate::codec::{Flags, Header, Kind, packet};
@@ -118,16 +118,9 @@ impl Cluster {
         if factor == 0 {
             return false;
         }
-        if !self.followed.synced {
-            // What it holds is an older primary's, or a file's: it has not heard a word of the one it would replace.
-            return true;
-        }
-        let last = match self.replication.link {
-            PrimaryLink::Up { heard } => heard.0,
-            PrimaryLink::Down { since } => since.0,
-        };
+        let Some(last) = self.fresh_until() else { return true };
         let timeout = self.config.timeout_ms();
-        let mut age = now - last;
+        let mut age = now - last.0;
         // The time in which the primary was found to be down is not held against the replica.
         if age > timeout {
             age -= timeout;

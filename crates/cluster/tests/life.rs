@@ -116,6 +116,29 @@ fn data_that_are_too_old_are_not_promoted() {
     assert!(net.nodes[3].has_logged("Disconnected from primary for longer than allowed"));
 }
 
+/// Node 6 replaces node 0, and dies so long after that. Node 3 has never reached it; whether it leads in the end.
+fn outlives_two_primaries(between: i64) -> bool {
+    let mut net = Net::form(9, 3, 3);
+    net.nodes[0].offset = 100;
+    net.run(300);
+    net.cut.insert((0, 3));
+    net.nodes[0].offset = 900;
+    net.run(300);
+    net.kill(0);
+    net.cut.insert((3, 6));
+    net.until(8000, "node 3 follows whom it cannot reach", |net| net.nodes[3].follows == Some(net.nodes[6].ip));
+    net.run(between);
+    net.kill(6);
+    net.run(10_000);
+    net.is_primary(3)
+}
+
+#[test]
+fn a_replica_replaces_a_successor_that_it_never_reached_while_its_data_are_fresh() {
+    assert!(outlives_two_primaries(0));
+    assert!(!outlives_two_primaries(20 * TIMEOUT));
+}
+
 #[test]
 fn a_replica_that_a_broken_sync_has_emptied_is_not_promoted() {
     // Without a limit on the age of the data, too.
