@@ -18,12 +18,15 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/run
 
-  release:
+  other:
+    strategy:
+      matrix:
+        what: [release, runtime]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: .ci/run release
+      - run: .ci/run ${{ matrix.what }}
 
   # The crate whose `unsafe` the rest stands on, in an interpreter that sees every wrong access.
   miri:

@@ -22,8 +22,11 @@ pub(super) fn register(path: &Path) -> Option<usize> {
 }
 
 pub(super) fn unregister(slot: usize) {
-    // The string is not freed: a signal handler may be reading it. It is short, and files are few.
-    PATHS[slot].store(std::ptr::null_mut(), Ordering::Release);
+    let path = PATHS[slot].swap(std::ptr::null_mut(), Ordering::AcqRel);
+    if !path.is_null() {
+        // SAFETY: made by `into_raw`, and whoever takes it out of its slot is the only one who has it.
+        drop(unsafe { CString::from_raw(path) });
+    }
 }
 
 /// Removes the temporary files of replacements in progress; callable from a signal handler that is about to end the process.
@@ -31,7 +34,7 @@ pub fn remove_temporaries() {
     for entry in &PATHS {
         let path = entry.swap(std::ptr::null_mut(), Ordering::AcqRel);
         if !path.is_null() {
-            // SAFETY: entries are C strings that are never freed.
+            // SAFETY: a C string, which nobody frees once it is out of its slot.
             unsafe { libc::unlink(path) };
         }
     }
