@@ -173,29 +173,11 @@ pub fn combine(op: Op, sources: &[&[u8]]) -> Vec<u8> {
     let len = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     match op {
         Op::Not => first.iter().map(|byte| !byte).collect(),
-        Op::And => {
-            let mut out = padded(first, len);
-            for source in others {
-                out.iter_mut().zip(*source).for_each(|(a, b)| *a &= b);
-                out[source.len()..].fill(0);
-            }
-            out
-        }
-        Op::Or => {
-            let mut out = padded(first, len);
-            or_all(&mut out, others);
-            out
-        }
-        Op::Xor => {
-            let mut out = padded(first, len);
-            for source in others {
-                out.iter_mut().zip(*source).for_each(|(a, b)| *a ^= b);
-            }
-            out
-        }
+        Op::And => fold(sources, len, |a, b| a & b),
+        Op::Or => fold(sources, len, |a, b| a | b),
+        Op::Xor => fold(sources, len, |a, b| a ^ b),
         Op::Diff | Op::Diff1 | Op::AndOr => {
-            let mut out = vec![0; len];
-            or_all(&mut out, others);
+            let mut out = fold(others, len, |a, b| a | b);
             let (front, back) = out.split_at_mut(first.len());
             let pairs = front.iter_mut().zip(first);
             match op {
@@ -230,10 +212,22 @@ fn padded(source: &[u8], len: usize) -> Vec<u8> {
     out
 }
 
-fn or_all(out: &mut [u8], sources: &[&[u8]]) {
-    for source in sources {
-        out.iter_mut().zip(*source).for_each(|(a, b)| *a |= b);
+/// `len` bytes of what `op` makes of all sources. The first two are combined as they are read: a copy would cost as much again.
+fn fold(sources: &[&[u8]], len: usize, op: impl Fn(u8, u8) -> u8) -> Vec<u8> {
+    let [first, second, others @ ..] = sources else {
+        return padded(sources.first().copied().unwrap_or_default(), len);
+    };
+    let (short, long) = if first.len() < second.len() { (first, second) } else { (second, first) };
+    let mut out = Vec::with_capacity(len);
+    out.extend(short.iter().zip(*long).map(|(a, b)| op(*a, *b)));
+    out.extend(long[short.len()..].iter().map(|byte| op(*byte, 0)));
+    out.resize(len, 0);
+    for source in others {
+        let (front, back) = out.split_at_mut(source.len());
+        front.iter_mut().zip(*source).for_each(|(a, b)| *a = op(*a, *b));
+        back.iter_mut().for_each(|byte| *byte = op(*byte, 0));
     }
+    out
 }
 
 /// The unsigned integer of `width` (1 to 64) bits at `first_bit`; beyond the end bits are 0.

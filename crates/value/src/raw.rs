@@ -49,6 +49,15 @@ impl RawString {
         }
     }
 
+    /// The same of bytes that nobody needs any more: long ones stay where they are.
+    pub fn from_vec(bytes: Vec<u8>) -> Self {
+        if bytes.len() < SHARED_MIN {
+            Self::from_bytes(&bytes)
+        } else {
+            Self::from_shared(bytes.into_boxed_slice().into())
+        }
+    }
+
     /// A string that others may refer to as well.
     pub fn from_shared(bytes: Bytes) -> Self {
         Self(Storage::Shared(Box::new(bytes)))
@@ -180,6 +189,13 @@ mod tests {
             assert!(string.shared().is_none() && string.as_bytes() != before);
             assert!(sent == before && copy.as_bytes() == before);
         }
+    }
+
+    #[test]
+    fn a_long_result_is_not_copied() {
+        let result = vec![b'a'; SHARED_MIN];
+        let place = result.as_ptr();
+        assert_eq!(RawString::from_vec(result).shared().map(|bytes| bytes.as_ptr()), Some(place));
     }
 
     #[test]

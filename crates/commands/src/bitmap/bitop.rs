@@ -58,17 +58,20 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
     };
     let (db, key) = (ctx.space.db, ctx.key(2));
     let known_to_all = matches!(op, Op::And | Op::Or | Op::Xor | Op::Not);
-    if result.is_empty() {
+    let len = result.len();
+    if len == 0 {
         if ctx.delete(&key) && !known_to_all {
             ctx.effects.rewrite(db, &[b"DEL", key.bytes]);
         }
     } else {
-        ctx.overwrite(&key, |ctx| ctx.space.set_raw(&key, RawString::from_bytes(&result), Expiry::None));
+        let result = RawString::from_vec(result);
+        let logged = (!known_to_all).then(|| result.clone());
+        ctx.overwrite(&key, |ctx| ctx.space.set_raw(&key, result, Expiry::None));
         ctx.changed(&key, class::STRING, "set", 1);
-        if !known_to_all {
-            ctx.effects.rewrite(db, &[b"SET", key.bytes, &result]);
+        if let Some(result) = logged {
+            ctx.effects.rewrite(db, &[b"SET", key.bytes, result.as_bytes()]);
         }
     }
-    ctx.reply.length(result.len());
+    ctx.reply.length(len);
     Ok(())
 }

@@ -40,7 +40,7 @@ impl From<Done> for Content<'_> {
         match done {
             Done::Value(value) => Self::Value(value),
             Done::Int(value) => Self::Int(value),
-            Done::Text(text) => Self::Value(Value::Raw(value::RawString::from_bytes(&text))),
+            Done::Text(text) => Self::Value(Value::Raw(value::RawString::from_vec(text))),
             Done::Empty => Self::Empty,
             Done::Skipped(count) => Self::Skipped(count),
         }
