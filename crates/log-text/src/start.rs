@@ -69,9 +69,18 @@ pub const BY_UPSTART: &str = "supervised by upstart, will stop to signal readine
 pub const NO_UPSTART: &str = "upstart supervision requested, but UPSTART_JOB not found!";
 
 /// The gem, with what people and tools look for beside it.
-pub fn logo(version: &str, port: u16, pid: u32) -> String {
+pub fn logo(version: &str, mode: &str, port: u16, pid: u32) -> String {
     format!(
-        "\n      .-------.      Rubellite {version} (64 bit)\n    .'  /   \\  '.    Running in standalone mode\n                /___/_____\\___\\   Port: {port}\n   \\   \\     /   /   PID: {pid}\n    '.  \\   /  .'\n      '. \\ / .'\n                     '-'\n\n"
+        r"
+      .-------.      Rubellite {version} (64 bit)
+    .'  /   \  '.    Running in {mode} mode
+   /___/_____\___\   Port: {port}
+   \   \     /   /   PID: {pid}
+    '.  \   /  .'
+      '. \ / .'
+         '-'
+
+"
     )
 }
 

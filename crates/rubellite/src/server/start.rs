@@ -309,16 +309,17 @@ fn supervisor(config: &Config) -> Option<Supervisor> {
 
 /// Says what kind of server this is: before anything can go wrong with its ports.
 fn introduce(server: &Server, config: &Config) {
-    if config.general.always_show_logo {
-        log::raw(units::LogLevel::Notice, &log_text::start::logo(VERSION, config.main_port(), std::process::id()));
-        return;
-    }
     let mode = match server {
         server if server.is_sentinel() => "sentinel",
         server if server.cluster.is_some() => "cluster",
         _ => "standalone",
     };
-    log::notice(log_text::start::mode(mode, config.main_port()));
+    if config.general.always_show_logo {
+        let logo = log_text::start::logo(VERSION, mode, config.main_port(), std::process::id());
+        log::raw(units::LogLevel::Notice, &logo);
+    } else {
+        log::notice(log_text::start::mode(mode, config.main_port()));
+    }
 }
 
 /// Runs the threads until the end. `None`: the server cannot listen where it should.
