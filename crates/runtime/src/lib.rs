@@ -26,6 +26,7 @@ pub mod clock;
 pub mod cores;
 pub mod crash;
 pub mod daemon;
+pub mod dial;
 pub mod entropy;
 pub mod errno;
 pub mod files;

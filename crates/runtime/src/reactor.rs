@@ -48,8 +48,8 @@ pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use waker::Waker;
 
 use self::crowd::Crowd;
-use crate::clock;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
+use crate::{clock, dial};
 
 /// The size of a lent buffer, and of the room that a connection's own buffer grows by.
 pub const READ_SIZE: usize = 16 * 1024;
@@ -604,11 +604,7 @@ impl Reenter for Core {
     }
 
     fn connect(&mut self, target: SocketAddr, source: Option<IpAddr>, secure: Option<&Caller>) -> io::Result<usize> {
-        let mut stream = Stream::Tcp(connect_from(target, source)?);
-        if let Some(caller) = secure {
-            stream = stream.secure(caller.session().map_err(io::Error::other)?)?;
-        }
-        let mut conn = Conn::new(stream, false);
+        let mut conn = Conn::new(dial::begin(target, source, secure)?, false);
         conn.connecting = true;
         conn.watches_room = true;
         let token = self.place(conn);
@@ -689,37 +685,6 @@ fn send(stream: &mut Stream, slices: &[IoSlice<'_>], full: &mut bool, broken: &m
             0
         }
     }
-}
-
-fn connect_from(target: SocketAddr, source: Option<IpAddr>) -> io::Result<mio::net::TcpStream> {
-    let socket = outgoing(target, source)?;
-    socket.set_nonblocking(true)?;
-    match socket.connect(&target.into()) {
-        Ok(()) => {}
-        Err(e) if e.raw_os_error() == Some(libc::EINPROGRESS) || e.kind() == io::ErrorKind::WouldBlock => {}
-        Err(e) => return Err(e),
-    }
-    Ok(mio::net::TcpStream::from_std(socket.into()))
-}
-
-/// Connects from an address of this host, if one is given, and waits for it at most so long; for a thread that has only this
-/// connection. An address of the other family is left out.
-pub fn connect_and_wait(target: SocketAddr, source: Option<IpAddr>, limit: Duration) -> io::Result<Stream> {
-    let source = source.filter(|source| source.is_ipv4() == target.is_ipv4());
-    let socket = outgoing(target, source)?;
-    socket.connect_timeout(&target.into(), limit)?;
-    Ok(Stream::Tcp(mio::net::TcpStream::from_std(socket.into())))
-}
-
-fn outgoing(target: SocketAddr, source: Option<IpAddr>) -> io::Result<socket2::Socket> {
-    use socket2::{Domain, Protocol, Socket, Type};
-    let socket = Socket::new(Domain::for_address(target), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_tcp_nodelay(true)?;
-    if let Some(ip) = source {
-        socket.set_reuse_address(true)?;
-        socket.bind(&SocketAddr::new(ip, 0).into())?;
-    }
-    Ok(socket)
 }
 
 impl ConnInfo {

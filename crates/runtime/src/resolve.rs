@@ -3,25 +3,26 @@
 //! The system's resolver answers when it pleases: at once from a file, after half a minute when a name server is gone. So a
 //! loop asks with [`later`], on a thread of the question's own: one name that takes long holds up no other.
 
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// The first address of a name, or of an address as text. As long as the resolver takes.
 pub fn now(name: &[u8]) -> Option<IpAddr> {
-    let name = std::str::from_utf8(name).ok()?;
-    if let Ok(ip) = name.parse() {
-        return Some(ip);
-    }
-    (name, 0).to_socket_addrs().ok()?.next().map(|address| address.ip())
+    with_zone(name).map(|address| address.ip())
+}
+
+/// The same with the zone that a local address of IPv6 may name. Its port is 0.
+fn with_zone(name: &[u8]) -> Option<SocketAddr> {
+    (std::str::from_utf8(name).ok()?, 0).to_socket_addrs().ok()?.next()
 }
 
 /// The same on another thread, which calls `done` there. Without a thread to be had, the answer is that there is none.
-pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Option<IpAddr>) + Send + Sync + 'static) {
+pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Option<SocketAddr>) + Send + Sync + 'static) {
     let question = std::sync::Arc::new(parking_lot::Mutex::new(Some((name, done))));
     let there = question.clone();
     let answer = move || {
         if let Some((name, done)) = there.lock().take() {
-            let ip = now(&name);
-            done(name, ip);
+            let address = with_zone(&name);
+            done(name, address);
         }
     };
     let spawned = std::thread::Builder::new().name("resolve".to_owned()).stack_size(1024 * 1024).spawn(answer);
@@ -50,7 +51,7 @@ mod tests {
     fn an_answer_comes_later() {
         let (tx, rx) = mpsc::channel();
         let tx = parking_lot::Mutex::new(tx);
-        later(b"127.0.0.1".to_vec(), move |name, ip| tx.lock().send((name, ip)).unwrap());
-        assert_eq!(rx.recv().unwrap(), (b"127.0.0.1".to_vec(), Some(IpAddr::from([127, 0, 0, 1]))));
+        later(b"127.0.0.1".to_vec(), move |name, address| tx.lock().send((name, address)).unwrap());
+        assert_eq!(rx.recv().unwrap(), (b"127.0.0.1".to_vec(), Some(SocketAddr::from(([127, 0, 0, 1], 0)))));
     }
 }

@@ -7,7 +7,6 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
-use std::net::ToSocketAddrs;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -17,14 +16,14 @@ use std::time::Duration;
 use node::replication::follower::{Follower, Line, PATIENCE_MS};
 use node::replication::replica::Target;
 use node::server::Server;
+use runtime::dial::Dial;
 use runtime::files::Replacement;
-use runtime::{Stream, clock, errno, files, reactor, resolve, stream};
+use runtime::{Stream, clock, errno, files, resolve, stream};
 use session::ClientCard;
-use tls::Caller;
 
 use super::tls::keys;
 
-/// How long a read waits before the clock is looked at.
+/// How long a read, or an attempt to connect, waits before the clock is looked at.
 const PATIENCE: Duration = Duration::from_millis(PATIENCE_MS);
 const READ: usize = 256 * 1024;
 
@@ -61,15 +60,13 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
     let socket_error = |e: std::io::Error| log_text::replica::socket_error(&errno::text(&e));
     let config = server.control.load().config.clone();
     follower.connecting(target);
-    let address = (target.host.as_str(), target.port).to_socket_addrs().map_err(socket_error)?.next();
-    let address = address.ok_or_else(|| log_text::replica::socket_error("no such host"))?;
     let limit = Duration::from_secs(u64::from(config.replication.repl_timeout));
     follower.note(log_text::replica::STARTED);
     let source = config.network.bind_source_addr.as_deref().and_then(resolve::now);
-    let mut stream = reactor::connect_and_wait(address, source, limit).map_err(socket_error)?;
-    if let Some(caller) = keys().for_links() {
-        stream = shake_hands(stream, &caller, limit).map_err(socket_error)?;
-    }
+    let caller = keys().for_links();
+    let dial =
+        Dial { source, secure: caller.as_deref(), limit, every: PATIENCE, is_wanted: &|| follower.wants(target) };
+    let Some(stream) = dial.call(&target.host, target.port).map_err(socket_error)? else { return Ok(()) };
     stream.set_timeouts(Some(PATIENCE), Some(limit)).map_err(socket_error)?;
     follower.note(log_text::replica::CONNECTED);
     let second = stream.as_fd().try_clone_to_owned().map_err(socket_error)?;
@@ -78,7 +75,7 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
     }));
     let id = server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
     let mut card = ClientCard::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
-    card.addr = Some(address);
+    card.addr = stream.peer_addr().ok().flatten();
     card.laddr = stream.local_addr().ok().flatten();
     let mut wire = Wire { stream, name: PathBuf::new(), file: None, opened: None };
     follower.connected(target, card, &mut wire)?;
@@ -94,15 +91,6 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
             }
             Err(e) => return Err(socket_error(e)),
         }
-    }
-}
-
-fn shake_hands(stream: Stream, caller: &Caller, limit: Duration) -> io::Result<Stream> {
-    stream.set_timeouts(Some(limit), Some(limit))?;
-    let mut stream = stream.secure(caller.session().map_err(io::Error::other)?)?;
-    match stream.shake_hands()? {
-        true => Ok(stream),
-        false => Err(io::Error::new(ErrorKind::TimedOut, "the handshake of TLS has taken too long")),
     }
 }
 

@@ -211,7 +211,9 @@ impl SentinelThread<'_> {
             }
             Action::Resolve { name } => {
                 let mail = self.mail.clone();
-                resolve::later(name, move |name, ip| mail.post(Event::Resolved { name, ip }));
+                resolve::later(name, move |name, found| {
+                    mail.post(Event::Resolved { name, ip: found.map(|address| address.ip()) })
+                });
             }
             Action::RunScript { id, argv } => {
                 let mail = self.mail.clone();
