@@ -56,6 +56,22 @@ fn what_is_flushed_makes_room_also_while_it_is_saved() {
     server.wait_for_info("rdb_bgsave_in_progress", "1");
 }
 
+/// A table that doubles would take some hundred kilobytes at once, and keys would have to go for it.
+#[test]
+fn tables_grow_by_steps_for_which_no_key_is_evicted() {
+    let server = Server::start(&["--threads", "1", "--maxmemory-policy", "allkeys-random"]);
+    let mut client = server.connect();
+    for round in 0..400 {
+        let limit = number(&server, "used_memory") + (48 << 10);
+        let mut commands = vec![format!("CONFIG SET maxmemory {limit}")];
+        commands.extend((0..100).map(|i| format!("SET k{round}:{i} v")));
+        let commands: Vec<Vec<&str>> = commands.iter().map(|line| line.split(' ').collect()).collect();
+        client.pipeline(&commands).expect("replies");
+        client.expect("CONFIG SET maxmemory 0", "OK");
+    }
+    client.expect("DBSIZE", "(integer) 40000");
+}
+
 #[test]
 fn a_database_costs_nothing_until_it_has_a_key() {
     let mut server = Server::start(&["--databases", "10000"]);

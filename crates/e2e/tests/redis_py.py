@@ -1,4 +1,4 @@
-"""What a program that uses redis-py does all day, with assertions. Usage: redis_py.py PORT"""
+"""What a program that uses redis-py does all day, with assertions. Usage: redis_py.py URL"""
 
 import sys
 import threading
@@ -6,9 +6,9 @@ import time
 
 import redis
 
-PORT = int(sys.argv[1])
-client = redis.Redis(port=PORT, socket_timeout=30)
-text = redis.Redis(port=PORT, decode_responses=True, socket_timeout=30)
+URL = sys.argv[1]
+client = redis.Redis.from_url(URL, socket_timeout=30)
+text = redis.Redis.from_url(URL, decode_responses=True, socket_timeout=30)
 
 
 def refused(function, *words):
@@ -69,7 +69,7 @@ assert client.transaction(lambda p: (p.multi(), p.incr("counter")), "counter") =
 subscriber = text.pubsub(ignore_subscribe_messages=True)
 subscriber.subscribe("news")
 subscriber.psubscribe("n*")
-ready = redis.Redis(port=PORT, decode_responses=True).pubsub_numsub("news")
+ready = redis.Redis.from_url(URL, decode_responses=True).pubsub_numsub("news")
 assert ready == [("news", 1)], ready
 assert client.publish("news", "hello") == 2
 seen = []
@@ -82,7 +82,7 @@ subscriber.close()
 
 # A blocked client and the one that wakes it, on threads of their own.
 taken = []
-waiter = threading.Thread(target=lambda: taken.append(redis.Redis(port=PORT).brpop("queue", timeout=30)))
+waiter = threading.Thread(target=lambda: taken.append(redis.Redis.from_url(URL).brpop("queue", timeout=30)))
 waiter.start()
 while client.info("clients")["blocked_clients"] == 0:
     time.sleep(0.001)
@@ -101,7 +101,7 @@ assert client.object("encoding", "copy") is not None
 
 # RESP3, where this redis-py has it.
 if int(redis.__version__.split(".")[0]) >= 5:
-    three = redis.Redis(port=PORT, protocol=3, decode_responses=True)
+    three = redis.Redis.from_url(URL, protocol=3, decode_responses=True)
     assert three.hgetall("hash") == {"f": "1", "g": "2"}
     assert three.zrange("zset", 0, -1, withscores=True) == [["one", 1.0], ["two", 2.5]]
     assert three.smembers("set") == {"x", "y"}
@@ -111,7 +111,7 @@ def count(connections):
     for _ in range(200):
         connections.incr("shared")
 
-pool = redis.Redis(port=PORT)
+pool = redis.Redis.from_url(URL)
 threads = [threading.Thread(target=count, args=(pool,)) for _ in range(8)]
 for thread in threads:
     thread.start()

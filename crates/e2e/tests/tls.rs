@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 
 use client::{Address, Caller, Client, Options, Value};
-use e2e::{Program, Server, absent, wait};
+use e2e::{Output, Program, Server, absent, wait};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tls::Flags;
 
@@ -17,6 +17,11 @@ fn certificate(name: &str) -> PathBuf {
 
 fn text(name: &str) -> String {
     certificate(name).to_str().expect("our own paths are text").to_owned()
+}
+
+/// The authority, the certificate and the key of a client.
+pub fn client_files() -> [String; 3] {
+    ["authority.crt", "client.crt", "client.key"].map(text)
 }
 
 /// A server with a port for TLS beside the plain one, which it tells as the second value.
@@ -113,6 +118,18 @@ fn a_replica_follows_over_tls() {
     replica.wait_for_log("the other side does not speak TLS on this connection");
 }
 
+/// As in a failover: the primary stands still, and the system takes connections for it.
+#[test]
+fn a_replica_leaves_a_handshake_that_hangs_when_it_is_given_another_primary() {
+    let (_primary, port) = server(&["--repl-diskless-sync-delay", "0"]);
+    let (replica, _) = server(&["--tls-replication", "yes", "--repl-timeout", "3600"]);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", silent.local_addr().unwrap().port()));
+    let _hangs = silent.accept().unwrap();
+    replica.run(&format!("REPLICAOF 127.0.0.1 {port}"));
+    replica.wait_for_info("master_link_status", "up");
+}
+
 fn connect(port: u16) -> Client {
     Client::connect(&Address::tcp("127.0.0.1", port), &options(Some("client"))).unwrap()
 }
@@ -190,13 +207,37 @@ fn wait_for_info(server: &Server, part: &str) {
     });
 }
 
-/// Two Sentinels, which must agree, replace a primary that was killed.
-fn fail_over(servers: &Program, sentinels: &Program) {
-    let mut primary = Server::configured(servers, "server.conf", &only_tls("repl-diskless-sync-delay 0"));
+/// A primary that has the key `k`, and a replica that has taken its copy.
+fn pair(leads: &Program, follows: &Program) -> (Server, Server) {
+    let primary = Server::configured(leads, "server.conf", &only_tls("repl-diskless-sync-delay 0"));
     let port = primary.port();
     assert_eq!(call(port, Some("client"), &["SET", "k", "v"]), simple("OK"));
-    let replica = Server::configured(servers, "server.conf", &only_tls(&format!("replicaof 127.0.0.1 {port}")));
+    let replica = Server::configured(follows, "server.conf", &only_tls(&format!("replicaof 127.0.0.1 {port}")));
     wait_for_info(&replica, "master_link_status:up");
+    (primary, replica)
+}
+
+#[test]
+fn a_peer_follows_and_is_followed_and_each_is_asked_by_the_cli_of_the_other() {
+    let Some(peer) = peer_with_tls() else { return };
+    let [authority, certificate, key] = client_files();
+    let ask = |program: &Program, server: &Server, words: &[&str]| {
+        let mut cli = program.cli();
+        cli.args(["--tls", "--cacert", &authority, "--cert", &certificate, "--key", &key]);
+        cli.args(["-p", &server.port().to_string()]).args(words);
+        Output::of(cli).stdout
+    };
+    for (leads, follows) in [(&peer, &Program::ours()), (&Program::ours(), &peer)] {
+        let (primary, replica) = pair(leads, follows);
+        assert_eq!(ask(follows, &primary, &["APPEND", "k", "w"]), "2\n");
+        wait::until("copy and stream have arrived", || ask(leads, &replica, &["GET", "k"]) == "vw\n");
+    }
+}
+
+/// Two Sentinels, which must agree, replace a primary that was killed.
+fn fail_over(servers: &Program, sentinels: &Program) {
+    let (mut primary, replica) = pair(servers, servers);
+    let port = primary.port();
     let watches = only_tls(&format!(
         "sentinel monitor m 127.0.0.1 {port} 2\nsentinel down-after-milliseconds m 2000\nsentinel failover-timeout m 3000"
     ));
