@@ -178,6 +178,27 @@ fn a_command_that_nobody_knows_ends_the_link_before_it() {
     assert_eq!(replica.run("GET a").to_string(), "\"5\"");
 }
 
+/// No rewrite comes to its end here, as with much data.
+#[test]
+fn a_replica_that_is_promoted_right_after_its_copy_has_it_on_its_disk() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    primary.run("MSET a 1 b 2");
+    for load in ["disabled", "swapdb", "flush-before-load"] {
+        let mut replica = Server::start(&["--appendonly", "yes", "--appendfsync", "always"]);
+        replica.run("SET own 1");
+        replica.run(&format!("CONFIG SET repl-diskless-load {load} rdb-key-save-delay 100000000"));
+        // It shows the old data.
+        replica.run("BGREWRITEAOF");
+        replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+        replica.wait_for_info("master_link_status", "up");
+        replica.run("REPLICAOF NO ONE");
+        assert_eq!(replica.run("SET c 3").to_string(), "OK");
+        replica.kill_and_restart();
+        assert_eq!(replica.run("EXISTS a b c").integer(), 3, "{load}");
+        assert_eq!(replica.run("DBSIZE").integer(), 3, "{load}");
+    }
+}
+
 #[test]
 fn a_streamed_copy_needs_no_disk() {
     let primary = Server::start(&["--repl-diskless-sync", "yes"]);

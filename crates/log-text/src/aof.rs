@@ -26,6 +26,19 @@ pub const MOVED_AGAIN: &str = "The configured folder has changed while the appen
 pub const WRITES_AGAIN: &str = "AOF write error looks solved. The server can write again.";
 pub const SYNCS_AGAIN: &str = "The AOF file is synced again, with everything that was written meanwhile.";
 
+/// The copy of a full sync is the base. `stored`: it was a file before it was loaded.
+pub fn received_base(name: &str, stored: bool) -> String {
+    match stored {
+        true => format!("Reused RDB file from primary sync as AOF base file: {name}"),
+        false => format!("What the primary has sent is the AOF base file: {name}"),
+    }
+}
+
+/// It cannot be.
+pub fn no_received_base(why: &str) -> String {
+    format!("What the primary sends cannot become the AOF base file, so a rewrite will follow: {why}")
+}
+
 /// The append-only file is in another folder from now on.
 pub fn moved(from: &str, to: &str) -> String {
     format!("The append only file is in {to} now. What is left in {from} is not written any more.")

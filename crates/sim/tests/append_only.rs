@@ -278,6 +278,37 @@ fn a_folder_that_was_deleted_is_made_anew() {
     assert!(!left.contains("second"), "the base has it: {left}");
 }
 
+/// A full sync. A start finds the old data or the copy, never a part of both, and the copy once that was said to be in force.
+#[test]
+fn a_copy_becomes_the_base_in_one_step_wherever_the_power_fails() {
+    let config = Config::default();
+    let (mut old, mut new) = (0, 0);
+    for (fuse, seed) in (1..40).flat_map(|fuse| (0..10).map(move |seed| (fuse, seed))) {
+        let disk = SimDisk::default();
+        let (journal, aof) = begun(&disk);
+        aof.sync().expect("it syncs");
+        disk.light(fuse);
+        let is_in_force = (|| {
+            let mut base = aof.receive(&config)?.expect("it is on");
+            base.write(b"copy")?;
+            let base = base.finish()?;
+            journal.restart(History::new(ReplId::NONE), ReplOffset(500), None);
+            aof.restart()?;
+            aof.take_as_base(&base, &config)
+        })()
+        .is_ok();
+        let is_kept = is_in_force && write(&journal, &aof, "second").and_then(|()| aof.sync()).is_ok();
+        disk.lose(&mut Random::new(seed));
+        disk.restart();
+        let left = named(&disk);
+        let is_new = left.starts_with("copy");
+        *(if is_new { &mut new } else { &mut old }) += 1;
+        assert_eq!(left.contains("first"), !is_new, "fuse {fuse}, seed {seed}: {left}");
+        assert!((is_new || !is_in_force) && (left.contains("second") || !is_kept), "fuse {fuse}, seed {seed}: {left}");
+    }
+    assert!(old > 50 && new > 50, "{old} {new}");
+}
+
 /// `CONFIG SET dir`, and a rewrite. What was synced is in one folder whole, and in the new one when the rewrite is over.
 #[test]
 fn a_log_that_moves_is_whole_in_one_folder_wherever_the_power_fails() {

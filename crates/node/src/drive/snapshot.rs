@@ -74,7 +74,8 @@ pub fn work(server: &Server, me: usize, job: Job) {
         (Target::Sync(..), Ok(())) => Ok(()),
         (Target::AofBase(path, snapshot), Ok(())) => {
             server.host.log(LogLevel::Notice, log_text::aof::REWRITE_TERMINATED);
-            server.persistence.aof.finish_rewrite(path, *snapshot, &server.control.load().config)
+            let finished = server.persistence.aof.finish_rewrite(path, *snapshot, &server.control.load().config);
+            finished.inspect(|()| server.host.log(LogLevel::Notice, log_text::aof::REWRITE_DONE))
         }
         (_, Err(e)) => Err(e),
     };

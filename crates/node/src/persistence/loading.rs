@@ -16,7 +16,7 @@ use journal::{History, ReplId, ReplOffset};
 use keyspace::{AccessClock, DbIndex, Expiry, Space, UnixMillis};
 use persistence::missing;
 use rdb::decode::Options;
-use rdb::{Acceptance, Content, Damage, Decoder, Event, Refusal};
+use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Refusal};
 use value::Value;
 
 use crate::replication::staging::Staging;
@@ -186,6 +186,11 @@ impl Loader {
         self.step(executor.server, &mut executor.lease.space(self.db))?;
         self.go_on(executor.server);
         Ok(self.told)
+    }
+
+    /// How the file begins, once that has been read.
+    pub fn header(&self) -> Option<Header> {
+        self.decoder.header()
     }
 
     /// Whether the end of the snapshot has been read; what was fed behind it is in [`Loader::rest`].

@@ -375,6 +375,13 @@ pub(crate) fn give_up_snapshot(server: &Server) {
     }
 }
 
+/// The append-only file has got a base otherwise: a rewrite under way shows what is no more.
+pub(crate) fn overtake_rewrite(server: &Server) {
+    if let Some(current) = server.persistence.saving.lock().current.as_ref().filter(|current| current.is_rewrite()) {
+        current.cancelled.set();
+    }
+}
+
 /// The append-only file is turned off: a rewrite of it is of no use any more.
 pub fn give_up_rewrite(server: &Server) {
     let mut saving = server.persistence.saving.lock();

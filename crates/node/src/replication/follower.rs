@@ -418,7 +418,8 @@ impl<'s> Follower<'s> {
 
     fn end_payload(&mut self, line: &mut dyn Line) -> Result<(), String> {
         let talk = self.talk()?;
-        if std::mem::take(&mut talk.stores) {
+        let stored = std::mem::take(&mut talk.stores);
+        if stored {
             match talk.trial.take() {
                 Some(trial) => {
                     trial.finish(self.server).map_err(|e| self.refuse(log_text::replica::cannot_read(&e)))?;
@@ -433,7 +434,11 @@ impl<'s> Follower<'s> {
             self.drop_file(line);
         }
         match self.applier.end_load() {
-            Ok(()) => {}
+            Ok(None) => {}
+            Ok(Some(base)) => {
+                let text = log_text::aof::received_base(&base.to_string_lossy(), stored);
+                self.server.host.log(LogLevel::Notice, &text);
+            }
             Err(Halt::Gone) => return Err(lost()),
             Err(Halt::Refused(why)) => return Err(self.refuse(log_text::replica::cannot_read(&why))),
         }

@@ -13,6 +13,7 @@
 //! |---|---|
 //! | who writes, and when; rewrites | here |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
+//! | a primary's snapshot as the base | `received.rs` |
 //! | how files become keys again | `load.rs` |
 //! | what a start finds | `recover.rs` |
 //! | what a disk promises | `world/disk.rs` |
@@ -33,6 +34,7 @@ use crate::world::disk::{self, Disk, DiskError};
 use crate::world::{World, replication_id};
 
 pub mod load;
+pub mod received;
 pub mod recover;
 mod writer;
 
@@ -129,7 +131,7 @@ impl Aof {
         self.open(config, manifest, true)
     }
 
-    /// The journal has begun anew at another position. Until the base of the rewrite that follows is there, the manifest
+    /// The journal has begun anew at another position. Until a new base is there, the manifest
     /// names what was before. If the next increment cannot be opened, the next flush tries it again.
     pub fn restart(&self) -> Result<(), String> {
         let mut state = self.state.lock();
@@ -343,7 +345,7 @@ impl Aof {
                 return Err(log_text::aof::TURNED_OFF.to_owned());
             };
             let new = NewBase { path, snapshot, seq: u64::MAX };
-            return finish(&self.world, &dir, &names, &mut manifest, &new, config);
+            return finish(&self.world, &dir, &names, &mut manifest, &new, config).map(drop);
         };
         let log = match &mut state.next {
             Some(next) if next.home != config.general.dir => return Err(log_text::aof::MOVED_AGAIN.to_owned()),
@@ -419,7 +421,7 @@ impl Aof {
     }
 }
 
-/// A base that a rewrite has written.
+/// A base that is not in force yet.
 struct NewBase<'p> {
     /// Where it is.
     path: &'p Path,
@@ -440,7 +442,7 @@ fn size_of(disk: &dyn Disk, dir: &Path, manifest: &Manifest) -> u64 {
     manifest.base().into_iter().chain(manifest.increments()).map(size).sum()
 }
 
-/// Puts a new base in force, and removes what it replaces. After an error everything is in force that was before.
+/// Puts a new base in force, removes what it replaces, and answers its name. After an error everything is in force that was before.
 fn finish(
     world: &World,
     dir: &Path,
@@ -448,7 +450,7 @@ fn finish(
     manifest: &mut Manifest,
     new: &NewBase<'_>,
     config: &Config,
-) -> Result<(), String> {
+) -> Result<PathBuf, String> {
     let mut next = manifest.clone();
     let base = next.add_base(names, new.snapshot).name.clone();
     next.retire_increments_before(new.seq);
@@ -461,8 +463,7 @@ fn finish(
         // The manifest on the disk still names what is gone, as something that nobody needs.
         world.warning(why);
     }
-    world.notice(log_text::aof::REWRITE_DONE);
-    Ok(())
+    Ok(disk::path(&base).to_owned())
 }
 
 fn collect(world: &World, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), String> {

@@ -1,15 +1,19 @@
 //! A primary's snapshot on its way in: it is loaded beside the data that are here, and takes their place in one step.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use journal::{History, ReplId, ReplOffset};
 use keyspace::DbIndex;
+use rdb::{Acceptance, Header};
 
 use super::{Applier, Gone, Halt, resume_point, set_online};
+use crate::persistence::aof::received::{Received, Receiving};
 use crate::persistence::loading::{Loader, flush};
+use crate::persistence::{saving, snapshot_version};
 use crate::replication::LinkStage;
 use crate::replication::staging::Staging;
-use crate::server::LogLevel;
+use crate::server::{LogLevel, Server};
 use crate::world::replication_id;
 
 /// A snapshot on its way in.
@@ -20,6 +24,8 @@ pub(super) struct Load {
     offset: ReplOffset,
     /// Bytes that have come.
     read: u64,
+    /// The same bytes, as the next base of the append-only file.
+    base: Option<Receiving>,
 }
 
 /// What becomes of the present data while others are loaded.
@@ -53,15 +59,17 @@ impl Applier<'_> {
         self.server.host.log(LogLevel::Notice, log_text::replica::LOADING);
         let databases = usize::from(self.executor.control().env.databases);
         let staging = Staging::new(self.server.engine.map, databases);
-        self.load = Some(Load { loader: Loader::of_primary(&mut self.executor), staging, id, offset, read: 0 });
+        let (loader, config) = (Loader::of_primary(&mut self.executor), self.executor.control().config.clone());
         self.executor.lease.release();
+        let base = for_base(self.server, self.server.persistence.aof.receive(&config)).flatten();
+        self.load = Some(Load { loader, staging, id, offset, read: 0, base });
         Ok(())
     }
 
     /// Whoever follows us has the data that go now, and a snapshot of them must not take the place of a newer file.
     fn let_old_data_go(&self) {
         self.server.disconnect_replicas();
-        crate::persistence::saving::give_up_snapshot(self.server);
+        saving::give_up_snapshot(self.server);
     }
 
     /// The next bytes of the snapshot; answers how many keys were in them. After an error the link is over.
@@ -73,13 +81,21 @@ impl Applier<'_> {
         let before = load.loader.keys();
         load.read += bytes.len() as u64;
         load.loader.feed_staging(self.server, &mut load.staging, bytes).map_err(Halt::Refused)?;
+        load.base.take_if(|base| for_base(self.server, base.write(bytes)).is_none());
         Ok(load.loader.keys() - before)
     }
 
-    /// The snapshot is complete: it takes the place of what was here, and the stream begins at its position.
-    pub fn end_load(&mut self) -> Result<(), Halt> {
-        let Some(mut load) = self.load.take() else { return Ok(()) };
+    /// The snapshot is complete: it takes the place of what was here, and the stream begins at its position. Answers the name
+    /// that it has as the base of the append-only file, if it has become that.
+    pub fn end_load(&mut self) -> Result<Option<PathBuf>, Halt> {
+        let Some(mut load) = self.load.take() else { return Ok(None) };
+        // A start is stricter than a link, and reads commands where something follows the snapshot.
+        let header = load.loader.header().filter(|header| header.is_accepted(Acceptance::Strict));
+        let header = header.filter(|_| load.loader.is_done() && load.loader.rest().is_empty());
         let told = load.loader.finish_staging(self.server, &mut load.staging);
+        let header = header.filter(|_| told.as_ref().is_ok_and(|told| told.left_out == 0));
+        let base =
+            load.base.zip(header).and_then(|(base, header)| Some((for_base(self.server, base.finish())?, header)));
         self.wait_for_world();
         let told = match told {
             Ok(told) if self.follows() => told,
@@ -105,10 +121,7 @@ impl Applier<'_> {
         self.server.journal.restart(History::new(load.id), load.offset, Some(db));
         self.server.replication.hollow.store(false, Ordering::Relaxed);
         self.server.replication.missed.lock().clear();
-        if self.server.persistence.aof.is_on() {
-            self.server.persistence.aof.follow_restart();
-            self.server.persistence.saving.lock().ask_rewrite();
-        }
+        let base = if self.server.persistence.aof.is_on() { self.restart_log(base) } else { None };
         self.executor.publish_control(|control| {
             control.loading = false;
             control.async_loading = false;
@@ -122,7 +135,26 @@ impl Applier<'_> {
         }
         self.executor.lease.release();
         self.server.host.log(LogLevel::Notice, log_text::replica::FINISHED);
-        Ok(())
+        Ok(base)
+    }
+
+    /// The append-only file begins anew with the data that have come. The lease has the world.
+    fn restart_log(&mut self, received: Option<(Received, Header)>) -> Option<PathBuf> {
+        let (server, control) = (self.server, self.executor.control());
+        server.persistence.aof.follow_restart();
+        saving::overtake_rewrite(server);
+        let base = received.as_ref().and_then(|(received, _)| {
+            // What was set aside may be in the old files only.
+            let aside = server.cluster.as_ref().map(|node| &node.aside);
+            let kept = aside.map_or(Ok(()), |aside| aside.write(server, &control, Some(aside.times_put_back())));
+            for_base(server, kept.and_then(|()| server.persistence.aof.take_as_base(received, &control.config)))
+        });
+        // Files have the version that `rdb-compatible-with` asks for, whatever the primary writes.
+        let wanted = Header::of(snapshot_version::of_file(&control.config, self.executor.lease.all_shards()));
+        if base.is_none() || received.is_none_or(|(_, header)| header != wanted) {
+            server.persistence.saving.lock().ask_rewrite();
+        }
+        base
     }
 
     /// The link has ended, perhaps in the middle of a snapshot, which was `cut_off` then.
@@ -146,4 +178,9 @@ impl Applier<'_> {
         });
         self.executor.lease.release();
     }
+}
+
+/// A step towards the base. When it fails the copy is loaded all the same.
+fn for_base<T>(server: &Server, step: Result<T, String>) -> Option<T> {
+    step.inspect_err(|why| server.host.log(LogLevel::Warning, &log_text::aof::no_received_base(why))).ok()
 }

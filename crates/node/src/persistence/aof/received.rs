@@ -1,0 +1,79 @@
+//! A primary's snapshot becomes the base of its replica's append-only file.
+//!
+//! ```text
+//!   bytes of the copy ─┬─► keys, beside the old ones ─────────────┬─► one step: the keyspace and the manifest
+//!                      └─► a file in the log's folder ─► synced ──┘
+//! ```
+//!
+//! A rewrite behind the full sync would do as well, but until its end a start finds the data of before. A replica that is promoted
+//! meanwhile, and then loses its power, would come back with those, and give them to the whole group.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use config::Config;
+
+use super::writer::place;
+use super::{Aof, NewBase, finish};
+use crate::world::disk::{Disk, Making, NewFile};
+
+/// The file while the copy comes. One that is dropped leaves nothing.
+pub struct Receiving {
+    file: Box<dyn NewFile>,
+    received: Received,
+}
+
+/// The same when it is whole, and on the disk.
+pub struct Received {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+}
+
+impl Receiving {
+    /// Appends.
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        Ok(self.file.write(bytes)?)
+    }
+
+    /// It is whole. Takes as long as the disk takes.
+    pub fn finish(self) -> Result<Received, String> {
+        self.file.commit()?;
+        Ok(self.received)
+    }
+}
+
+/// A base has another name by then.
+impl Drop for Received {
+    fn drop(&mut self) {
+        self.disk.remove(&self.path);
+    }
+}
+
+impl Aof {
+    /// Begins the file for a copy; `None` where it is off, or its base is to be commands.
+    pub fn receive(&self, config: &Config) -> Result<Option<Receiving>, String> {
+        if !self.is_on() || !config.aof.aof_use_rdb_preamble {
+            return Ok(None);
+        }
+        let disk = self.world.disk.clone();
+        let (dir, _) = place(&*disk, config)?;
+        let path = dir.join(format!("temp-received-{}.rdb", self.world.host.process().pid));
+        let base = self.base();
+        let how = Making { temporary: None, in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref() };
+        Ok(Some(Receiving { file: disk.create(&path, how)?, received: Received { disk, path } }))
+    }
+
+    /// Puts it in force, right behind [`Aof::restart`]; answers its name. After an error only a rewrite gives the log a base.
+    pub fn take_as_base(&self, received: &Received, config: &Config) -> Result<PathBuf, String> {
+        let mut state = self.state.lock();
+        let log = &mut state.as_mut().ok_or(log_text::aof::TURNED_OFF)?.log;
+        let is_sound = self.trouble_of(log, config).is_none() && received.path.parent() == Some(&log.dir);
+        let increment = log.manifest.increments().last().filter(|_| is_sound && !log.is_over);
+        let seq = increment.ok_or(log_text::aof::NO_INCREMENT)?.seq;
+        let new = NewBase { path: &received.path, snapshot: true, seq };
+        let base = finish(&self.world, &log.dir, &log.names, &mut log.manifest, &new, config)?;
+        log.first_base = false;
+        self.measure(log);
+        Ok(base)
+    }
+}
