@@ -200,6 +200,21 @@ fn a_replica_that_is_promoted_right_after_its_copy_has_it_on_its_disk() {
 }
 
 #[test]
+fn nobody_is_refused_while_a_short_copy_is_loaded() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    primary.run("DEBUG POPULATE 30000");
+    let replica = Server::start(&[]);
+    let mut client = replica.connect();
+    client.run("SET own 1");
+    client.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    wait::until("the copy", || {
+        let replies = client.pipeline(&vec![vec!["DBSIZE"]; 100]).expect("replies");
+        assert!(replies.iter().all(|reply| matches!(reply.integer(), 1 | 30_000)));
+        replies[99].integer() == 30_000
+    });
+}
+
+#[test]
 fn a_streamed_copy_needs_no_disk() {
     let primary = Server::start(&["--repl-diskless-sync", "yes"]);
     let value = "v".repeat(100_000);

@@ -365,7 +365,7 @@ impl<'s> Follower<'s> {
             None => log_text::replica::streamed(target),
         });
         if let Some(old) = at_once {
-            return self.begin_load(old);
+            return self.begin_load(old, false);
         }
         let made = line.create_file(&config.snapshot.dbfilename);
         made.map_err(|e| self.refuse(log_text::replica::cannot_store(&e)))?;
@@ -388,11 +388,18 @@ impl<'s> Follower<'s> {
         line.write_file(bytes).map_err(|e| self.refuse(log_text::replica::cannot_store(&e)))
     }
 
-    fn begin_load(&mut self, old: Old) -> Result<(), String> {
+    fn begin_load(&mut self, old: Old, is_short: bool) -> Result<(), String> {
         let (id, offset) = self.talk()?.announced.take().ok_or_else(lost)?;
         let total = self.server.replication.link.lock().sync_total;
         self.server.persistence.loading.begin(self.server.engine.now().0 / 1000, total);
-        self.applier.begin_load(id, offset, old).map_err(|_| lost())
+        self.applier.begin_load(id, offset, old, is_short).map_err(|_| lost())
+    }
+
+    /// Whether the file that has come is loaded before the peers would look at their clients for the first time.
+    fn is_short(&self) -> bool {
+        let snapshot = &self.server.control.load().config.snapshot;
+        let len = self.server.replication.link.lock().sync_read;
+        snapshot.key_load_delay == 0 && len < u64::from(snapshot.loading_process_events_interval_bytes)
     }
 
     /// Loads a piece. `key-load-delay` makes it take longer, for tests.
@@ -426,7 +433,7 @@ impl<'s> Follower<'s> {
                     self.exchange(line)?;
                 }
                 None => {
-                    self.begin_load(Old::Stays)?;
+                    self.begin_load(Old::Stays, self.is_short())?;
                     self.load_file(line)?;
                     line.finish_file().map_err(|e| self.refuse(e))?;
                 }
@@ -451,7 +458,7 @@ impl<'s> Follower<'s> {
     /// The file is complete and good: it becomes our own snapshot file, and its keys take the place of ours.
     fn exchange(&mut self, line: &mut dyn Line) -> Result<(), String> {
         line.finish_file().map_err(|e| self.refuse(e))?;
-        if let Err(why) = self.begin_load(Old::Goes) {
+        if let Err(why) = self.begin_load(Old::Goes, self.is_short()) {
             // What is here stays after all, so the file must hold it again.
             self.server.persistence.saving.lock().scheduled = true;
             return Err(why);

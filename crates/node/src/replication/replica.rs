@@ -583,7 +583,7 @@ mod tests {
             let mut applier = Applier::new(node.server, 1);
             let generation = node.server.replication.generation.load(Ordering::Relaxed);
             applier.attach(generation, ClientCard::new(9, 1, -1, 0));
-            assert!(applier.begin_load(sent, ReplOffset(200), Old::Served).is_ok());
+            assert!(applier.begin_load(sent, ReplOffset(200), Old::Served, false).is_ok());
             let control = node.server.control.load();
             assert_eq!((control.async_loading, control.loading), (served, !served));
             drop(control);

@@ -40,8 +40,9 @@ pub enum Old {
 }
 
 impl Applier<'_> {
-    /// The data are to be replaced by a snapshot of this position.
-    pub fn begin_load(&mut self, id: ReplId, offset: ReplOffset, old: Old) -> Result<(), Gone> {
+    /// The data are to be replaced by a snapshot of this position. One that `is_short` keeps the world until its end, so that
+    /// clients wait for a moment and are not refused.
+    pub fn begin_load(&mut self, id: ReplId, offset: ReplOffset, old: Old, is_short: bool) -> Result<(), Gone> {
         self.world()?;
         let serve = old == Old::Served && resume_point(self.server).is_some_and(|(known, _)| known == id);
         self.executor.publish_control(|control| {
@@ -60,7 +61,9 @@ impl Applier<'_> {
         let databases = usize::from(self.executor.control().env.databases);
         let staging = Staging::new(self.server.engine.map, databases);
         let (loader, config) = (Loader::of_primary(&mut self.executor), self.executor.control().config.clone());
-        self.executor.lease.release();
+        if !is_short {
+            self.executor.lease.release();
+        }
         let base = for_base(self.server, self.server.persistence.aof.receive(&config)).flatten();
         self.load = Some(Load { loader, staging, id, offset, read: 0, base });
         Ok(())
