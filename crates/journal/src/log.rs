@@ -20,21 +20,23 @@
 //! not be passed (the AOF writer, a snapshot under way, replicas within their limit) holds.
 
 use crate::history::{History, ReplId};
-use crate::tail::{Boundary, Chunk, ReadError, Tail, Trimmed};
+use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
 use crate::watermark::Watermark;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use resp::args::SHARE_MIN;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use units::{DbIndex, ReplOffset};
 
 /// The one log.
 pub struct Journal {
     state: Mutex<State>,
     awake: AtomicBool,
+    /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
+    leaving: AtomicU64,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
     pub applied: Watermark,
     /// Offsets that the AOF's file has been given; moved by its writer.
@@ -89,6 +91,7 @@ impl Journal {
         Journal {
             state: Mutex::new(state),
             awake: AtomicBool::new(false),
+            leaving: AtomicU64::new(0),
             applied: Watermark::new(at),
             written: Watermark::new(at),
             fsynced: Watermark::new(at),
@@ -141,11 +144,21 @@ impl Journal {
         }
         append(&mut state);
         let end = state.tail.end();
-        let trimmed = state.trim();
-        drop(state);
-        drop(trimmed);
+        self.trim(state);
         self.applied.advance(end);
         (start, end)
+    }
+
+    /// Lets go of the lock, and of what nobody needs any more.
+    #[inline]
+    fn trim(&self, mut state: MutexGuard<'_, State>) {
+        let (limit, keep) = (state.holds.values().copied().min().unwrap_or(ReplOffset(u64::MAX)), state.backlog_size);
+        let trimmed = state.tail.trim(limit, keep);
+        if !trimmed.is_empty() {
+            self.leaving.fetch_add(trimmed.memory(), Ordering::Relaxed);
+            drop(state);
+            trimmed.free(|bytes| self.leaving.fetch_sub(bytes, Ordering::Release));
+        }
     }
 
     /// Up to `max` bytes from `from` on; none at the end of the log.
@@ -241,7 +254,8 @@ impl Journal {
     pub fn backlog(&self) -> Option<Backlog> {
         let state = self.state.lock();
         let (start, end) = (state.tail.start(), state.tail.end());
-        state.awake.then(|| Backlog { start, end, size: state.backlog_size, memory: state.tail.memory() })
+        let memory = state.tail.memory() + self.leaving.load(Ordering::Acquire);
+        state.awake.then_some(Backlog { start, end, size: state.backlog_size, memory })
     }
 
     /// Changes how many bytes are kept at least.
@@ -249,9 +263,7 @@ impl Journal {
         let mut state = self.state.lock();
         state.backlog_size = size;
         state.tail.set_block_size(block_size(size));
-        let trimmed = state.trim();
-        drop(state);
-        drop(trimmed);
+        self.trim(state);
     }
 
     /// The next record that names a database is preceded by a SELECT: a new replica, or a new increment, begins in db 0.
@@ -281,11 +293,6 @@ impl State {
         self.awake = true;
         self.select = true;
         std::mem::replace(&mut self.tail, Tail::new(at, db, block_size(self.backlog_size)))
-    }
-
-    fn trim(&mut self) -> Trimmed {
-        let limit = self.holds.values().copied().min().unwrap_or(ReplOffset(u64::MAX));
-        self.tail.trim(limit, self.backlog_size)
     }
 }
 
@@ -324,9 +331,7 @@ impl Hold {
         if let Some(held) = state.holds.get_mut(&self.id) {
             *held = offset.max(*held);
         }
-        let trimmed = state.trim();
-        drop(state);
-        drop(trimmed);
+        self.journal.trim(state);
     }
 }
 
@@ -334,9 +339,7 @@ impl Drop for Hold {
     fn drop(&mut self) {
         let mut state = self.journal.state.lock();
         state.holds.remove(&self.id);
-        let trimmed = state.trim();
-        drop(state);
-        drop(trimmed);
+        self.journal.trim(state);
     }
 }
 
@@ -402,6 +405,34 @@ mod tests {
         assert!(journal.sleep());
         assert!(journal.read(ReplOffset(104), 9).is_err());
         assert_eq!(journal.end(), ReplOffset(104));
+    }
+
+    /// A long value that notes, when it is freed, how much memory the journal says that it has.
+    struct Witness(Vec<u8>, Arc<Journal>, Arc<AtomicU64>);
+
+    impl AsRef<[u8]> for Witness {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+
+    impl Drop for Witness {
+        fn drop(&mut self) {
+            self.2.store(self.1.backlog().unwrap().memory, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn what_is_trimmed_counts_until_it_is_free() {
+        let (journal, told) = (awake(1000), Arc::new(AtomicU64::new(0)));
+        let hold = journal.hold(journal.end()).unwrap();
+        let value = Bytes::from_owner(Witness(vec![0; SHARE_MIN], journal.clone(), told.clone()));
+        journal.append_verbatim(&value, &[(SHARE_MIN, None)]);
+        drop(value);
+        fill(&journal);
+        drop(hold);
+        assert!(told.load(Ordering::Relaxed) > 1_000_000);
+        assert!(journal.backlog().unwrap().memory < 100_000);
     }
 
     #[test]

@@ -25,6 +25,7 @@ use crate::unit::{Log, Out};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use structures::packed::size_class;
 use units::{DbIndex, ReplOffset};
 
 /// A reader's share of the open block up to this size is copied instead of splitting the block.
@@ -90,12 +91,35 @@ impl Block {
     fn end(&self) -> u64 {
         self.start + self.bytes.len() as u64
     }
+
+    fn memory(&self) -> u64 {
+        (self.bytes.len() + SHARED + self.ends.steps.capacity()) as u64
+    }
 }
 
 /// Blocks that are not needed any more; dropped where no lock is held.
 #[derive(Default)]
 #[must_use]
-pub(crate) struct Trimmed(#[allow(dead_code)] Vec<Block>);
+pub(crate) struct Trimmed(Vec<Block>);
+
+impl Trimmed {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn memory(&self) -> u64 {
+        self.0.iter().map(Block::memory).sum()
+    }
+
+    /// Frees one block after the other, and tells the memory of each when it is gone.
+    pub(crate) fn free<R>(self, gone: impl Fn(u64) -> R) {
+        for block in self.0 {
+            let memory = block.memory();
+            drop(block);
+            gone(memory);
+        }
+    }
+}
 
 impl Tail {
     /// A log that begins at `at`, with the stream in `db`.
@@ -138,9 +162,8 @@ impl Tail {
 
     /// Bytes of memory: contents, boundaries, and what the open block has in reserve.
     pub(crate) fn memory(&self) -> u64 {
-        let places = self.blocks.capacity() * size_of::<Block>();
-        let blocks: usize = self.blocks.iter().map(|block| SHARED + block.ends.steps.capacity()).sum();
-        (self.end().0 - self.start) + (places + blocks + self.open.capacity() - self.open.len()) as u64
+        let places = size_class(self.blocks.capacity() * size_of::<Block>());
+        self.blocks.iter().map(Block::memory).sum::<u64>() + (places + self.open.capacity()) as u64
     }
 
     /// Up to `max` bytes from `from` on.

@@ -23,6 +23,7 @@ use engine::unit::Unit;
 use keyspace::{AccessClock, Among, DbIndex, Key, View};
 
 use crate::control::Control;
+use crate::data::memory::counted;
 use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
@@ -154,7 +155,7 @@ impl Executor<'_> {
         }
         let (exceeded, now) = (&self.server.stats.exceeded, || self.server.engine.now().0);
         let used = self.server.host.used_memory() as u64;
-        if used <= memory.maxmemory || self.used() <= memory.maxmemory {
+        if used <= memory.maxmemory || counted(self.server) <= memory.maxmemory {
             exceeded.note(false, now);
             return false;
         }
@@ -163,7 +164,7 @@ impl Executor<'_> {
             && !control.keeps_still()
             && !control.loading;
         let refuses = !may_evict || !self.evict(control);
-        let exceeds = refuses || self.used() > memory.maxmemory;
+        let exceeds = refuses || counted(self.server) > memory.maxmemory;
         self.server.stats.exceeded.note(exceeds, || self.server.engine.now().0);
         refuses
     }
@@ -171,7 +172,7 @@ impl Executor<'_> {
     /// Makes room when no command does: after `maxmemory` was lowered, or behind one whose time was over.
     pub(crate) fn make_room(&mut self) {
         let control = self.control();
-        if control.config.memory.maxmemory == 0 || self.used() <= control.config.memory.maxmemory {
+        if control.config.memory.maxmemory == 0 || counted(self.server) <= control.config.memory.maxmemory {
             self.server.stats.exceeded.note(false, || self.server.engine.now().0);
             return;
         }
@@ -186,11 +187,6 @@ impl Executor<'_> {
         }
     }
 
-    /// Memory that counts.
-    fn used(&self) -> u64 {
-        (self.server.host.used_memory() as u64).saturating_sub(crate::data::memory::not_counted(self.server))
-    }
-
     /// Evicts until the data fit or the time is over. False when there was nothing to evict.
     fn evict(&mut self, control: &Control) -> bool {
         let limit = control.config.memory.maxmemory;
@@ -198,7 +194,7 @@ impl Executor<'_> {
         let begin = self.server.engine.clock().nanos();
         let (mut later, mut evicted, mut tries) = (0, 0, 0);
         let mut found = true;
-        while self.used().saturating_sub(later) > limit {
+        while counted(self.server).saturating_sub(later) > limit {
             match self.evict_one(control) {
                 Attempt::Gone(bytes) => {
                     (later, evicted, tries) = (later + bytes, evicted + 1, 0);

@@ -109,20 +109,23 @@ fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
+/// What counts against `maxmemory`. Other threads take and free memory between the two questions, so one is asked before and
+/// after the other.
+pub(crate) fn counted(server: &Server) -> u64 {
+    let before = server.host.used_memory();
+    let not_counted = not_counted(server);
+    (before.min(server.host.used_memory()) as u64).saturating_sub(not_counted)
+}
+
 /// What is in use and still no reason to evict a key or to refuse a write, because it goes without that: the stream that is
-/// kept for readers which are behind, beyond the size of the backlog, and what of it is on its way to them; a copy on its way to
+/// kept for readers which are behind, beyond the size of the backlog; a copy on its way to
 /// replicas; what only a snapshot under way needs; the room that long requests have left in query buffers; what clients with
 /// copies of keys have yet to hear; and clients that had to make room themselves and are about to go.
 pub(crate) fn not_counted(server: &Server) -> u64 {
     let stream = server.journal.backlog().map_or(0, |backlog| backlog.memory.saturating_sub(backlog.size));
     let snapshot = server.persistence.saving.lock().current.as_ref().map_or(0, |current| current.spool.kept() as u64);
     let queries = server.clients.spare_input.load(Ordering::Relaxed).max(0) as u64;
-    // A piece on its way is beyond the backlog as soon as the stream is.
-    let replicas = server.replication.replicas.lock();
-    let sending =
-        replicas.iter().filter(|_| stream > 0).map(|replica| replica.card.output.load(Ordering::Relaxed)).sum::<u64>();
-    drop(replicas);
     let unheard = server.clients.tracking.unheard.load(Ordering::Relaxed);
     let leaving = server.clients.memory.leaving();
-    stream + sending + unheard + leaving + server.replication.copy_memory() + snapshot + queries
+    stream + unheard + leaving + server.replication.copy_memory() + snapshot + queries
 }

@@ -14,6 +14,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
     let config = page.control.config.clone();
     let figures = Figures::of(server);
+    // Right behind `used`: monitors subtract one from the other.
+    let not_counted = crate::data::memory::not_counted(server);
     let memory = figures.facts;
     let facts = server.host.process();
     page.bytes("used_memory", memory.used);
@@ -57,7 +59,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("rss_overhead_bytes", memory.rss as i64 - memory.resident as i64);
     page.field("mem_fragmentation_ratio", format_args!("{:.2}", figures.whole()));
     page.field("mem_fragmentation_bytes", memory.rss as i64 - memory.used as i64);
-    page.field("mem_not_counted_for_evict", crate::data::memory::not_counted(server));
+    page.field("mem_not_counted_for_evict", not_counted);
     page.field("mem_replication_backlog", figures.backlog);
     page.field("mem_total_replication_buffers", figures.backlog + figures.stream);
     page.absent(&["mem_replicas_repl_buffer"]);

@@ -84,6 +84,8 @@ pub struct Feed {
     pub replica: Arc<Replica>,
     at: At,
     hold: Option<Hold>,
+    /// The client was given a piece of the stream, which is still held.
+    has_given: bool,
 }
 
 enum At {
@@ -100,12 +102,12 @@ enum At {
 impl Feed {
     /// Everything behind `from`, which the journal has.
     pub fn stream(journal: &Arc<Journal>, replica: Arc<Replica>, from: ReplOffset) -> Self {
-        Feed { hold: journal.hold(from), replica, at: At::Stream(Reader { at: from }) }
+        Feed { hold: journal.hold(from), replica, at: At::Stream(Reader { at: from }), has_given: false }
     }
 
     /// A snapshot and what follows.
     pub fn full(replica: Arc<Replica>) -> Self {
-        Feed { replica, at: At::Waits, hold: None }
+        Feed { replica, at: At::Waits, hold: None, has_given: false }
     }
 
     /// Whether there may be something to send.
@@ -119,7 +121,7 @@ impl Feed {
         }
     }
 
-    /// Gives the client its next piece. False when there is none for now.
+    /// Gives the client its next piece, when the one before has left. False when there is none for now.
     fn pump(&mut self, server: &Server, client: &mut Client) -> bool {
         match &mut self.at {
             At::Waits => {
@@ -173,6 +175,10 @@ impl Feed {
                 true
             }
             At::Stream(reader) => {
+                // Only what has left: the blocks of a piece on its way are memory of the journal, for which no key is evicted.
+                if let Some(hold) = self.hold.as_ref().filter(|_| std::mem::take(&mut self.has_given)) {
+                    hold.advance(reader.at);
+                }
                 let end = self.replica.end_of_stream(server.journal.end());
                 if reader.at >= end {
                     return false;
@@ -182,9 +188,7 @@ impl Feed {
                         let any = !chunk.pieces.is_empty();
                         chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
                         self.replica.sent.store(reader.at.0, Ordering::Relaxed);
-                        if let Some(hold) = &self.hold {
-                            hold.advance(reader.at);
-                        }
+                        self.has_given = any;
                         any
                     }
                     Err(_) => {
