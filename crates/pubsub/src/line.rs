@@ -16,6 +16,7 @@
 //! 2. While a client does not rest nobody but its own thread writes to its socket.
 //! 3. The socket's number is known only while the socket is open.
 //! 4. A post leaves when the journal is durable up to its offset.
+//! 5. A client that has its last reply rests, as far as others can tell: they wait for a thread that is between the two.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use resp::reply::Proto;
 
 use crate::{Message, Push};
@@ -95,6 +96,8 @@ struct State {
 #[derive(Default, Debug)]
 pub struct Line {
     state: Mutex<State>,
+    /// Held by the client's thread from its last write until the client rests.
+    settling: Mutex<()>,
     /// Bytes that others have sent.
     sent: AtomicU64,
 }
@@ -128,6 +131,12 @@ impl Line {
         self.sent.load(Ordering::Relaxed)
     }
 
+    /// The client's thread is about to send the last that it has, and keeps this until it has called [`Line::rest`]. Whom a
+    /// write wakes often gets the writer's processor.
+    pub fn settle(&self) -> impl Drop {
+        self.settling.lock()
+    }
+
     /// The client's thread has nothing for it, and lets others send what they have.
     pub fn rest(&self, proto: Proto) {
         self.state.lock().rests = Some(proto);
@@ -149,6 +158,9 @@ impl Line {
     /// the socket has taken; `None` if it cannot be written by others. False when the client's own thread has to see to it.
     pub fn deliver(&self, durable: u64, send: impl FnOnce(i32, &[IoSlice<'_>]) -> Option<usize>) -> bool {
         let mut state = self.state.lock();
+        if state.rests.is_none() && self.settling.is_locked() {
+            MutexGuard::unlocked(&mut state, || drop(self.settling.lock()));
+        }
         let State { posts, rests, socket } = &mut *state;
         let ready = posts.iter().take_while(|post| post.offset <= durable).count();
         if ready == 0 {
@@ -260,5 +272,21 @@ mod tests {
         assert!(!line.deliver(0, |_, _| Some(3)));
         let posts = line.take();
         assert!(matches!(&posts[0].what, What::Served { reply, len: 3, .. } if reply.is_empty()));
+    }
+
+    #[test]
+    fn a_thread_that_has_just_sent_the_last_reply_is_waited_for() {
+        let line = Line::default();
+        line.open(7);
+        line.put(What::Monitored(Bytes::from_static(b"+line\r\n")), 0);
+        let settling = line.settle();
+        std::thread::scope(|scope| {
+            let other = scope.spawn(|| line.deliver(0, |_, pieces| Some(pieces[0].len())));
+            // The chance to go on without waiting.
+            (0..1000).take_while(|_| !other.is_finished()).for_each(|_| std::thread::yield_now());
+            line.rest(Proto::Resp2);
+            drop(settling);
+            assert!(other.join().unwrap());
+        });
     }
 }

@@ -219,15 +219,16 @@ impl Client {
     /// Whether it expects something from others while it has nothing to do: then they may send it by themselves, unless a
     /// reply that is due is not to be sent at all.
     pub fn may_rest(&self) -> bool {
+        self.out.is_empty() && self.will_rest()
+    }
+
+    /// The same as soon as its output has left.
+    pub fn will_rest(&self) -> bool {
         let expects = self.card.is(Flag::PubSub)
             || self.card.is(Flag::Monitor)
             || self.tracks.is_some()
             || matches!(self.waiting, Waiting::Keys(..));
-        expects
-            && self.out.is_empty()
-            && self.reply_mode == ReplyMode::On
-            && !self.close_after_reply
-            && !self.close_asap
+        expects && self.reply_mode == ReplyMode::On && !self.close_after_reply && !self.close_asap
     }
 
     /// The client's id.

@@ -19,6 +19,9 @@ const REFILLS: usize = 8;
 /// How much is sent to one client in one turn: a fast reader of a long reply is not to keep others waiting.
 const SHARE: usize = 2 * 1024 * 1024;
 
+/// For a write of so much another thread may wait.
+const SHORT: usize = 16 * 1024;
+
 /// How many blocks of a client's output are offered at a time.
 const SLICES: usize = 64;
 
@@ -85,6 +88,13 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
         self.worker.borrow().peek(token).is_some_and(|client| client.card.is(Flag::Tls))
     }
 
+    /// A client that will rest behind one short write.
+    fn about_to_rest(&self, token: usize) -> Option<Arc<ClientCard>> {
+        let client = self.worker.borrow().peek(token)?;
+        let is_near = client.will_rest() && (1..=SHORT).contains(&client.out.len()) && !client.card.is(Flag::Tls);
+        is_near.then(|| client.card.clone())
+    }
+
     /// Sends what is in a client's output, if it is not too much for one turn. False when something is left.
     fn send_all(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         let mut share = SHARE;
@@ -149,6 +159,8 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
             self.worker().touch(token);
             return false;
         }
+        let card = self.about_to_rest(token);
+        let _settling = card.as_ref().map(|card| card.line.settle());
         for _ in 0..REFILLS {
             if !self.send_all(token, send) {
                 return false;
