@@ -147,3 +147,24 @@ impl Drop for Shelf {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::image::Globals;
+    use crate::strings::hash;
+
+    /// A name that a table cannot tell from this one without reading both.
+    fn twin(name: &str) -> String {
+        let mark = |name: &str| Value::string(0, hash(name.as_bytes()));
+        (0..).map(|n| format!("name{n}")).find(|other| mark(other) == mark(name)).unwrap()
+    }
+
+    #[test]
+    fn a_name_may_have_the_hash_of_one_in_the_image() {
+        let image = Image::new(Globals::Frozen, &[]);
+        for text in [format!("return {}", twin("string")), format!("return string.{}", twin("format"))] {
+            assert!(Script::compile(&image, text.as_bytes(), b"script").is_ok(), "{text}");
+        }
+    }
+}
