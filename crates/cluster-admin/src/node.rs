@@ -5,16 +5,18 @@
 //! ```
 
 use std::fmt;
+use std::sync::Arc;
 
 use units::{Slot, SlotSet};
 
-/// The name of a node: 40 hexadecimal digits in small letters, though anything that a node calls itself is kept.
+/// The name of a node: 40 hexadecimal digits in small letters, though anything that a node calls itself is kept. Each step of
+/// a plan has one, so copies share their text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeId(String);
+pub struct NodeId(Arc<str>);
 
 impl NodeId {
     pub fn new(text: &str) -> Self {
-        NodeId(text.to_ascii_lowercase())
+        NodeId(text.to_ascii_lowercase().into())
     }
 
     pub fn as_str(&self) -> &str {

@@ -21,6 +21,8 @@ use crate::picture::Picture;
 use crate::step::Step;
 
 const MAGIC: &str = "rubellite-plan 1 ";
+/// How many slots the ranges of a plan may have in all: each becomes a step. The manager moves none twice.
+const MOST_IN_RANGES: usize = 8 * Slot::COUNT;
 
 /// What is to be done, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub enum PlanError {
     NotAPlan,
     /// The number of a line, from 1, that says nothing known.
     Line(usize),
+    /// It moves all slots many times over.
+    TooLong,
 }
 
 impl fmt::Display for PlanError {
@@ -46,6 +50,7 @@ impl fmt::Display for PlanError {
         match self {
             PlanError::NotAPlan => write!(f, "this is no plan: it does not begin with \"{}\"", MAGIC.trim_end()),
             PlanError::Line(line) => write!(f, "line {line} is no step of a plan"),
+            PlanError::TooLong => write!(f, "the plan moves more than {MOST_IN_RANGES} slots"),
         }
     }
 }
@@ -63,6 +68,7 @@ impl Plan {
         let (_, first) = lines.next().ok_or(PlanError::NotAPlan)?;
         let name = first.strip_prefix(MAGIC).ok_or(PlanError::NotAPlan)?;
         let mut plan = Plan { name: name.to_owned(), ..Plan::default() };
+        let mut in_ranges = 0;
         for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
             let words: Vec<&str> = line.split_whitespace().collect();
             match words.as_slice() {
@@ -70,6 +76,10 @@ impl Plan {
                 ["move", "slots", range, "from", from, "to", to] => {
                     let (first, last) = range.split_once('-').ok_or(PlanError::Line(number))?;
                     let (first, last) = Slot::parse(first).zip(Slot::parse(last)).ok_or(PlanError::Line(number))?;
+                    in_ranges += (first.index()..=last.index()).count();
+                    if in_ranges > MOST_IN_RANGES {
+                        return Err(PlanError::TooLong);
+                    }
                     let (from, to) = (NodeId::new(from), NodeId::new(to));
                     plan.steps.extend((first.index()..=last.index()).filter_map(Slot::at).map(|slot| Step::Move {
                         slot,
@@ -159,5 +169,12 @@ mod tests {
             plan.to_json()
                 .ends_with("{\"step\":\"close\",\"slot\":3,\"at\":\"0000000000000000000000000000000000000002\"}]}")
         );
+    }
+
+    #[test]
+    fn a_short_text_does_not_become_millions_of_steps() {
+        let plan = |times| Plan::parse(&format!("{MAGIC}x\n{}", "move slots 0-16383 from a to b\n".repeat(times)));
+        assert_eq!(plan(2).map(|plan| plan.steps.len()), Ok(2 * Slot::COUNT));
+        assert_eq!(plan(100), Err(PlanError::TooLong));
     }
 }
