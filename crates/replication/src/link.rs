@@ -240,7 +240,8 @@ impl Link {
         match words.next() {
             Some(b"+FULLRESYNC") => {
                 let id = words.next().and_then(ReplId::parse);
-                let offset = words.next().and_then(|word| std::str::from_utf8(word).ok()?.parse().ok());
+                // PSYNC and ACK carry it as a signed number, which also leaves room to count on from it.
+                let offset = words.next().and_then(|word| u64::try_from(resp::integer::parse(word)?).ok());
                 match (id, offset) {
                     (Some(id), Some(offset)) => {
                         out.push(Action::Log(log_text::replica::full_resync(&id.to_string(), offset)));
@@ -365,6 +366,13 @@ mod tests {
         assert!(String::from_utf8_lossy(sent).ends_with("$2\r\n42\r\n$8\r\nFAILOVER\r\n"));
         let refused = talk(settings, b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n-NOPERM no\r\n", 1000);
         assert!(matches!(&refused[..], [Action::NotTaken, Action::Fail(_)]), "{refused:?}");
+    }
+
+    #[test]
+    fn an_offset_from_which_nobody_can_count_on_is_refused() {
+        let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+FULLRESYNC {ID} {}\r\n", u64::MAX);
+        let actions = talk(Settings::default(), primary.as_bytes(), 1000);
+        assert!(matches!(&actions[..], [Action::Fail(_)]), "{actions:?}");
     }
 
     #[test]
