@@ -9,8 +9,11 @@
 //! becomes a seed. A new parser gets its line in [`TARGETS`], a file in `fuzz/fuzz_targets` and at least one seed.
 #![forbid(unsafe_code)]
 
+mod data;
 mod files;
+mod manager;
 mod scripts;
+mod sentinels;
 mod texts;
 mod wire;
 
@@ -28,24 +31,61 @@ pub const TARGETS: &[Target] = &[
     Target { name: "aof_manifest", run: files::aof_manifest },
     Target { name: "aof_scan", run: files::aof_scan },
     Target { name: "bus", run: wire::bus },
+    Target { name: "certificate", run: tls::hostile::certificate },
     Target { name: "check_aof", run: files::check_aof },
     Target { name: "check_rdb", run: files::check_rdb },
+    Target { name: "ciphers", run: tls::hostile::ciphers },
+    Target { name: "client_hello", run: wire::client_hello },
+    Target { name: "cluster_nodes", run: manager::cluster_nodes },
+    Target { name: "commands", run: data::commands },
     Target { name: "config_file", run: texts::config_file },
     Target { name: "console", run: console::hostile::read },
+    Target { name: "eval", run: scripts::eval },
+    Target { name: "glob", run: data::glob },
+    Target { name: "hyperloglog", run: data::hyperloglog },
+    Target { name: "library", run: scripts::library },
     Target { name: "lua", run: scripts::lua },
     Target { name: "lua_json", run: scripts::lua_json },
     Target { name: "lua_msgpack", run: scripts::lua_msgpack },
     Target { name: "lua_pattern", run: scripts::lua_pattern },
     Target { name: "lua_struct", run: scripts::lua_struct },
     Target { name: "nodes_conf", run: texts::nodes_conf },
+    Target { name: "plaintext", run: texts::plaintext },
+    Target { name: "plan", run: manager::plan },
+    Target { name: "primary", run: wire::primary },
+    Target { name: "private_key", run: tls::hostile::key },
     Target { name: "rdb", run: files::rdb },
+    Target { name: "regex", run: data::regex },
     Target { name: "reply", run: wire::reply },
     Target { name: "request", run: wire::request },
     Target { name: "restore", run: files::restore },
+    Target { name: "restored", run: data::restored },
+    Target { name: "sentinel", run: sentinels::sentinel },
+    Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
+    Target { name: "vector_filter", run: data::vector_filter },
 ];
 
 /// Runs the target of this name.
 pub fn run(name: &str, bytes: &[u8]) {
     let target = TARGETS.iter().find(|target| target.name == name);
     (target.unwrap_or_else(|| panic!("no target is called {name}")).run)(bytes);
+}
+
+/// The first line without its end, and what follows it.
+fn first_line(bytes: &[u8]) -> (&[u8], &[u8]) {
+    bytes.iter().position(|byte| *byte == b'\n').map_or((bytes, &[]), |end| (&bytes[..end], &bytes[end + 1..]))
+}
+
+/// The words of each line whose quotes are closed.
+fn lines_of_words(text: &[u8]) -> impl Iterator<Item = Vec<Vec<u8>>> {
+    text.split(|byte| *byte == b'\n').filter_map(|line| resp::inline::split_owned(line).ok())
+}
+
+/// What a client reads of an answer, which must be one reply, no more and no less.
+fn one_reply(reply: resp::Reply) -> resp::Value {
+    let bytes = reply.bytes.into_vec();
+    match resp::Decoder::new(resp::value::Limits { depth: 2000, ..Default::default() }).decode(&bytes) {
+        Ok((used, Some(value))) if used == bytes.len() => value,
+        other => panic!("{other:?} of {}", bytes.escape_ascii()),
+    }
 }

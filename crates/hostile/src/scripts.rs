@@ -1,9 +1,15 @@
-//! Lua: any bytes as a script, and as what its libraries read.
+//! Lua: any bytes as a script, as a library of functions, and as what the libraries of Lua read.
 
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use lua::{Globals, Image, Memory, Script, Task};
+use rdb::Acceptance;
+use resp::{Args, OwnedArgs, Proto, Reply};
+use script::{Call, Ended, Engine, Host, Libraries, Library, Product, Runner, Scripts};
+use units::LogLevel;
+
+use crate::one_reply;
 
 /// `TEXT` up to the first line's end, and what follows.
 const SPLIT: &str = "local first, rest = TEXT:match('^([^\\n]*)\\n?(.*)$') ";
@@ -60,4 +66,68 @@ pub fn lua_struct(bytes: &[u8]) {
     let program = "pcall(struct.size, first) local v = {pcall(struct.unpack, first, rest)}
         if v[1] then struct.pack(first, unpack(v, 2)) end pcall(struct.pack, first, 1, rest, -1, rest, 2)";
     run([SPLIT, program].concat().as_bytes(), bytes);
+}
+
+/// The body of EVAL with its first line, and with all that `redis.*` offers. Whatever it returns is one reply.
+pub fn eval(body: &[u8]) {
+    let Ok(script) = Scripts::new(engine()).evaluate(body) else { return };
+    answer(|call, reply| Runner::default().run(&script, call, &mut Echo(PATIENCE), reply).is_ok());
+}
+
+/// The code of FUNCTION LOAD, and the payload of FUNCTION RESTORE. The functions of what is accepted are called.
+pub fn library(bytes: &[u8]) {
+    let libraries = Libraries::new(engine());
+    let codes = rdb::functions::read(bytes, Acceptance::Relaxed, false).unwrap_or_default();
+    for code in codes.iter().map(Vec::as_slice).chain([bytes]) {
+        if let Ok(name) = libraries.load(code, false, &mut Echo(PATIENCE)) {
+            assert_eq!(Library::name_in(code), Ok(name));
+        }
+    }
+    for library in libraries.list(None) {
+        for function in Libraries::functions_of(&library).take(4) {
+            answer(|call, reply| Runner::default().call(&function, call, &mut Echo(PATIENCE), reply).is_ok());
+        }
+    }
+}
+
+fn engine() -> Arc<Engine> {
+    static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
+    let product = Product { redis_version: "7.2.4", valkey_version: "9.0.0", server_name: "valkey" };
+    ENGINE.get_or_init(|| Arc::new(Engine::new(&product))).clone()
+}
+
+/// `run` tells whether it has come to its end.
+fn answer(run: impl FnOnce(Call<'_>, &mut Reply) -> bool) {
+    let arguments = OwnedArgs::from_slices(&["key", "1", "text"]);
+    let mut reply = Reply { limit: 1 << 20, ..Reply::new(Proto::Resp3) };
+    if run(Call { arguments: arguments.as_args(), keys: 1, memory: 8 << 20, depth: 200 }, &mut reply) && !reply.is_cut {
+        one_reply(reply);
+    }
+}
+
+/// How often a script may ask whether it may go on.
+const PATIENCE: usize = 4;
+
+/// A server that answers each command with its words, and has so much patience left.
+struct Echo(usize);
+
+impl Host for Echo {
+    fn call(&mut self, arguments: Args<'_>, reply: &mut Reply) -> Result<(), Ended> {
+        reply.array(arguments.len());
+        arguments.iter().for_each(|word| reply.bulk(word));
+        Ok(())
+    }
+
+    fn may_run(&mut self, arguments: Args<'_>) -> Option<bool> {
+        Some(arguments.len() > 1)
+    }
+
+    fn log(&mut self, _: LogLevel, _: &[u8]) {}
+
+    fn log_effects(&mut self, _: bool) {}
+
+    fn go_on(&mut self) -> Result<(), Ended> {
+        self.0 = self.0.checked_sub(1).ok_or(Ended)?;
+        Ok(())
+    }
 }

@@ -1,10 +1,17 @@
-//! What comes from a socket: requests of clients, replies of servers that our tools ask, packets on a node's bus.
+//! What comes from a socket: requests of clients, replies of servers that our tools ask, packets on a node's bus, what a
+//! primary sends, the first words of TLS.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::sync::OnceLock;
 
 use cluster::{Cluster, Config, Event, LinkId, Outbox, Saved};
+use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
+use replication::link::{Action, Link, Settings};
+use replication::stream::Cutter;
 use resp::{Parsed, Parser, RequestLimits};
+use tls::{Credentials, Proof, Session};
 
 /// Requests. Whether they come whole or in pieces of a size that the first byte chooses, they say the same.
 pub fn request(bytes: &[u8]) {
@@ -82,4 +89,66 @@ pub fn bus(bytes: &[u8]) {
     let saved = Saved { newest: Some(&node.saved_config()), previous: None };
     let again = Cluster::new(Config::default(), saved, 2, now, &mut out).expect("what was written can be read");
     assert_eq!(again.my_id(), node.my_id());
+}
+
+/// What a primary sends to its replica. Whole or in pieces it says the same; the first byte chooses them, and what the replica asks.
+pub fn primary(bytes: &[u8]) {
+    let Some((&choice, stream)) = bytes.split_first() else { return };
+    let settings = Settings {
+        password: (choice & 1 != 0).then(|| b"secret".to_vec()),
+        resume: ReplId::parse(&[b'a'; 40]).filter(|_| choice & 2 != 0).map(|id| (id, ReplOffset(41))),
+        take_over: choice & 4 != 0,
+        ..Settings::default()
+    };
+    assert_eq!(heard(&settings, stream, 1 + usize::from(choice >> 3)), heard(&settings, stream, stream.len().max(1)));
+}
+
+/// What a replica makes of a stream that comes in such pieces.
+#[derive(Debug, Default, PartialEq)]
+struct Heard {
+    steps: Vec<Action>,
+    snapshot: Vec<u8>,
+    /// The length of each, which the offset counts, and the words of its commands.
+    units: Vec<(usize, Vec<Vec<u8>>)>,
+    is_broken: bool,
+}
+
+fn heard(settings: &Settings, stream: &[u8], piece: usize) -> Heard {
+    let (mut heard, mut cutter, mut out) = (Heard::default(), Cutter::default(), Vec::new());
+    let mut link = Link::connected(settings.clone(), &mut out);
+    stream.chunks(piece).for_each(|piece| link.handle(piece, &mut out));
+    for action in out {
+        match action {
+            Action::Payload(bytes) => heard.snapshot.extend(bytes),
+            Action::Stream(bytes) => cutter.feed(&bytes),
+            step => heard.steps.push(step),
+        }
+        while !heard.is_broken {
+            match cutter.next_unit() {
+                Ok(Some(unit)) => {
+                    let words = unit.commands().flat_map(|args| args.iter().map(<[u8]>::to_vec).collect::<Vec<_>>());
+                    heard.units.push((unit.bytes.len(), words.collect()));
+                }
+                Ok(None) => break,
+                Err(_) => heard.is_broken = true,
+            }
+        }
+    }
+    heard
+}
+
+/// What a stranger sends to the port for TLS, in pieces of a size that the first byte chooses. He is not let in.
+pub fn client_hello(bytes: &[u8]) {
+    static CREDENTIALS: OnceLock<Credentials> = OnceLock::new();
+    let Some((&choice, records)) = bytes.split_first() else { return };
+    let credentials = CREDENTIALS.get_or_init(|| {
+        let file = |name: &str| Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tls/certificates").join(name));
+        let (cert_file, key_file, ca_file) = (file("server.crt"), file("server.key"), file("authority.crt"));
+        let settings = tls::Settings { cert_file, key_file, ca_file, ..Default::default() };
+        Credentials::read(&settings, Proof::Required, false).expect("the certificates of the tests")
+    });
+    let (mut session, mut plain) = (Session::server(credentials.clients.clone()), Vec::new());
+    let outcome = records.chunks(1 + usize::from(choice) * 16).try_for_each(|piece| session.take(piece, &mut plain));
+    let _ = (outcome.map_err(|why| why.to_string()), session.peer(), session.send(&mut Vec::new()));
+    assert!(!session.is_open() && plain.is_empty());
 }

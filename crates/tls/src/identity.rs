@@ -10,7 +10,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
 
 use crate::files;
-use crate::unlock::unlock;
+use crate::unlock::{MOST_ROUNDS, unlock};
 
 const LOCKED: &str = "ENCRYPTED PRIVATE KEY";
 /// How OpenSSL has locked keys before version 1.1.
@@ -31,7 +31,7 @@ pub fn read(place: Place<'_>, provider: &CryptoProvider) -> Result<Arc<Certified
     let chain =
         files::read(place.certificate).and_then(|text| certificates(&text)).map_err(|why| of_certificate(&why))?;
     let text = files::read(place.key).map_err(|why| of_key(&why))?;
-    let key = key(&text, place.phrase).map_err(|why| of_key(&why))?;
+    let key = key(&text, place.phrase, MOST_ROUNDS).map_err(|why| of_key(&why))?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| of_key("no key of a kind that can be used"))?;
     let identity = CertifiedKey::new(chain, key);
     match identity.keys_match() {
@@ -53,7 +53,8 @@ pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
     }
 }
 
-fn key(text: &[u8], phrase: Option<&[u8]>) -> Result<PrivateKeyDer<'static>, String> {
+/// The private key of a PEM text. One that is locked may ask for so many rounds of arithmetic.
+pub fn key(text: &[u8], phrase: Option<&[u8]>, most_rounds: u32) -> Result<PrivateKeyDer<'static>, String> {
     if text.windows(LOCKED_OF_OLD.len()).any(|part| part == LOCKED_OF_OLD) {
         return Err(
             "it is locked in the old way of OpenSSL; `openssl pkcs8 -topk8` writes one that can be read".to_owned()
@@ -64,7 +65,7 @@ fn key(text: &[u8], phrase: Option<&[u8]>) -> Result<PrivateKeyDer<'static>, Str
         let phrase = phrase.ok_or("it is locked, and there is no pass phrase")?;
         let locked = PrivatePkcs8KeyDer::from_pem_slice(shown.replace(LOCKED, "PRIVATE KEY").as_bytes());
         let locked = locked.map_err(|_| "it is damaged")?;
-        return Ok(PrivatePkcs8KeyDer::from(unlock(locked.secret_pkcs8_der(), phrase)?).into());
+        return Ok(PrivatePkcs8KeyDer::from(unlock(locked.secret_pkcs8_der(), phrase, most_rounds)?).into());
     }
     PrivateKeyDer::from_pem_slice(text).map_err(|_| "there is no private key in it (PEM)".to_owned())
 }

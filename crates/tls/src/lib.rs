@@ -22,6 +22,7 @@ mod choice;
 mod current;
 mod der;
 mod files;
+pub mod hostile;
 mod identity;
 mod reason;
 mod resumption;

@@ -19,18 +19,18 @@ const HMAC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2];
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 const BLOCK: usize = 16;
 /// More rounds would keep the server from starting for minutes.
-const MOST_ROUNDS: u32 = 100_000_000;
+pub const MOST_ROUNDS: u32 = 100_000_000;
 
 const UNKNOWN: &str =
     "it is locked in a way that is not supported; `openssl pkcs8 -topk8 -v2 aes-256-cbc` writes one that is";
 const WRONG: &str = "the pass phrase does not fit";
 
-/// Opens an `EncryptedPrivateKeyInfo`; the answer is PKCS #8.
-pub fn unlock(locked: &[u8], phrase: &[u8]) -> Result<Vec<u8>, &'static str> {
+/// Opens an `EncryptedPrivateKeyInfo` that asks for at most so many rounds; the answer is PKCS #8.
+pub fn unlock(locked: &[u8], phrase: &[u8], most_rounds: u32) -> Result<Vec<u8>, &'static str> {
     let mut locked = Der(locked).sequence().ok_or(UNKNOWN)?;
     let mut scheme = locked.sequence().ok_or(UNKNOWN)?;
     let mut data = locked.expect(OCTETS).ok_or(UNKNOWN)?.to_vec();
-    let (key, iv) = key(&mut scheme, phrase).ok_or(UNKNOWN)?;
+    let (key, iv) = key(&mut scheme, phrase, most_rounds).ok_or(UNKNOWN)?;
     if data.is_empty() || !data.len().is_multiple_of(BLOCK) {
         return Err(UNKNOWN);
     }
@@ -48,7 +48,7 @@ pub fn unlock(locked: &[u8], phrase: &[u8]) -> Result<Vec<u8>, &'static str> {
 }
 
 /// The key that the phrase gives, and the first block to mix in.
-fn key(scheme: &mut Der<'_>, phrase: &[u8]) -> Option<(Vec<u8>, [u8; BLOCK])> {
+fn key(scheme: &mut Der<'_>, phrase: &[u8], most_rounds: u32) -> Option<(Vec<u8>, [u8; BLOCK])> {
     (scheme.expect(OBJECT)? == PBES2).then_some(())?;
     let mut parameters = scheme.sequence()?;
     let mut derivation = parameters.sequence()?;
@@ -78,7 +78,7 @@ fn key(scheme: &mut Der<'_>, phrase: &[u8]) -> Option<(Vec<u8>, [u8; BLOCK])> {
     };
     let iv = cipher.expect(OCTETS)?.try_into().ok()?;
     let mut key = vec![0; len];
-    pbkdf2::derive(function, NonZeroU32::new(rounds).filter(|r| r.get() <= MOST_ROUNDS)?, salt, phrase, &mut key);
+    pbkdf2::derive(function, NonZeroU32::new(rounds).filter(|r| r.get() <= most_rounds)?, salt, phrase, &mut key);
     Some((key, iv))
 }
 
