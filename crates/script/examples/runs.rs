@@ -1,6 +1,6 @@
 //! What scripts cost without the server behind them: nanoseconds of a run, with a host that has its answers ready.
 //!
-//! `cargo run --release -p script --example speed`
+//! `cargo run --release -p script --example runs`
 
 use std::sync::Arc;
 
