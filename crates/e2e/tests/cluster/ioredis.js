@@ -64,11 +64,12 @@ async function several(number) {
     lost += 1;
     say(`lost ${Date.now()} ${tag}: ${values[0]} for ${number}`);
   }
-  const piped = await attempt(() => client.pipeline().incr(`${tag}:n`).rpush(`${tag}:l`, number).lpop(`${tag}:l`).exec());
-  if (piped) {
-    for (const [error] of piped[0]) {
-      if (error) await attempt(() => Promise.reject(error));
-    }
+  const commands = [['incr', `${tag}:n`], ['rpush', `${tag}:l`, number], ['lpop', `${tag}:l`]];
+  const piped = await attempt(() => client.pipeline(commands).exec());
+  for (const [at, [error]] of (piped ? piped[0] : []).entries()) {
+    // While a slot moves, one key may be here and the next not. ioredis repeats no pipeline of which a part has written.
+    const [name, ...words] = commands[at];
+    if (error) await attempt(() => (/^(ASK|MOVED) /.test(error.message) ? client[name](...words) : Promise.reject(error)));
   }
 }
 
