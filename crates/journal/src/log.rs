@@ -436,6 +436,18 @@ mod tests {
     }
 
     #[test]
+    fn what_is_trimmed_counts_while_its_allocation_is_in_use() {
+        let journal = awake(1);
+        for _ in 0..3 {
+            // A reader makes a block of it.
+            let (start, _) = raw(&journal, &[7; 5000]);
+            journal.read(start, 5000).unwrap();
+        }
+        let backlog = journal.backlog().unwrap();
+        assert!(backlog.histlen() < 15_000 && backlog.memory >= block_size(1) as u64, "{backlog:?}");
+    }
+
+    #[test]
     fn a_promoted_replica_continues_its_old_history() {
         let journal = awake(1 << 20);
         raw(&journal, b"shared");

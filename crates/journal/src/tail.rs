@@ -75,6 +75,8 @@ pub(crate) struct Tail {
     open: BytesMut,
     open_start: u64,
     open_ends: Ends,
+    /// How much of the open block's allocation was frozen already.
+    open_frozen: usize,
     start: u64,
     floor: bool,
     dbs: VecDeque<(u64, Option<DbIndex>)>,
@@ -85,6 +87,8 @@ struct Block {
     start: u64,
     bytes: Bytes,
     ends: Ends,
+    /// Bytes of older blocks that stay in memory as long as this one is there, because an allocation is freed whole.
+    keeps: usize,
 }
 
 impl Block {
@@ -129,6 +133,7 @@ impl Tail {
             open: BytesMut::new(),
             open_start: at.0,
             open_ends: Ends::default(),
+            open_frozen: 0,
             start: at.0,
             floor: true,
             dbs: VecDeque::from([(at.0, db)]),
@@ -151,7 +156,7 @@ impl Tail {
             if !self.open.is_empty() {
                 self.freeze();
             }
-            self.open = BytesMut::new();
+            (self.open, self.open_frozen) = (BytesMut::new(), 0);
         }
     }
 
@@ -163,7 +168,8 @@ impl Tail {
     /// Bytes of memory: contents, boundaries, and what the open block has in reserve.
     pub(crate) fn memory(&self) -> u64 {
         let places = size_class(self.blocks.capacity() * size_of::<Block>());
-        self.blocks.iter().map(Block::memory).sum::<u64>() + (places + self.open.capacity()) as u64
+        let kept = self.blocks.front().map_or(self.open_frozen, |first| first.keeps);
+        self.blocks.iter().map(Block::memory).sum::<u64>() + (places + kept + self.open.capacity()) as u64
     }
 
     /// Up to `max` bytes from `from` on.
@@ -244,7 +250,9 @@ impl Tail {
         let bytes = self.open.split().freeze();
         let start = self.open_start;
         self.open_start += bytes.len() as u64;
-        self.blocks.push_back(Block { start, bytes, ends: std::mem::take(&mut self.open_ends) });
+        let keeps = self.open_frozen;
+        self.open_frozen += bytes.len();
+        self.blocks.push_back(Block { start, bytes, ends: std::mem::take(&mut self.open_ends), keeps });
     }
 }
 
@@ -256,7 +264,7 @@ impl Out for Tail {
                 if !self.open.is_empty() {
                     self.freeze();
                 }
-                self.open = BytesMut::with_capacity(self.block_size);
+                (self.open, self.open_frozen) = (BytesMut::with_capacity(self.block_size), 0);
                 continue;
             }
             let (now, later) = bytes.split_at(room.min(bytes.len()));
@@ -269,7 +277,8 @@ impl Out for Tail {
         if !self.open.is_empty() {
             self.freeze();
         }
-        self.blocks.push_back(Block { start: self.open_start, bytes: bytes.clone(), ends: Ends::default() });
+        let (start, keeps) = (self.open_start, self.open_frozen);
+        self.blocks.push_back(Block { start, bytes: bytes.clone(), ends: Ends::default(), keeps });
         self.open_start += bytes.len() as u64;
     }
 }
