@@ -118,9 +118,9 @@ pub(crate) fn counted(server: &Server) -> u64 {
 }
 
 /// What is in use and still no reason to evict a key or to refuse a write, because it goes without that: the stream that is
-/// kept for readers which are behind, beyond the size of the backlog; a copy on its way to
-/// replicas; what only a snapshot under way needs; the room that long requests have left in query buffers; what clients with
-/// copies of keys have yet to hear; and clients that had to make room themselves and are about to go.
+/// kept for readers which are behind, beyond the size of the backlog; a copy on its way to replicas; what only a snapshot under
+/// way needs; the room that long requests have left in query buffers; what clients with copies of keys have yet to hear; and
+/// clients that had to make room themselves and are about to go.
 pub(crate) fn not_counted(server: &Server) -> u64 {
     let stream = server.journal.backlog().map_or(0, |backlog| backlog.memory.saturating_sub(backlog.size));
     let snapshot = server.persistence.saving.lock().current.as_ref().map_or(0, |current| current.spool.kept() as u64);
