@@ -1,13 +1,14 @@
 //! Whatever a browser sends and a server answers, for the trials of the crate `hostile`.
 
+use std::io::Read;
+
 use client::{Address, Value};
 use inspect::Fields;
 use resp::Decoder;
 use resp::value::Limits;
 
 use crate::board::{Board, Reading, Subject};
-use crate::http::Request;
-use crate::{json, view};
+use crate::{http, json, view};
 
 const SUBJECTS: [Subject; 8] = [
     Subject::Nodes,
@@ -20,13 +21,20 @@ const SUBJECTS: [Subject; 8] = [
     Subject::Around,
 ];
 
-/// Reads the bytes as a request, and as what one server says round after round: INFO and an answer to each other question. What the
-/// page gets of it is text without markup.
+/// A request of HTTP, to the console or to the port for metrics. It is the same whether it comes at once or in pieces.
+pub fn request(bytes: &[u8]) {
+    let [whole, in_pieces] = [4096, 61].map(|step| {
+        let mut rest = bytes;
+        http::receive(|chunk| rest.read(&mut chunk[..step])).ok().flatten()
+    });
+    let Some(request) = in_pieces else { return };
+    let _ = (request.header("host"), request.form(), json::unhex(request.parameter("key")));
+    assert_eq!(whole, Some(request));
+}
+
+/// Reads the bytes as what one server says round after round: INFO and an answer to each other question. What the page gets of it is
+/// text without markup.
 pub fn read(bytes: &[u8]) {
-    let text = String::from_utf8_lossy(bytes);
-    if let Some(request) = Request::parse(&text) {
-        let _ = (request.header("host"), request.parameter("key"), json::unhex(request.parameter("key")));
-    }
     let (mut board, address) = (Board::default(), Address::tcp("h", 1));
     board.follow(0, &address);
     let limits = Limits { text: 1 << 16, elements: 1 << 16, ..Limits::default() };

@@ -1,4 +1,4 @@
-//! As much of HTTP as one page needs: a request, an answer, and the connection is over.
+//! As much of HTTP as the console and a server's metrics need: a request, an answer, and the connection is over.
 //!
 //! A few threads answer, one request each at a time. A request has a head and at most a short body; whoever sends more, or takes too
 //! long, is left without an answer.
@@ -18,6 +18,7 @@ const LONGEST_BODY: usize = 256 * 1024;
 /// How long a request may take to come, and an answer to be taken.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// What was asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
     pub method: String,
@@ -53,6 +54,11 @@ impl Request {
         let mut all = self.headers.iter().filter(|(own, _)| own == name);
         let first = all.next();
         all.next().is_none().then_some(first)?.map(|(_, value)| value.as_str())
+    }
+
+    /// Whether a header `Accept` names this type.
+    pub fn accepts(&self, kind: &str) -> bool {
+        self.headers.iter().any(|(name, value)| name == "accept" && value.contains(kind))
     }
 
     /// A parameter of the query; empty when there is none.
@@ -95,6 +101,7 @@ fn decode(text: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
+/// What is answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     pub status: u16,
@@ -116,6 +123,7 @@ impl Response {
             403 => "Forbidden",
             404 => "Not Found",
             405 => "Method Not Allowed",
+            503 => "Service Unavailable",
             _ => "Error",
         };
         let cookie = self.cookie.iter().map(|cookie| format!("Set-Cookie: {cookie}\r\n")).collect::<String>();
@@ -141,15 +149,15 @@ Cross-Origin-Resource-Policy: same-origin\r\n\
 Cross-Origin-Opener-Policy: same-origin\r\n\
 Cache-Control: no-store\r\n";
 
-/// Answers requests as long as the process lives.
-pub fn serve<F>(listener: TcpListener, answer: F) -> io::Result<()>
+/// Answers requests as long as the process lives, on threads that are called `name`.
+pub fn serve<F>(name: &str, listener: TcpListener, answer: F) -> io::Result<()>
 where
     F: Fn(&Request) -> Response + Send + Sync + 'static,
 {
     let shared = Arc::new((listener, answer));
     for _ in 0..THREADS {
         let shared = shared.clone();
-        thread::Builder::new().name("console-page".to_owned()).spawn(move || {
+        thread::Builder::new().name(name.to_owned()).spawn(move || {
             let (listener, answer) = &*shared;
             loop {
                 match listener.accept() {
@@ -166,7 +174,13 @@ where
 
 fn exchange(mut stream: TcpStream, answer: &impl Fn(&Request) -> Response) -> io::Result<()> {
     stream.set_write_timeout(Some(PATIENCE))?;
-    let Some(request) = receive(&mut stream)? else {
+    let until = Instant::now() + PATIENCE;
+    let read = |chunk: &mut [u8]| {
+        let left = until.checked_duration_since(Instant::now()).ok_or(io::ErrorKind::TimedOut)?;
+        stream.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
+        stream.read(chunk)
+    };
+    let Some(request) = receive(read)? else {
         return Response::new(400, "text/plain; charset=utf-8", "This is no request for a page.\n")
             .send(&mut stream, true);
     };
@@ -174,38 +188,41 @@ fn exchange(mut stream: TcpStream, answer: &impl Fn(&Request) -> Response) -> io
 }
 
 /// A request with its body; `None` when what came is none, or too long.
-fn receive(stream: &mut TcpStream) -> io::Result<Option<Request>> {
-    let until = Instant::now() + PATIENCE;
+pub(crate) fn receive(mut read: impl FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<Option<Request>> {
     let (mut bytes, mut chunk) = (Vec::new(), [0; 4096]);
-    let mut more = |bytes: &mut Vec<u8>| -> io::Result<()> {
-        let left = until.saturating_duration_since(Instant::now());
-        stream.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
-        match stream.read(&mut chunk)? {
-            0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            _ if left.is_zero() => Err(io::ErrorKind::TimedOut.into()),
-            count => {
-                bytes.extend_from_slice(&chunk[..count]);
-                Ok(())
-            }
+    let mut more = |bytes: &mut Vec<u8>| match read(&mut chunk)? {
+        0 => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
+        count => {
+            bytes.extend_from_slice(&chunk[..count]);
+            Ok(())
         }
     };
     let end = loop {
-        if let Some(at) = bytes.windows(4).position(|end| end == b"\r\n\r\n") {
-            break at;
+        if let Some(end) = end_of_head(&bytes) {
+            break end;
         }
         if bytes.len() > LONGEST_HEAD {
             return Ok(None);
         }
         more(&mut bytes)?;
     };
-    let Some(mut request) = std::str::from_utf8(&bytes[..end]).ok().and_then(Request::parse) else { return Ok(None) };
+    let Some(mut request) = Request::parse(&String::from_utf8_lossy(&bytes[..end])) else { return Ok(None) };
     let length = request.header("content-length").map_or(Some(0), |text| text.parse().ok());
     let Some(length) = length.filter(|length| *length <= LONGEST_BODY) else { return Ok(None) };
-    while bytes.len() < end + 4 + length {
+    while bytes.len() < end + length {
         more(&mut bytes)?;
     }
-    request.body = bytes[end + 4..end + 4 + length].to_vec();
+    request.body = bytes[end..end + length].to_vec();
     Ok(Some(request))
+}
+
+/// Where the first empty line ends. Probes that are written by hand end their lines without a carriage return.
+fn end_of_head(bytes: &[u8]) -> Option<usize> {
+    (0..bytes.len()).find_map(|at| match bytes[at..] {
+        [b'\n', b'\n', ..] => Some(at + 2),
+        [b'\n', b'\r', b'\n', ..] => Some(at + 3),
+        _ => None,
+    })
 }
 
 #[cfg(test)]
@@ -228,5 +245,16 @@ mod tests {
         );
         assert_eq!(Request::parse("nonsense"), None);
         assert_eq!(Request::parse(""), None);
+    }
+
+    #[test]
+    fn a_body_begins_behind_the_empty_line_however_the_bytes_come() {
+        for (end, step) in [("\r\n", 1), ("\r\n", 4096), ("\n", 1), ("\n", 4096)] {
+            let sent = format!("POST / HTTP/1.1{end}Content-Length: 4{end}{end}a\n\nb and more");
+            let mut rest = sent.as_bytes();
+            let request = receive(|chunk| rest.read(&mut chunk[..step])).unwrap().unwrap();
+            assert_eq!(request.body, b"a\n\nb");
+        }
+        assert_eq!(receive(|chunk| io::repeat(b'x').read(chunk)).unwrap(), None);
     }
 }

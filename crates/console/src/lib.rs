@@ -29,7 +29,7 @@ mod explain;
 mod growth;
 mod heavy;
 pub mod hostile;
-mod http;
+pub mod http;
 mod json;
 mod keys;
 mod link;
@@ -101,7 +101,7 @@ pub fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) 
             response
         }
     };
-    http::serve(listener, answer).map_err(refused)?;
+    http::serve("console-page", listener, answer).map_err(refused)?;
     Ok(address)
 }
 
@@ -111,7 +111,7 @@ pub fn attend(server: Server, listeners: Vec<TcpListener>) -> io::Result<()> {
     let lobby = Arc::new(Lobby::new(server));
     for listener in listeners {
         let lobby = lobby.clone();
-        http::serve(listener, move |request| lobby.answer(request))?;
+        http::serve("console-page", listener, move |request| lobby.answer(request))?;
     }
     Ok(())
 }

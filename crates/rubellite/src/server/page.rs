@@ -6,39 +6,26 @@
 //! | `/healthz` | 200 as long as the process answers |
 //! | `/readyz` | 200 if it serves data: nothing is being loaded, and a replica has its copy; else 503 with the reason |
 //!
-//! A few threads of its own answer, one request each at a time, so that who asks slowly or often holds up no client and no other
-//! asker for long. A request is a line and headers that nobody reads; there are no bodies, and each connection has one request.
+//! Threads of its own answer ([`console::http`]), so that who asks slowly or often holds up no client.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::io;
+use std::net::TcpListener;
 
 use config::Config;
+use console::http::{self, Request, Response};
 use node::control::Role;
 use node::info::metrics;
 use node::server::Server;
 
-/// Threads for each address. Whom they have no time for waits in the kernel's queue.
-const THREADS: usize = 8;
-
-/// The longest request with its headers.
-const LONGEST: usize = 16 * 1024;
-
-/// How long a request and its answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TEXT: &str = "text/plain; charset=utf-8";
+const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Listens, if there is a port for it, and answers as long as the process lives. The error names what could not be had.
 pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
     let network = &config.network;
     for listener in listeners("metrics-port", network.metrics_port, &network.metrics_bind)? {
-        let listener = Arc::new(listener);
-        for _ in 0..THREADS {
-            let listener = listener.clone();
-            let thread = thread::Builder::new().name("page".to_owned());
-            thread.spawn(move || listen(server, &listener)).map_err(|why| format!("metrics-port: {why}"))?;
-        }
+        http::serve("page", listener, |request| page(server, request)).map_err(|why| format!("metrics-port: {why}"))?;
     }
     Ok(())
 }
@@ -53,70 +40,21 @@ pub fn listeners(directive: &str, port: u16, addresses: &[Vec<u8>]) -> Result<Ve
     addresses.iter().filter(|_| port != 0).map(listener).collect()
 }
 
-fn listen(server: &'static Server, listener: &TcpListener) {
-    loop {
-        match listener.accept() {
-            // Who has gone before the end of the answer does not want it.
-            Ok((stream, _)) => drop(answer(server, stream)),
-            // No descriptor is left, which nobody tells us when there is one again.
-            Err(_) => thread::sleep(Duration::from_millis(10)),
-        }
+fn page(server: &Server, request: &Request) -> Response {
+    if !matches!(request.method.as_str(), "GET" | "HEAD") {
+        return Response::new(405, TEXT, "only GET and HEAD\n");
     }
-}
-
-/// One request.
-fn answer(server: &Server, mut stream: TcpStream) -> io::Result<()> {
-    let until = Instant::now() + PATIENCE;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let (mut request, mut chunk) = (Vec::new(), [0; 2048]);
-    while !request.windows(4).any(|end| end == b"\r\n\r\n") && !request.windows(2).any(|end| end == b"\n\n") {
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() || request.len() > LONGEST {
-            return Ok(());
-        }
-        stream.set_read_timeout(Some(left))?;
-        match stream.read(&mut chunk)? {
-            0 => return Ok(()),
-            count => request.extend_from_slice(&chunk[..count]),
-        }
-    }
-    let request = String::from_utf8_lossy(&request);
-    let mut words = request.lines().next().unwrap_or_default().split(' ');
-    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-    let page =
-        page(server, path.split('?').next().unwrap_or_default(), request.contains("application/openmetrics-text"));
-    let (status, kind, body) = match method {
-        "GET" | "HEAD" => page,
-        _ => ("405 Method Not Allowed", TEXT, "only GET and HEAD\n".to_owned()),
-    };
-    let head = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
-        body.len()
-    );
-    stream.write_all(head.as_bytes())?;
-    if method != "HEAD" {
-        stream.write_all(body.as_bytes())?;
-    }
-    Ok(())
-}
-
-const TEXT: &str = "text/plain; charset=utf-8";
-const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
-const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
-/// Status, type and text for a path.
-fn page(server: &Server, path: &str, open: bool) -> (&'static str, &'static str, String) {
-    match path {
+    match request.path.as_str() {
         "/metrics" => {
-            let kind = if open { OPENMETRICS } else { PROMETHEUS };
-            ("200 OK", kind, metrics::page(server, open))
+            let open = request.accepts("application/openmetrics-text");
+            Response::new(200, if open { OPENMETRICS } else { PROMETHEUS }, metrics::page(server, open))
         }
-        "/healthz" => ("200 OK", TEXT, "ok\n".to_owned()),
+        "/healthz" => Response::new(200, TEXT, "ok\n"),
         "/readyz" => match unready(server) {
-            None => ("200 OK", TEXT, "ok\n".to_owned()),
-            Some(why) => ("503 Service Unavailable", TEXT, format!("{why}\n")),
+            None => Response::new(200, TEXT, "ok\n"),
+            Some(why) => Response::new(503, TEXT, format!("{why}\n")),
         },
-        _ => ("404 Not Found", TEXT, "there are /metrics, /healthz and /readyz\n".to_owned()),
+        _ => Response::new(404, TEXT, "there are /metrics, /healthz and /readyz\n"),
     }
 }
 
