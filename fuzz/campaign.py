@@ -45,11 +45,12 @@ INSTRUMENTS = [
 ]
 # Crates that are linked and read none of the bytes, or are not ours. With instruments they take most of the time of a build.
 BYSTANDERS = [
-    *("cli", "engine", "journal", "node", "persistence", "pubsub", "runtime", "session"),
+    *("cli", "engine", "journal", "persistence", "pubsub", "runtime", "session"),
     *("chrono", "crossterm", "itertools", "mio", "nu-ansi-term", "reedline", "rustix", "rustls", "socket2", "tempfile"),
 ]
 # Shares of the time, where they are not 1: more for those whose coverage grows for long.
-SHARES = {"commands": 8, "restored": 3, "sentinel": 3, "lua": 2, "eval": 2, "rdb": 1.5, "regex": 1.5, "restore": 1.5}
+SHARES = {"commands": 8, "server": 8, "restored": 3, "sentinel": 3, "debugger": 2, "lua": 2, "eval": 2}
+SHARES |= dict.fromkeys(["rdb", "regex", "restore"], 1.5)
 SHARES |= dict.fromkeys(["aof_manifest", "aof_scan", "ciphers", "client_hello", "glob", "plaintext", "private_key"], 0.4)
 # An input is a few kilobytes: what takes more than this for it has no bound.
 LIMITS = ["-malloc_limit_mb=256", "-rss_limit_mb=2048", "-timeout=60"]
@@ -124,12 +125,13 @@ def fuzz(target: str) -> Slice:
 
 
 def sow_pages() -> None:
-    """The examples beside the commands show every option in a place where it means something: `commands` begins with them."""
-    (corpus := CORPUS / "commands").mkdir(parents=True, exist_ok=True)
-    for page in (FUZZ.parent / "crates/commands/src").rglob("*.md"):
-        for at, block in enumerate(page.read_bytes().split(b"```")[1::2]):
-            lines = [line[2:] for line in block.splitlines() if line.startswith(b"> ")]
-            (corpus / f"{page.parent.name}-{page.stem}-{at}").write_bytes(b"%d" % (at % 4) + b"\n".join(lines))
+    """The examples beside the commands show every option in a place where it means something: two targets begin with them."""
+    for target, crate in ("commands", "commands"), ("server", "node"):
+        (corpus := CORPUS / target).mkdir(parents=True, exist_ok=True)
+        for page in (FUZZ.parent / "crates" / crate / "src").rglob("*.md"):
+            for at, block in enumerate(page.read_bytes().split(b"```")[1::2]):
+                lines = [line[2:] for line in block.splitlines() if line.startswith(b"> ")]
+                (corpus / f"{page.parent.name}-{page.stem}-{at}").write_bytes(b"%d" % (at % 4) + b"\n".join(lines))
 
 
 def slices() -> list[Slice]:

@@ -14,6 +14,7 @@ mod files;
 mod manager;
 mod scripts;
 mod sentinels;
+mod server;
 mod texts;
 mod wire;
 
@@ -40,8 +41,10 @@ pub const TARGETS: &[Target] = &[
     Target { name: "commands", run: data::commands },
     Target { name: "config_file", run: texts::config_file },
     Target { name: "console", run: console::hostile::read },
+    Target { name: "debugger", run: server::debugger },
     Target { name: "eval", run: scripts::eval },
     Target { name: "glob", run: data::glob },
+    Target { name: "http", run: console::hostile::request },
     Target { name: "hyperloglog", run: data::hyperloglog },
     Target { name: "library", run: scripts::library },
     Target { name: "lua", run: scripts::lua },
@@ -62,6 +65,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "restored", run: data::restored },
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
+    Target { name: "server", run: server::clients },
     Target { name: "vector_filter", run: data::vector_filter },
 ];
 

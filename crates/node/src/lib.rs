@@ -42,6 +42,5 @@ pub mod run;
 pub mod sentinel;
 pub mod server;
 pub mod stats;
-#[cfg(test)]
-mod testing;
+pub mod testing;
 pub mod world;

@@ -1,4 +1,4 @@
-//! A server without a runtime, for tests: a clock that is set, a host that takes notes, and clients that are byte strings.
+//! A server without a runtime, for tests and fuzzers: a clock that is set, a host that takes notes, and clients that are byte strings.
 //!
 //! ```text
 //!   let mut node = Node::start("maxclients 10");
@@ -38,7 +38,7 @@ use crate::world::{Background, Process, Sockets, World};
 
 mod disk;
 
-use disk::MemoryDisk;
+pub use disk::MemoryDisk;
 
 /// Where the configuration file is, in tests that put one there.
 pub const CONFIG_FILE: &str = "redis.conf";
@@ -186,21 +186,21 @@ pub struct Peer {
 }
 
 /// A server and its workers.
-pub struct Node {
+pub struct Node<'s> {
     /// The server.
-    pub server: &'static Server,
+    pub server: &'s Server,
     /// What its host has seen.
     pub notes: Arc<Notes>,
     /// Its files.
     pub disk: MemoryDisk,
     clock: Arc<TestClock>,
-    workers: Vec<Option<Worker<'static>>>,
+    workers: Vec<Option<Worker<'s>>>,
     arrivals: Vec<(Peer, Vec<u8>)>,
     leavers: Vec<Peer>,
     tokens: usize,
 }
 
-impl Node {
+impl Node<'static> {
     /// One thread, one shard. Under `cluster-enabled yes` it is a node that knows no other, and has no bus.
     pub fn start(config: &str) -> Self {
         Self::with_threads(config, 1, 1)
@@ -208,34 +208,50 @@ impl Node {
 
     /// So many threads over so many shards. `config` is the text of a configuration file.
     pub fn with_threads(config: &str, threads: usize, shards: usize) -> Self {
-        let clock = Arc::new(TestClock(AtomicI64::new(START_MS), AtomicI64::new(0)));
-        let (notes, disk) = (Arc::new(Notes::default()), MemoryDisk::default());
-        let with_file = ProcessFacts { config_file: Some(CONFIG_FILE.into()), ..ProcessFacts::default() };
-        let facts = [ProcessFacts::default(), with_file];
-        let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });
-        let world = World { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
-        let loaded = config::load(config.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration");
-        let config: Arc<Config> = Arc::new(loaded.config);
-        let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
-        let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world).expect("a new node"));
-        let mut control = Control::new(config, Arc::new(users));
-        control.cluster = member.as_ref().map(ClusterNode::view);
-        let mut server = Server::new(
-            control,
-            threads,
-            threads + 1,
-            shards,
-            world,
-            Registry::new(Mode::Server),
-            &crate::commands::ALL,
-        );
-        server.cluster = member;
-        let server: &'static Server = Box::leak(Box::new(server));
-        let workers = (0..threads).map(|i| Some(Worker::new(server, i))).collect();
+        let (server, machine) = build(config, threads, shards);
+        Node::on(Box::leak(Box::new(server)), machine)
+    }
+
+    /// The same for the time of `work`; afterwards nothing is left of it.
+    pub fn lend(config: &str, threads: usize, shards: usize, work: impl FnOnce(Node<'_>)) {
+        let (server, machine) = build(config, threads, shards);
+        work(Node::on(&server, machine));
+    }
+}
+
+/// What a server has of a test.
+struct Machine {
+    notes: Arc<Notes>,
+    disk: MemoryDisk,
+    clock: Arc<TestClock>,
+}
+
+fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
+    let clock = Arc::new(TestClock(AtomicI64::new(START_MS), AtomicI64::new(0)));
+    let (notes, disk) = (Arc::new(Notes::default()), MemoryDisk::default());
+    let with_file = ProcessFacts { config_file: Some(CONFIG_FILE.into()), ..ProcessFacts::default() };
+    let facts = [ProcessFacts::default(), with_file];
+    let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });
+    let world = World { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
+    let loaded = config::load(config.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration");
+    let config: Arc<Config> = Arc::new(loaded.config);
+    let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world).expect("a new node"));
+    let mut control = Control::new(config, Arc::new(users));
+    control.cluster = member.as_ref().map(ClusterNode::view);
+    let mut server =
+        Server::new(control, threads, threads + 1, shards, world, Registry::new(Mode::Server), &crate::commands::ALL);
+    server.cluster = member;
+    (server, Machine { notes, disk, clock })
+}
+
+impl<'s> Node<'s> {
+    fn on(server: &'s Server, Machine { notes, disk, clock }: Machine) -> Self {
+        let workers = (0..server.clients.mailboxes.len()).map(|i| Some(Worker::new(server, i))).collect();
         Node { server, notes, disk, clock, workers, arrivals: Vec::new(), leavers: Vec::new(), tokens: 0 }
     }
 
-    fn worker(&mut self, thread: usize) -> &mut Worker<'static> {
+    fn worker(&mut self, thread: usize) -> &mut Worker<'s> {
         self.workers[thread].as_mut().expect("the worker is not at work")
     }
 
@@ -316,19 +332,24 @@ impl Node {
 
     /// What has left the server for a client since the last time.
     pub fn heard(&mut self, who: Peer) -> String {
-        let mut text = Vec::new();
-        while let Some(client) = self.client(who) {
+        self.heard_bytes(who).map_or("(closed)".to_owned(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// The same as it is; `None` when the server has closed the client.
+    pub fn heard_bytes(&mut self, who: Peer) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        loop {
+            let client = self.client(who)?;
             if client.out.is_empty() {
                 self.worker(who.thread).rest(who.token);
-                return String::from_utf8_lossy(&text).into_owned();
+                return Some(bytes);
             }
             let sent = client.out.bytes.copy_from(0);
             self.worker(who.thread).sent(who.token, sent.len());
-            text.extend(sent);
+            bytes.extend(sent);
             self.worker(who.thread).timeout(&mut NoTurn);
             self.settle();
         }
-        "(closed)".to_owned()
     }
 
     /// Ends the turn of one worker: what its commands have for others is to be with them then.
@@ -390,13 +411,13 @@ impl Node {
 }
 
 /// The loop of a worker whose unit runs: what arrives meanwhile reaches it and the others.
-struct TestTurn<'n> {
-    node: &'n mut Node,
+struct TestTurn<'n, 's> {
+    node: &'n mut Node<'s>,
     thread: usize,
 }
 
-impl Turn<'static> for TestTurn<'_> {
-    fn serve(&mut self, worker: &mut Worker<'static>) {
+impl<'s> Turn<'s> for TestTurn<'_, 's> {
+    fn serve(&mut self, worker: &mut Worker<'s>) {
         for who in std::mem::take(&mut self.node.leavers) {
             worker.closed(who.token);
         }

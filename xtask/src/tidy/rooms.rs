@@ -32,6 +32,8 @@ const FLOORS: &[&[&str]] = &[
     &["commands"],
     // What makes it run.
     &["drive"],
+    // What stands for a machine in tests.
+    &["testing"],
 ];
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {

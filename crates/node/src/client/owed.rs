@@ -123,7 +123,7 @@ mod tests {
     const MESSAGE: &str = "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n";
 
     /// Two threads with a client each; one may write to the sockets of the other.
-    fn two(config: &str) -> (Node, Peer, Peer) {
+    fn two(config: &str) -> (Node<'static>, Peer, Peer) {
         let mut node = Node::with_threads(config, 2, 4);
         *node.notes.sent.lock() = Some(BTreeMap::new());
         let (listener, actor) = (node.connect_to(0, "127.0.0.1:1"), node.connect_to(1, "127.0.0.1:2"));

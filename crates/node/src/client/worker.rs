@@ -626,7 +626,7 @@ mod tests {
     use crate::testing::Node;
 
     /// Two threads over an append-only file.
-    fn durable(config: &str) -> Node {
+    fn durable(config: &str) -> Node<'static> {
         let node = Node::with_threads(config, 2, 4);
         node.open_aof(false);
         node

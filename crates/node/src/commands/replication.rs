@@ -448,7 +448,7 @@ mod tests {
         (replica, answer)
     }
 
-    fn awake() -> Node {
+    fn awake() -> Node<'static> {
         let node = Node::start("");
         node.server.journal.wake(ReplId::parse(ID).expect("an id"));
         node

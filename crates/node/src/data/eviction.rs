@@ -341,7 +341,7 @@ mod tests {
     use super::*;
     use crate::testing::{Node, Peer};
 
-    fn short_of_memory(policy: &str) -> (Node, Peer) {
+    fn short_of_memory(policy: &str) -> (Node<'static>, Peer) {
         let mut node = Node::start(&format!("maxmemory 1000\nmaxmemory-policy {policy}"));
         let a = node.connect();
         for n in 0..20 {

@@ -299,7 +299,7 @@ mod tests {
     }
 
     /// A primary with a replica that has nothing yet.
-    fn pair() -> (Node, Peer, Peer) {
+    fn pair() -> (Node<'static>, Peer, Peer) {
         let mut node = Node::start("");
         node.server.journal.wake(ReplId::parse(ID.as_bytes()).expect("an id"));
         let (a, replica) = (node.connect(), node.connect());
