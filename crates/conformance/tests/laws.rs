@@ -545,6 +545,7 @@ const NOT_IN_THE_WORKLOAD: &[(&str, &str)] = &[
     ("FLUSHDB", "leaves nothing to compare"),
     ("SWAPDB", "moves the data from under the other connections"),
     ("MIGRATE", "needs a second server"),
+    ("PFSELFTEST", "touches no key, and takes seconds"),
     ("RESTORE", "needs a payload; tried with every key's DUMP"),
     ("RESTORE-ASKING", "needs a payload"),
 ];

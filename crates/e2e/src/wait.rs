@@ -19,7 +19,8 @@ pub fn until_some<T>(what: impl What, mut attempt: impl FnMut() -> Option<T>) ->
             return value;
         }
         assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain: {}", what.say());
-        std::thread::sleep(Duration::from_millis(5));
+        // What has taken long is in no hurry, and each attempt takes a processor from what is waited for.
+        std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
 }
 

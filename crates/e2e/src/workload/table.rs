@@ -235,7 +235,6 @@ pub const FORMS: &[(Comparison, &str)] = &[
     (Exact, "PFCOUNT {<hll>}"),
     (Exact, "PFMERGE <hll> {<hll>}"),
     (Exact, "PFDEBUG (DECODE|ENCODING|TODENSE) <hll>"),
-    (Exact, "PFSELFTEST"),
     // Places.
     (Exact, "GEOADD <places> [NX|XX] [CH] {<longitude> <latitude> <member>}"),
     (Exact, "GEOPOS <places> {<member>}"),
