@@ -55,9 +55,10 @@ use crate::{clock, dial};
 pub const READ_SIZE: usize = 16 * 1024;
 /// A buffer with less room than this is grown before a read.
 const LEAST_ROOM: usize = 4 * 1024;
-/// How much of a big argument is asked for at once, unless the buffer holds more already. A peer that announces half a
-/// gigabyte has to send it before memory is set aside for it.
+/// The first room for a big argument. A peer that announces half a gigabyte is not believed before it has sent some of it.
 const BIG_STEP: usize = 1024 * 1024;
+/// It is believed for so many times what it has sent.
+const BIG_TRUST: usize = 16;
 /// Room behind a big argument for short ones that may follow it (`EX 10`).
 const BEHIND_BIG: usize = 256;
 /// How much a turn reads from one connection.
@@ -627,12 +628,13 @@ fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
     let free = input.capacity() - input.len();
     let room = if want > 0 {
         // Nothing but the argument, so that its buffer can become the value.
-        let room = want.min(input.len().max(BIG_STEP));
-        if free < room {
+        let room = want.min(BIG_STEP.max(input.len() * BIG_TRUST));
+        // Growing may move all that has come: it is done once the end is believed, and before that only when it must be.
+        if free < room && (room == want || free < READ_SIZE) {
             input.reserve_exact(room + BEHIND_BIG);
             crate::alloc::populate(&mut input.spare_capacity_mut()[..room.min(BIG_STEP)]);
         }
-        room
+        want.min(input.capacity() - input.len())
     } else {
         // A long argument that is there is not moved for the few bytes behind it.
         let least = if input.len() > READ_SIZE { 1 } else { LEAST_ROOM };

@@ -297,6 +297,22 @@ fn a_big_argument_is_not_believed_before_it_comes() {
 }
 
 #[test]
+fn a_big_argument_gets_its_room_in_few_steps() {
+    const LEN: usize = 4 << 20;
+    let mut bench = Bench::new();
+    let mut client = bench.client();
+    let mut capacities = Vec::new();
+    while bench.only().input.len() < LEN {
+        bench.lines.want = LEN - bench.only().input.len();
+        client.write_all(&[b'x'; 64 << 10]).unwrap();
+        bench.turn();
+        capacities.push(bench.only().input.capacity());
+    }
+    capacities.dedup();
+    assert!(capacities.len() == 2 && capacities[1] < LEN + READ_SIZE, "{capacities:?}");
+}
+
+#[test]
 fn what_was_sent_before_the_end_is_answered() {
     let mut bench = Bench::new();
     let mut client = bench.client();
