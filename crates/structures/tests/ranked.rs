@@ -170,6 +170,10 @@ impl World {
         let order: Vec<(&[u8], f64)> = self.order.iter().map(|(score, bytes)| (&bytes[..], *score as f64)).collect();
         assert!(self.set.iter().eq(order.iter().copied()));
         assert!(self.set.iter().rev().eq(order.iter().rev().copied()));
+        let middle = order.len() / 3..order.len() - order.len() / 5;
+        let mut at_one_go = Vec::new();
+        self.set.range(middle.clone()).for_each(|element| at_one_go.push(element));
+        assert_eq!(at_one_go, order[middle]);
         for (rank, (bytes, score)) in order.iter().enumerate() {
             assert_eq!((self.set.rank(bytes), self.set.score(bytes)), (Some(rank), Some(*score)));
         }

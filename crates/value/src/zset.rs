@@ -531,6 +531,17 @@ impl<'a> Iterator for Elements<'a> {
             Walk::Table(elements) => elements.next().map(|(member, score)| (Item::Bytes(member), score)),
         }
     }
+
+    #[inline]
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
+        if let Walk::Table(elements) = self.walk {
+            return elements.fold(sum, |sum, (member, score)| f(sum, (Item::Bytes(member), score)));
+        }
+        for element in self.by_ref() {
+            sum = f(sum, element);
+        }
+        sum
+    }
 }
 
 impl DoubleEndedIterator for Elements<'_> {

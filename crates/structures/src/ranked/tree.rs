@@ -338,6 +338,25 @@ impl<'a> Iterator for Elements<'a> {
         self.ranks.size_hint()
     }
 
+    /// A leaf at a time, and a member is asked for a few steps before its turn.
+    #[inline]
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
+        const AHEAD: usize = 16;
+        while !self.ranks.is_empty() {
+            let (leaf, first) = self.tree.seek(self.ranks.start);
+            let end = leaf.len().min(first + self.ranks.len());
+            (first..end.min(first + AHEAD)).for_each(|at| leaf.member(at).prefetch());
+            for at in first..end {
+                if at + AHEAD < end {
+                    leaf.member(at + AHEAD).prefetch();
+                }
+                sum = f(sum, element(leaf, at));
+            }
+            self.ranks.start += end - first;
+        }
+        sum
+    }
+
     /// O(log n).
     fn nth(&mut self, n: usize) -> Option<Self::Item> {
         self.front = None;
