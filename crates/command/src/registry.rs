@@ -104,9 +104,12 @@ impl Registry {
     pub fn new(mode: Mode) -> Self {
         let rows: Vec<&'static Row> = table::rows().collect();
         assert!(rows.len() * 4 <= SLOTS, "the table of names must stay sparse");
-        let id_of = |name: &str| rows.iter().position(|row| row.fullname == name);
-        let parents: Vec<u16> =
-            rows.iter().map(|row| row.parent().and_then(id_of).map_or(TOP, |id| id as u16)).collect();
+        let parent_of = |(at, row): (usize, &&Row)| {
+            let Some(name) = row.parent() else { return TOP };
+            let parent = rows[..at].iter().rposition(|row| row.fullname == name);
+            parent.expect("a container stands before its subcommands") as u16
+        };
+        let parents: Vec<u16> = rows.iter().enumerate().map(parent_of).collect();
         let names = rows.iter().map(|row| mode.knows(row).then(|| row.name().as_bytes().into())).collect();
         let known = (0..rows.len()).filter(|&id| mode.knows(rows[id])).map(|id| RowId(id as u16));
         let mut by_fullname: Box<[RowId]> = known.collect();

@@ -26,6 +26,9 @@ mod testing;
 mod vector_set;
 mod zset;
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use command::binding::{Binding, Class};
 use resp::args::Args;
 
@@ -51,7 +54,9 @@ pub const TABLE: &[&[Binding]] = &[
 
 /// The handler of a command, by its full name.
 pub fn find(name: &str) -> Option<&'static Binding> {
-    TABLE.iter().flat_map(|list| list.iter()).find(|b| b.name == name)
+    static BY_NAME: LazyLock<BTreeMap<&str, &Binding>> =
+        LazyLock::new(|| TABLE.iter().flat_map(|list| list.iter()).map(|binding| (binding.name, binding)).collect());
+    BY_NAME.get(name).copied()
 }
 
 /// What a command with these arguments locks: [`Class::Patterns`] is decided here.

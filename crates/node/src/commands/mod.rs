@@ -3,6 +3,9 @@
 //! A control handler answers into its client's output, or gives an error; what it wants propagated it logs with
 //! [`Executor::log`](crate::run::Executor::log). It runs behind the gate, and alone when its class is World.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 pub use crate::run::call::{Call, Commands, ControlBinding, ControlHandler, Done, free, keys, world};
 
 pub mod acl;
@@ -62,7 +65,9 @@ pub const ALL: Commands = Commands { find, is_harmless: debug::is_harmless };
 
 /// The binding of a command, by its full name.
 pub fn find(name: &str) -> Option<&'static ControlBinding> {
-    TABLE.iter().flat_map(|list| list.iter()).find(|b| b.name == name)
+    static BY_NAME: LazyLock<BTreeMap<&str, &ControlBinding>> =
+        LazyLock::new(|| TABLE.iter().flat_map(|list| list.iter()).map(|binding| (binding.name, binding)).collect());
+    BY_NAME.get(name).copied()
 }
 
 #[cfg(test)]
