@@ -31,6 +31,7 @@
 
 mod crowd;
 mod inbox;
+mod transfer;
 mod waker;
 
 use std::collections::VecDeque;
@@ -48,19 +49,12 @@ pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use waker::Waker;
 
 use self::crowd::Crowd;
+use self::transfer::{fill, send};
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
 use crate::{clock, dial};
 
 /// The size of a lent buffer, and of the room that a connection's own buffer grows by.
 pub const READ_SIZE: usize = 16 * 1024;
-/// A buffer with less room than this is grown before a read.
-const LEAST_ROOM: usize = 4 * 1024;
-/// The first room for a big argument. A peer that announces half a gigabyte is not believed before it has sent some of it.
-const BIG_STEP: usize = 1024 * 1024;
-/// It is believed for so many times what it has sent.
-const BIG_TRUST: usize = 16;
-/// Room behind a big argument for short ones that may follow it (`EX 10`).
-const BEHIND_BIG: usize = 256;
 /// How much a turn reads from one connection.
 const TURN_LIMIT: usize = 256 * 1024;
 /// The same while it sends a big argument, which costs nothing but copying.
@@ -620,72 +614,6 @@ impl Reenter for Core {
 
     fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
-    }
-}
-
-/// Reads once into `input`, and notes what the read has told about the connection.
-fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
-    let free = input.capacity() - input.len();
-    let room = if want > 0 {
-        // Nothing but the argument, so that its buffer can become the value.
-        let room = want.min(BIG_STEP.max(input.len() * BIG_TRUST));
-        // Growing may move all that has come: it is done once the end is believed, and before that only when it must be.
-        if free < room && (room == want || free < READ_SIZE) {
-            input.reserve_exact(room + BEHIND_BIG);
-            crate::alloc::populate(&mut input.spare_capacity_mut()[..room.min(BIG_STEP)]);
-        }
-        want.min(input.capacity() - input.len())
-    } else {
-        // A long argument that is there is not moved for the few bytes behind it.
-        let least = if input.len() > READ_SIZE { 1 } else { LEAST_ROOM };
-        if free < least {
-            input.reserve(READ_SIZE);
-        }
-        input.capacity() - input.len()
-    };
-    match conn.stream.receive(input, room) {
-        Ok(0) => {
-            conn.eof = true;
-            conn.readable = false;
-            0
-        }
-        Ok(n) => {
-            // A read that has emptied the socket: its next bytes are announced again. The end of the stream is not, if it was
-            // announced before.
-            if conn.stream.is_emptied(n, room) && !conn.hung_up {
-                conn.readable = false;
-            }
-            n
-        }
-        Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-            conn.readable = false;
-            0
-        }
-        Err(e) => {
-            conn.broken = Some(e.kind());
-            0
-        }
-    }
-}
-
-fn send(stream: &mut Stream, slices: &[IoSlice<'_>], full: &mut bool, broken: &mut Option<io::ErrorKind>) -> usize {
-    if *full || broken.is_some() || slices.is_empty() {
-        return 0;
-    }
-    let total: usize = slices.iter().take(MAX_SLICES).map(|s| s.len()).sum();
-    match stream.send(slices) {
-        Ok(n) => {
-            *full = n < total || stream.has_unsent();
-            n
-        }
-        Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-            *full = true;
-            0
-        }
-        Err(e) => {
-            *broken = Some(e.kind());
-            0
-        }
     }
 }
 

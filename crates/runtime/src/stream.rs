@@ -190,6 +190,17 @@ impl Stream {
     }
 }
 
+/// The `len` bytes behind the first `skip`.
+pub(crate) fn part<'a>(slices: &'a [IoSlice<'_>], mut skip: usize, mut len: usize) -> Vec<IoSlice<'a>> {
+    let cut = |slice: &'a IoSlice<'_>| {
+        let from = skip.min(slice.len());
+        let bytes = &slice[from..slice.len().min(from + len)];
+        (skip, len) = (skip - from, len - bytes.len());
+        (!bytes.is_empty()).then(|| IoSlice::new(bytes))
+    };
+    slices.iter().filter_map(cut).collect()
+}
+
 impl Source for Stream {
     fn register(&mut self, registry: &Registry, token: Token, interest: Interest) -> io::Result<()> {
         self.source().register(registry, token, interest)

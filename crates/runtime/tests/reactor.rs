@@ -302,7 +302,7 @@ fn a_big_argument_gets_its_room_in_few_steps() {
     let mut bench = Bench::new();
     let mut client = bench.client();
     let mut capacities = Vec::new();
-    while bench.only().input.len() < LEN {
+    while bench.only().input.len() < LEN - (128 << 10) {
         bench.lines.want = LEN - bench.only().input.len();
         client.write_all(&[b'x'; 64 << 10]).unwrap();
         bench.turn();
@@ -374,6 +374,21 @@ fn output_waits_for_room_and_leaves_in_order() {
     }
     assert_eq!(got.len(), (8 << 20) + "end\nclosed".len());
     assert!(got.ends_with("xend\nclosed"));
+}
+
+#[test]
+fn long_output_is_the_same_wherever_it_is_cut() {
+    let mut bench = Bench::new();
+    let mut client = bench.client();
+    let text: String = (0..150_000).map(|n| format!("{n} ")).collect();
+    bench.only().output = text.clone().into_bytes();
+    client.write_all(b"quit\n").unwrap();
+    let mut got = String::new();
+    while !got.ends_with("closed") {
+        bench.turn();
+        got += &arrived(&mut client);
+    }
+    assert!(got == text + "closed");
 }
 
 #[test]

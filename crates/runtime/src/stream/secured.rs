@@ -182,14 +182,7 @@ impl Secured {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(sent),
                 Err(error) => return Err(error),
             }
-            let mut skipped = sent;
-            let rest = slices.iter().filter_map(|slice| {
-                let skip = skipped.min(slice.len());
-                skipped -= skip;
-                (skip < slice.len()).then(|| IoSlice::new(&slice[skip..]))
-            });
-            let rest: Vec<IoSlice<'_>> = rest.collect();
-            match self.session.put(&rest)? {
+            match self.session.put(&super::part(slices, sent, total - sent))? {
                 0 => return Ok(sent),
                 more => sent += more,
             }

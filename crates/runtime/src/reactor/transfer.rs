@@ -1,0 +1,87 @@
+//! How much is asked of a socket and given to it at once, and what a connection learns from the answer.
+
+use std::io::{self, IoSlice};
+
+use super::{Conn, MAX_SLICES, READ_SIZE, Stream};
+use crate::stream::part;
+
+/// A buffer with less room than this is grown before a read.
+const LEAST_ROOM: usize = 4 * 1024;
+/// The first room for a big argument. A peer that announces half a gigabyte is not believed before it has sent some of it.
+const BIG_STEP: usize = 1024 * 1024;
+/// It is believed for so many times what it has sent.
+const BIG_TRUST: usize = 16;
+/// Room behind a big argument for short ones that may follow it (`EX 10`).
+const BEHIND_BIG: usize = 256;
+/// The most that one call gives to a socket. The kernel hears no acknowledgement during a call: with longer ones the peer waits while
+/// we copy, and we wait while it reads.
+const SEND_STEP: usize = 192 * 1024;
+
+/// Reads once into `input`, and notes what the read has told about the connection.
+pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
+    let free = input.capacity() - input.len();
+    let room = if want > 0 {
+        // Nothing but the argument, so that its buffer can become the value.
+        let room = want.min(BIG_STEP.max(input.len() * BIG_TRUST));
+        // Growing may move all that has come: it is done once the end is believed, and before that only when it must be.
+        if free < room && (room == want || free < READ_SIZE) {
+            input.reserve_exact(room + BEHIND_BIG);
+            crate::alloc::populate(&mut input.spare_capacity_mut()[..room.min(BIG_STEP)]);
+        }
+        want.min(input.capacity() - input.len())
+    } else {
+        // A long argument that is there is not moved for the few bytes behind it.
+        let least = if input.len() > READ_SIZE { 1 } else { LEAST_ROOM };
+        if free < least {
+            input.reserve(READ_SIZE);
+        }
+        input.capacity() - input.len()
+    };
+    match conn.stream.receive(input, room) {
+        Ok(0) => {
+            conn.eof = true;
+            conn.readable = false;
+            0
+        }
+        Ok(n) => {
+            // A read that has emptied the socket: its next bytes are announced again. The end of the stream is not, if it was
+            // announced before.
+            if conn.stream.is_emptied(n, room) && !conn.hung_up {
+                conn.readable = false;
+            }
+            n
+        }
+        Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
+            conn.readable = false;
+            0
+        }
+        Err(e) => {
+            conn.broken = Some(e.kind());
+            0
+        }
+    }
+}
+
+/// Writes until all has left or the socket is full, and answers how much that was.
+pub(super) fn send(
+    stream: &mut Stream,
+    slices: &[IoSlice<'_>],
+    full: &mut bool,
+    broken: &mut Option<io::ErrorKind>,
+) -> usize {
+    let slices = &slices[..slices.len().min(MAX_SLICES)];
+    let total: usize = slices.iter().map(|slice| slice.len()).sum();
+    let mut sent = 0;
+    while sent < total && !*full && broken.is_none() {
+        let len = (total - sent).min(SEND_STEP);
+        match if len == total { stream.send(slices) } else { stream.send(&part(slices, sent, len)) } {
+            Ok(n) => {
+                *full = n < len || stream.has_unsent();
+                sent += n;
+            }
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => *full = true,
+            Err(e) => *broken = Some(e.kind()),
+        }
+    }
+    sent
+}
