@@ -383,7 +383,7 @@ pub fn keep_count(bytes: &mut [u8], count: u64) {
 /// Estimates the count from all registers.
 pub fn count(bytes: &[u8]) -> Result<u64, Corrupt> {
     if is_dense(bytes) {
-        return Ok(estimate(&histogram(dense_eights(bytes))));
+        return Ok(count_registers(&*registers(bytes)?));
     }
     let mut how_many = [0u32; 64];
     how_many[0] = REGISTERS as u32;
@@ -396,16 +396,50 @@ pub fn count(bytes: &[u8]) -> Result<u64, Corrupt> {
 
 /// The same of registers that were merged.
 pub fn count_registers(registers: &Registers) -> u64 {
-    estimate(&histogram(registers.as_chunks().0.iter().copied()))
+    estimate(&histogram(registers))
 }
 
-/// How many registers have which value. Neighbours are often equal: counted apart, one need not wait for the other.
-fn histogram(eights: impl Iterator<Item = [u8; 8]>) -> [u32; 64] {
+/// How many registers have which value.
+fn histogram(registers: &Registers) -> [u32; 64] {
+    #[cfg(all(target_arch = "x86_64", not(miri)))]
+    if is_x86_feature_detected!("avx2") {
+        // SAFETY: the processor has these instructions.
+        return unsafe { histogram_wide(registers) };
+    }
+    histogram_plain(registers)
+}
+
+/// Neighbours are often equal: counted apart, one need not wait for the other.
+fn histogram_plain(registers: &Registers) -> [u32; 64] {
     let mut apart = [[0u32; 64]; 8];
-    for eight in eights {
+    for eight in registers.as_chunks::<8>().0 {
         apart.iter_mut().zip(eight).for_each(|(how_many, value)| how_many[usize::from(value & 63)] += 1);
     }
     std::array::from_fn(|value| apart.iter().map(|how_many| how_many[value]).sum())
+}
+
+/// A thousand registers have some fifteen values, and 32 are asked for one of them at a time.
+#[cfg(all(target_arch = "x86_64", not(miri)))]
+#[target_feature(enable = "avx2")]
+fn histogram_wide(registers: &Registers) -> [u32; 64] {
+    use std::arch::x86_64::*;
+    let mut how_many = [0; 64];
+    for some in registers.as_chunks::<1024>().0 {
+        let least = some.iter().fold(u8::MAX, |least, value| least.min(*value));
+        let most = some.iter().fold(0, |most, value| most.max(*value));
+        for wanted in least..=most {
+            let mut columns = _mm256_setzero_si256();
+            for row in some.as_chunks::<32>().0 {
+                // SAFETY: the array has 32 bytes.
+                let row = unsafe { _mm256_loadu_si256(row.as_ptr().cast()) };
+                columns = _mm256_sub_epi8(columns, _mm256_cmpeq_epi8(row, _mm256_set1_epi8(wanted.cast_signed())));
+            }
+            let sums = _mm256_sad_epu8(columns, _mm256_setzero_si256());
+            let sums = _mm_add_epi64(_mm256_castsi256_si128(sums), _mm256_extracti128_si256::<1>(sums));
+            how_many[usize::from(wanted & 63)] += (_mm_cvtsi128_si64(sums) + _mm_extract_epi64::<1>(sums)) as u32;
+        }
+    }
+    how_many
 }
 
 /// Otmar Ertl's estimator (arXiv:1702.01284), from how many registers have which value.
@@ -540,6 +574,11 @@ mod tests {
             merge(&noise, &mut merged);
             assert!(merged.into_iter().eq(one_by_one.clone().map(|value| value.max(20))));
         }
+        let mut all = [0; REGISTERS];
+        merge_plain(&noise, &mut all);
+        let counted: [u32; 64] =
+            std::array::from_fn(|value| all.iter().filter(|other| usize::from(**other) == value).count() as u32);
+        assert_eq!([histogram(&all), histogram_plain(&all)], [counted; 2]);
         for eight in noise.as_chunks().0.iter().chain([&[63; 8], &[255; 8]]) {
             let lens = (0..8).map(|at| run_at(eight, at).filter(|run| run.size == 1).map(|run| run.len));
             assert_eq!(registers_of_eight(eight), lens.sum(), "{eight:?}");
