@@ -104,6 +104,7 @@ pub(crate) fn are_equal(a: &[u8], b: &[u8]) -> bool {
 }
 
 impl PartialEq for Item<'_> {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (*self, *other) {
             (Self::Int(a), Self::Int(b)) => a == b,

@@ -34,6 +34,7 @@
 //! A [`Pos`] is good until the next change before it; a stale one gives a wrong element or a panic, nothing worse.
 
 mod entry;
+mod search;
 mod writer;
 
 use self::entry::{Encoded, back_len, decode, decode_back, entry_len, has_long_back};
@@ -568,6 +569,7 @@ impl<'a> Iterator for Iter<'a> {
 }
 
 impl DoubleEndedIterator for Iter<'_> {
+    #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
         if self.front >= self.back {
             return None;

@@ -30,6 +30,7 @@ mod cursor;
 mod node;
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub use self::cursor::Cursor;
@@ -423,6 +424,18 @@ impl Quicklist {
         }
         self.settle(first, options);
         count
+    }
+
+    /// Shows for each element that equals `needle` how many stand before it, or behind it if `reverse`. No node is opened that
+    /// begins beyond `most` elements. O(n).
+    pub fn search(&self, needle: &[u8], most: usize, reverse: bool, mut found: impl FnMut(usize) -> ControlFlow<()>) {
+        let (mut nodes, mut before) = (self.nodes.iter(), 0);
+        while before < most
+            && let Some(node) = if reverse { nodes.next_back() } else { nodes.next() }
+            && node.search(needle, reverse, &mut |passed| found(before + passed)).is_continue()
+        {
+            before += node.count();
+        }
     }
 
     /// Removes the first `most` elements that equal `needle`, or the last ones if `reverse`; answers how many. O(n).

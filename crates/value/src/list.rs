@@ -13,6 +13,8 @@
 //! Indices are from the front; [`List::resolve`] turns the wire's negative ones. Costs are those of
 //! [`structures::quicklist`]; a clone of a quicklist shares its nodes, which is how a snapshot keeps a long list.
 
+use std::ops::ControlFlow;
+
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::listpack::{self, Listpack};
 pub use structures::quicklist::End;
@@ -225,18 +227,32 @@ impl List {
                 true
             }
             DualMut::Big(list) => {
-                let pivot = Item::Bytes(pivot).canonical();
-                let mut cursor = list.cursor(0, false);
-                let mut index = 0;
-                while let Some(item) = cursor.next_item() {
-                    if item == pivot {
-                        list.insert(index + usize::from(after), element, limits.list());
-                        return true;
-                    }
-                    index += 1;
-                }
-                false
+                let mut first = None;
+                list.search(pivot, usize::MAX, false, |index| {
+                    first = Some(index);
+                    ControlFlow::Break(())
+                });
+                let Some(index) = first else { return false };
+                list.insert(index + usize::from(after), element, limits.list());
+                true
             }
+        }
+    }
+
+    /// Shows the index of each element that equals `needle` among the first `most`, or backwards among the last ones if `reverse`. O(n).
+    pub fn search(&self, needle: &[u8], most: usize, reverse: bool, mut found: impl FnMut(usize) -> ControlFlow<()>) {
+        let len = self.len();
+        let mut show = |passed| {
+            if passed >= most {
+                return ControlFlow::Break(());
+            }
+            found(if reverse { len - 1 - passed } else { passed })
+        };
+        match self.repr.get() {
+            DualRef::Small(pack) => {
+                let _ = pack.search(needle, reverse, |passed, _| show(passed));
+            }
+            DualRef::Big(list) => list.search(needle, most, reverse, show),
         }
     }
 
@@ -244,20 +260,9 @@ impl List {
     pub fn remove_equal(&mut self, needle: &[u8], most: usize, reverse: bool, limits: &Limits) -> usize {
         match self.repr.get_mut() {
             DualMut::Small(pack) => {
-                let needle = Item::Bytes(needle).canonical();
-                let mut places = Vec::new();
-                let mut entries = pack.iter();
-                while let Some((pos, item)) = entries.next_entry() {
-                    if item == needle {
-                        places.push(pos);
-                        if !reverse && places.len() == most {
-                            break;
-                        }
-                    }
-                }
-                let skipped = if reverse { places.len().saturating_sub(most) } else { 0 };
-                pack.remove_many(&places[skipped..]);
-                places.len() - skipped
+                let places = pack.places_of(needle, most, reverse);
+                pack.remove_many(&places);
+                places.len()
             }
             DualMut::Big(list) => {
                 let removed = list.remove_equal(needle, most, reverse, limits.list());
@@ -472,6 +477,10 @@ mod tests {
                     Step::RemoveEqual(e, most, reverse) => {
                         let mut places: Vec<usize> = (0..model.len()).filter(|i| model[*i] == e).collect();
                         if reverse { places.reverse(); }
+                        let mut seen = Vec::new();
+                        list.search(&e, 12, reverse, |at| { seen.push(at); ControlFlow::Continue(()) });
+                        let is_near = |at: &&usize| if reverse { model.len() - **at <= 12 } else { **at < 12 };
+                        prop_assert!(seen.iter().eq(places.iter().filter(is_near)));
                         places.truncate(most);
                         prop_assert_eq!(list.remove_equal(&e, most, reverse, &limits), places.len());
                         places.sort_unstable();

@@ -3,11 +3,13 @@
 //! RANK says which of several matches is the first to count, from the back if it is negative; COUNT asks for an array of
 //! so many (0: of all); MAXLEN ends the search after so many elements. Indices always count from the front.
 
+use std::ops::ControlFlow;
+
 use command::context::{Context, Done};
 use resp::args::Args;
 use resp::error::{self, Error};
 use structures::number;
-use value::{Item, List};
+use value::List;
 
 use crate::options::{integer, is};
 
@@ -51,31 +53,22 @@ impl Search {
 
     /// Shows the index of every match that counts to `found`.
     fn run(&self, list: &List, element: &[u8], mut found: impl FnMut(usize)) {
-        let len = list.len();
-        let most = if self.most == 0 { len } else { self.most.min(len) };
+        let most = if self.most == 0 { usize::MAX } else { self.most };
         let mut wanted = match self.count {
             None => 1,
             Some(0) => usize::MAX,
             Some(count) => count,
         };
-        let element = Item::Bytes(element).canonical();
         let mut skip = self.skip;
-        let mut walk = list.iter_from(if self.reverse { len - 1 } else { 0 }, self.reverse);
-        for step in 0..most {
-            let Some(item) = walk.next_item() else { break };
-            if item != element {
-                continue;
-            }
+        list.search(element, most, self.reverse, |index| {
             if skip > 0 {
                 skip -= 1;
-                continue;
+                return ControlFlow::Continue(());
             }
-            found(if self.reverse { len - 1 - step } else { step });
+            found(index);
             wanted -= 1;
-            if wanted == 0 {
-                break;
-            }
-        }
+            if wanted == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
     }
 }
 

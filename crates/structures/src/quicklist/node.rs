@@ -1,8 +1,9 @@
 //! One node of a quicklist: a listpack, one large element, or either of them compressed.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use super::{Buffer, Item, Listpack, Options};
+use super::{Buffer, Listpack, Options};
 use crate::lzf;
 
 /// Bodies shorter than this are not compressed.
@@ -157,6 +158,25 @@ impl Node {
         *count -= removed as u32;
     }
 
+    /// Shows for each element that equals `needle` how many stand before it, or behind it if `reverse`.
+    pub(super) fn search(
+        &self,
+        needle: &[u8],
+        reverse: bool,
+        found: &mut dyn FnMut(usize) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        match self {
+            Self::Packed { pack, .. } => pack.search(needle, reverse, |passed, _| found(passed)),
+            Self::Plain(bytes) if bytes.as_bytes() == needle => found(0),
+            Self::Plain(_) => ControlFlow::Continue(()),
+            Self::Lzf { .. } => {
+                let mut open = self.clone();
+                open.decompress();
+                open.search(needle, reverse, found)
+            }
+        }
+    }
+
     /// Removes up to `most` elements that equal `needle`, perhaps all, from the end if `reverse`; answers how many.
     pub(super) fn remove_equal(&mut self, needle: &[u8], most: usize, reverse: bool) -> usize {
         self.decompress();
@@ -171,21 +191,9 @@ impl Node {
             Self::Packed { count, pack } => (count, pack),
             Self::Lzf { .. } => unreachable!("the node was decompressed"),
         };
-        let needle = Item::Bytes(needle).canonical();
-        let mut places = Vec::new();
-        let mut entries = pack.iter();
-        while let Some((pos, item)) = entries.next_entry() {
-            if item == needle {
-                places.push(pos);
-                if !reverse && places.len() == most {
-                    break;
-                }
-            }
-        }
-        let skipped = if reverse { places.len().saturating_sub(most) } else { 0 };
-        let places = &places[skipped..];
+        let places = pack.places_of(needle, most, reverse);
         if !places.is_empty() {
-            Arc::make_mut(pack).remove_many(places);
+            Arc::make_mut(pack).remove_many(&places);
             *count -= places.len() as u32;
         }
         places.len()
