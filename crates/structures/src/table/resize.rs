@@ -289,7 +289,7 @@ impl<E: Thin> Table<E> {
     fn each_hash(&self, at: usize, needed: u32, mut f: impl FnMut(u64, Word) -> bool) -> bool {
         let segment = self.segments[at];
         let prefix = self.prefix(at);
-        let known = segment.depth() + segment.bits();
+        let (known, fraction) = (segment.depth() + segment.bits(), segment.fractions());
         // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
         let bucket = |index: usize| unsafe { segment.bucket(index) };
         let fetch = |index: usize| {
@@ -311,7 +311,7 @@ impl<E: Thin> Table<E> {
                     unsafe { peek::<E>(word) }.hash()
                 } else {
                     let home = segment.home_of(index, word.code());
-                    prefix | segment.fraction(home, bucket(index).tag(slot)) << (64 - known)
+                    prefix | fraction(home, bucket(index).tag(slot)) << (64 - known)
                 };
                 if !f(hash, word) {
                     return false;

@@ -131,6 +131,7 @@ pub struct Iter<'a, E: Thin> {
 impl<'a, E: Thin> Iterator for Iter<'a, E> {
     type Item = Found<'a, E>;
 
+    #[inline]
     fn next(&mut self) -> Option<Found<'a, E>> {
         while let Some(&segment) = self.table.segments.get(self.at) {
             // SAFETY: a segment of the directory is alive, and the table is borrowed for `'a`.

@@ -111,14 +111,15 @@ impl Segment {
     /// The first fraction whose home is `home`; for `home == n` the end of the segment.
     #[inline]
     pub(super) fn first_fraction(self, home: usize) -> u64 {
-        ((home as u64) << self.bits()).div_ceil(self.buckets() as u64)
+        ((home as u32) << self.bits()).div_ceil(self.buckets() as u32).into()
     }
 
-    /// The fraction of an entry, from its home and its tag.
+    /// What tells the fraction of an entry from its home and its tag. It divides once for each bucket, not for each entry.
     #[inline]
-    pub(super) fn fraction(self, home: usize, tag: u8) -> u64 {
-        let first = self.first_fraction(home);
-        first + u64::from(tag.wrapping_sub(first as u8))
+    pub(super) fn fractions(self) -> impl Fn(usize, u8) -> u64 {
+        let mut firsts = [0u16; LARGEST];
+        (0..self.buckets()).for_each(|home| firsts[home] = self.first_fraction(home) as u16);
+        move |home, tag| u64::from(firsts[home]) + u64::from(tag.wrapping_sub(firsts[home] as u8))
     }
 
     #[inline]
@@ -247,9 +248,15 @@ impl Segment {
         let roots = len;
         while next < len {
             let index = usize::from(queue[next].index);
+            // Entries of one bucket with the same code have the same places: one of them stands for all.
+            let mut slots = [None; PLACES];
             for slot in 0..SLOTS {
                 // SAFETY: queued indexes are places, below the number of buckets, and full; nothing is borrowed mutably here.
-                let other_home = self.home_of(index, unsafe { self.bucket(index) }.word(slot).code());
+                slots[unsafe { self.bucket(index) }.word(slot).code()] = Some(slot);
+            }
+            for (own_code, slot) in slots.into_iter().enumerate() {
+                let Some(slot) = slot else { continue };
+                let other_home = self.home_of(index, own_code);
                 for code in 0..PLACES {
                     let target = self.place(other_home, code);
                     if seen >> target & 1 == 1 {
@@ -354,13 +361,13 @@ mod tests {
     fn homes_are_in_hash_order_and_fractions_come_back() {
         for n in SIZES {
             let segment = Segment::new(n.into(), 3, 0);
-            let mut previous = 0;
+            let (mut previous, fraction_of) = (0, segment.fractions());
             for fraction in 0..1u64 << segment.bits() {
                 let hash = 0b101 << 61 | fraction << (61 - segment.bits());
                 let (home, tag) = segment.home(hash);
                 assert!(home == previous || home == previous + 1);
                 assert!((segment.first_fraction(home)..segment.first_fraction(home + 1)).contains(&fraction));
-                assert_eq!(segment.fraction(home, tag), fraction);
+                assert_eq!(fraction_of(home, tag), fraction);
                 previous = home;
             }
             assert_eq!(previous + 1, n.into());
