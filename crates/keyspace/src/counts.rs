@@ -55,9 +55,9 @@ struct Count {
 }
 
 /// The numbers of one shard.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub struct Counts {
-    near: Box<[Count]>,
+    near: [Count; NEAR],
     far: Mutex<BTreeMap<u16, Tally>>,
 }
 
@@ -115,6 +115,7 @@ impl Counts {
 }
 
 /// The numbers of one shard, and which of them are out of date.
+#[derive(Default)]
 pub(crate) struct Counter {
     shared: Arc<Counts>,
     /// One bit for each near database.
@@ -123,11 +124,6 @@ pub(crate) struct Counter {
 }
 
 impl Counter {
-    pub(crate) fn new(databases: usize) -> Self {
-        let near = (0..databases.min(NEAR)).map(|_| Count::default()).collect();
-        Counter { shared: Arc::new(Counts { near, far: Mutex::default() }), near: 0, far: SmallVec::new() }
-    }
-
     pub(crate) fn share(&self) -> Arc<Counts> {
         self.shared.clone()
     }

@@ -43,7 +43,7 @@ impl Shard {
             watched: Watched::default(),
             kept: Kept::default(),
             last_offset: 0,
-            counts: Counter::new(databases),
+            counts: Counter::default(),
             sinks: [None, None],
             bigs: VecDeque::new(),
             noted: Vec::new(),
