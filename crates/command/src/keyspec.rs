@@ -331,12 +331,12 @@ impl Row {
         }
     }
 
-    /// The index of the only key, for commands that always have one at index 1.
+    /// The only key of a request, where that is seen at a glance: of a GET, or of a DEL that names no more.
     #[inline]
-    pub const fn only_key(&self) -> Option<(usize, KeyFlags)> {
+    pub fn only_key<'a>(&self, args: Args<'a>) -> Option<&'a [u8]> {
         match self.plan {
-            Plan::First(flags) => Some((1, flags)),
-            Plan::Rule(KeyRule::Set) => Some((1, KeyFlags::RW)),
+            Plan::First(_) | Plan::Rule(KeyRule::Set) => args.get(1),
+            Plan::Range { first: 1, last: -1, .. } if args.len() == 2 => args.get(1),
             _ => None,
         }
     }
@@ -391,6 +391,9 @@ mod tests {
         let registry = Registry::new(Mode::Server);
         let Lookup::Found(id) = registry.lookup(&args) else { panic!("{request}: no such command") };
         let keys = registry.row(id).keys_of(&args)?;
+        if let Some(only) = registry.row(id).only_key(args) {
+            assert!(keys.iter().map(|key| args.at(key.index as usize)).eq([only]), "{request}");
+        }
         let shown = keys.iter().map(|key| {
             let flags: Vec<_> = key.flags.names().collect();
             format!("{}[{}]", words[key.index as usize], flags.join(" "))
@@ -403,6 +406,7 @@ mod tests {
         let cases = [
             ("get key", "key[RO access]"),
             ("ping", ""),
+            ("del k1", "k1[RM delete]"),
             ("set k1 v1", "k1[OW update]"),
             ("set k1 v1 ex 10 get", "k1[RW access update]"),
             ("mset k1 v1 k2 v2", "k1[OW update] k2[OW update]"),

@@ -228,14 +228,10 @@ impl Executor<'_> {
 
 /// Adds the hashes of a command's keys.
 fn add_keys(map: ShardMap, row: &Row, args: Args<'_>, hashes: &mut Vec<u64>) {
-    match row.only_key() {
-        Some((index, _)) if index < args.len() => hashes.push(map.key(args.at(index)).hash),
-        Some(_) => {}
-        None => {
-            if let Ok(keys) = &row.keys_of(&args) {
-                hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
-            }
-        }
+    if let Some(key) = row.only_key(args) {
+        hashes.push(map.key(key).hash);
+    } else if let Ok(keys) = &row.keys_of(&args) {
+        hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
     }
 }
 

@@ -43,10 +43,10 @@ impl Executor<'_> {
     #[inline(always)]
     pub(crate) fn plan(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
         let map = self.server.engine.map;
-        let only = match (class, row.only_key()) {
+        let only = match (class, row.only_key(args)) {
             (Class::World | Class::Free, _) => return Shards::new(),
             _ if map.shards() == 1 => ShardId(0),
-            (Class::Keys, Some((index, _))) if index < args.len() => map.of_key(args.at(index)),
+            (Class::Keys, Some(key)) => map.of_key(key),
             _ => return self.plan_several(row, class, args),
         };
         Shards::from_buf_and_len([only; 8], 1)

@@ -240,7 +240,7 @@ impl<'s> Executor<'s> {
         let sink = self.sink(control);
         // A command that ends its unit needs all shards of it, for those who wait.
         let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys;
-        let key = row.only_key().filter(|_| is_part).and_then(|(index, _)| args.get(index));
+        let key = row.only_key(args).filter(|_| is_part);
         let mut space = self.lease.space_for(client.db, key);
         prepare(&mut space, control, env, client, writes);
         if purpose.is_one_command() {
