@@ -48,7 +48,9 @@ THROUGHPUT: dict[str, tuple[int, str]] = {
 MEMORY: dict[str, str] = {
     "string 16 B": "SET k:{i} " + "v" * 16,
     "string 16 B ttl": "SET k:{i} " + "v" * 16 + " EX 100000",
+    "string 64 B": "SET k:{i} " + "v" * 64,
     "string 100 B": "SET k:{i} " + "v" * 100,
+    "string 300 B": "SET k:{i} " + "v" * 300,
     "hash 10 fields": "HSET h:{j} f{f} value{i}",
     "hash 1000 fields": "HSET h:{m} f{i} value{i}",
     "hash 1000 with times": "HSETEX h:{m} EX {r} FIELDS 1 f{i} value{i}",
