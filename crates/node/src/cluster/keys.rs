@@ -246,7 +246,7 @@ mod tests {
     use crate::testing::{Node, args};
 
     /// Everything of a server, held.
-    fn executor(node: &Node) -> Executor<'static> {
+    fn executor(node: &Node<'static>) -> Executor<'static> {
         let mut executor = Executor::new(node.server, 1);
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
