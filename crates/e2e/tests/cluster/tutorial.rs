@@ -44,11 +44,17 @@ impl Desk {
         Desk { home, first: ports::claim_row(NODES), children: HashMap::new() }
     }
 
-    /// The tutorial's text, with the ports of this test.
+    /// The tutorial's text, with the ports of this test. A port is a whole word: the id of a node may hold the same digits.
     fn text(&self, published: &str) -> String {
-        (0..NODES).fold(published.to_owned(), |text, at| {
-            text.replace(&(FIRST + at).to_string(), &(self.first + at).to_string())
-        })
+        let parts = |letter: char| !letter.is_ascii_alphanumeric();
+        let ours = |piece: &str| {
+            let word = piece.trim_end_matches(parts);
+            match word.parse().ok().filter(|port| (FIRST..FIRST + NODES).contains(port)) {
+                Some(port) => format!("{}{}", self.port(port), &piece[word.len()..]),
+                None => piece.to_owned(),
+            }
+        };
+        published.split_inclusive(parts).map(ours).collect()
     }
 
     /// A line for a shell in one of the folders.
@@ -247,6 +253,13 @@ fn the_tutorial_from_six_folders_to_the_last_removal() {
     let checked = checker.stop();
     eprintln!("{checked:?}");
     assert!(checked.replicated > checked.writes / 2, "{checked:?}");
+}
+
+#[test]
+fn only_ports_become_ports() {
+    let desk = Desk::new();
+    let wanted = format!("h:{} a7003f 17001 7008 {}", desk.port(7003), desk.port(7000));
+    assert_eq!(desk.text("h:7003 a7003f 17001 7008 7000"), wanted);
 }
 
 /// "Create a Redis Cluster".
