@@ -73,6 +73,6 @@ mod tests {
     fn nobody_looks_up() {
         assert!(floor("world") < floor("server") && floor("run") < floor("commands"));
         assert_eq!(floor("run"), floor("client"));
-        assert_eq!(floor("testing"), None);
+        assert_eq!(floor("nowhere"), None);
     }
 }
