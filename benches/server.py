@@ -126,22 +126,24 @@ def longest_wait(server: Server, work: Callable[[], None], *words: Word) -> floa
     worst, over = [0.0], threading.Event()
     request = wire(*words)
 
-    def ask() -> None:
-        with server.connect() as line:
-            while not over.is_set():
-                began = time.perf_counter()
-                line.sendall(request)
-                line.recv(1 << 16)
-                worst[0] = max(worst[0], time.perf_counter() - began)
-                time.sleep(0.001)
+    def ask(line: socket.socket) -> None:
+        # Once at least: work that is short is over before this thread has begun.
+        while True:
+            began = time.perf_counter()
+            line.sendall(request)
+            line.recv(1 << 16)
+            worst[0] = max(worst[0], time.perf_counter() - began)
+            if over.wait(0.001):
+                return
 
-    client = threading.Thread(target=ask)
-    client.start()
-    try:
-        work()
-    finally:
-        over.set()
-        client.join()
+    with server.connect() as line:
+        client = threading.Thread(target=ask, args=(line,))
+        client.start()
+        try:
+            work()
+        finally:
+            over.set()
+            client.join()
     return worst[0]
 
 
