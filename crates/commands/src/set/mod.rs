@@ -75,23 +75,17 @@ fn sift<'s>(set: &'s Set, others: &[&Set], test: impl Fn(u64, &[u8]) -> bool, mu
         members.all(|member| !member.with_bytes(holds) || f(member));
         return;
     }
-    let (mut some, mut hashes) = ([Item::Int(0); TOGETHER], [0; TOGETHER]);
     loop {
-        let mut count = 0;
-        for member in members.by_ref().take(TOGETHER) {
-            some[count] = member;
-            count += 1;
-        }
-        if looks {
-            hashes.iter_mut().zip(&some[..count]).for_each(|(place, member)| *place = member.with_bytes(hash));
-        }
-        others.iter().for_each(|set| set.fetch(&hashes[..count]));
-        for (&member, &hash) in some[..count].iter().zip(&hashes) {
+        let some: SmallVec<[Item<'s>; TOGETHER]> = members.by_ref().take(TOGETHER).collect();
+        let hashes: SmallVec<[u64; TOGETHER]> =
+            some.iter().map(|member| if looks { member.with_bytes(hash) } else { 0 }).collect();
+        others.iter().for_each(|set| set.fetch(&hashes));
+        for (&member, &hash) in some.iter().zip(&hashes) {
             if member.with_bytes(|bytes| test(hash, bytes)) && !f(member) {
                 return;
             }
         }
-        if count < TOGETHER {
+        if some.len() < TOGETHER {
             return;
         }
     }
