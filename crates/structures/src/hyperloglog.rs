@@ -383,7 +383,9 @@ pub fn keep_count(bytes: &mut [u8], count: u64) {
 /// Estimates the count from all registers.
 pub fn count(bytes: &[u8]) -> Result<u64, Corrupt> {
     if is_dense(bytes) {
-        return Ok(count_registers(&*registers(bytes)?));
+        let mut all = [0; REGISTERS];
+        merge_dense(bytes, &mut all);
+        return Ok(count_registers(&all));
     }
     let mut how_many = [0u32; 64];
     how_many[0] = REGISTERS as u32;
