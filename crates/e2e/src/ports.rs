@@ -5,7 +5,8 @@
 //! process, and where counting starts depends on the process, so that test programs that run at the same time
 //! rarely look at the same port.
 
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
 use std::sync::{Mutex, MutexGuard};
 
 /// Each with the port of its cluster bus, 10000 higher, below 32768, where Linux starts to lend; and no bus among the ports.
@@ -37,6 +38,16 @@ pub fn claim_row(length: u16) -> u16 {
     first
 }
 
+/// Whether no one listens on a port.
+pub fn is_free(port: u16) -> bool {
+    TcpListener::bind(("127.0.0.1", port)).map(release).is_ok()
+}
+
+/// Stops listening, now. Closing is not enough: a process that another test is starting has a copy of every socket until its `exec`.
+pub fn release(listener: TcpListener) {
+    TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both).expect("a socket that listens");
+}
+
 fn count() -> MutexGuard<'static, u32> {
     NEXT.lock().expect("whoever counts does not panic before the range is empty")
 }
@@ -47,9 +58,25 @@ fn next(count: &mut u32) -> u16 {
         let port = RANGE.start + start.wrapping_add(*count) % (RANGE.end - RANGE.start);
         *count = count.wrapping_add(1);
         let port = u16::try_from(port).expect("the range ends below 65536");
-        if [port, port + BUS].iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()) {
+        if [port, port + BUS].into_iter().all(is_free) {
             return port;
         }
     }
     panic!("no port of {RANGE:?} is free");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_is_released_though_its_socket_has_a_copy() {
+        let port = claim();
+        let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
+        let _inherited = listener.try_clone().unwrap();
+        assert!(!is_free(port));
+        release(listener);
+        assert!(TcpStream::connect(("127.0.0.1", port)).is_err());
+        assert!(is_free(port));
+    }
 }

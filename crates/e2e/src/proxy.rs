@@ -66,7 +66,10 @@ impl Proxy {
         let state: Arc<Mutex<State>> = Arc::default();
         let target = self.target;
         let shared = state.clone();
-        let acceptor = std::thread::spawn(move || accept(&listener, target, &shared));
+        let acceptor = std::thread::spawn(move || {
+            accept(&listener, target, &shared);
+            ports::release(listener);
+        });
         self.link = Some(Link { state, acceptor });
     }
 }

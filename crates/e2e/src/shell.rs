@@ -1,6 +1,7 @@
 //! A `redis-cli` that stays open, as a person's shell would: lines go in, what it prints is waited for.
 
 use crate::log::Log;
+use crate::wait;
 use std::io::Write;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
@@ -43,7 +44,10 @@ impl Shell {
     /// Closes the input and waits for the end; returns everything that was printed.
     pub fn close(mut self) -> (String, ExitStatus) {
         self.end_input();
-        let status = self.child.wait().expect("a child of ours");
+        let Shell { child, output } = &mut self;
+        let what = || format!("the end of a shell that has printed: {}", output.text());
+        let status = wait::until_some(what, || child.try_wait().expect("a child of ours"));
+        self.output.wait_for_end();
         (self.output.text(), status)
     }
 }

@@ -1,6 +1,5 @@
 //! What becomes of a cluster whose nodes move, stand still, or end with an heir; and of keys whose slot is taken by hearsay.
 
-use std::net::TcpListener;
 use std::process::Command;
 
 use e2e::{Output, Program, Server, wait};
@@ -43,7 +42,7 @@ fn nodes_whose_bus_ports_have_all_changed_find_each_other_through_a_seed() {
     let names: Vec<String> = nodes.iter().map(|server| server.run("CLUSTER MYID").text()).collect();
     nodes.iter_mut().for_each(Server::kill);
     // Below the ports that the system lends, above those of other tests.
-    let mut free = (32_100..40_000u16).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let mut free = (32_100..40_000u16).filter(|port| e2e::ports::is_free(*port));
     let buses: Vec<u16> = nodes.iter().map(|_| free.next().expect("a free port")).collect();
     let seed = format!("127.0.0.1:{}@{}", nodes[1].port(), buses[1]);
     for (server, bus) in nodes.iter_mut().zip(&buses) {

@@ -319,7 +319,7 @@ fn prometheus_is_told_where_each_node_serves_metrics() {
     let taken = std::net::TcpListener::bind(("127.0.0.1", first + 1)).expect("a free port");
     let refused = up();
     assert!(refused.stderr.contains("choose others with --metrics-port") && !topology.path().exists(), "{refused:?}");
-    drop(taken);
+    ports::release(taken);
     let output = up();
     assert!(output.stdout.contains("prometheus --config.file '"), "{output:?}");
     let targets = std::fs::read_to_string(topology.path().join("monitoring/targets.yml")).expect("the targets");

@@ -78,7 +78,7 @@ async function run() {
   process.stdin.on('end', () => { over = true; });
   process.stdin.resume();
   for (let number = 1; !over; number += 1) {
-    const key = `js:${number % KEYS}`;
+    const key = `js:${PORT}:${number % KEYS}`;
     if (await read(key)) await write(key, number);
     if (number % 20 === 0) await several(number);
     if (number === KEYS) say('under way');

@@ -59,6 +59,10 @@ fn a_peers_nodes_give_way_to_ours() {
     let moved = manage_by(&peer, &[&["reshard", &address(&ours[2])], &how[..]].concat());
     assert!(moved.status.success(), "{}{}", moved.stdout, moved.stderr);
     wait_for_agreement(&all);
+    // The applications are given a node that stays. A node that has left knows no slots; ioredis, when it happens to ask such a
+    // one, goes back to the address that it began with, and waits there for ever.
+    load.stop(&failovers);
+    let load = Load::start(ours[0].port());
     // The others leave, and are switched off.
     let ids: Vec<String> = theirs.iter().map(id).collect();
     for id in &ids {

@@ -93,7 +93,7 @@ def run():
     number = 0
     while not over.is_set():
         number += 1
-        key = f"py:{number % KEYS}"
+        key = f"py:{PORT}:{number % KEYS}"
         if checker.read(key):
             checker.write(key, number)
         if number % 20 == 0:
