@@ -28,6 +28,7 @@ mod files;
 mod groups;
 mod harness;
 mod load;
+mod long_values;
 mod manager;
 mod manual;
 mod memory;

@@ -22,6 +22,8 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ops::Range;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -279,16 +281,34 @@ pub fn version() -> String {
     text.split('-').next().unwrap_or_default().to_owned()
 }
 
+/// The whole pages of some memory.
+pub(crate) fn whole_pages<T>(memory: &[T]) -> Range<usize> {
+    const { assert!(size_of::<T>() == 1) };
+    let start = memory.as_ptr().align_offset(page()).min(memory.len());
+    start..start + (memory.len() - start) / page() * page()
+}
+
+/// The size of a page.
+pub(crate) fn page() -> usize {
+    // SAFETY: takes no pointers.
+    static PAGE: LazyLock<usize> = LazyLock::new(|| unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.max(1) as usize);
+    *PAGE
+}
+
 /// Has the pages of memory that is about to be filled brought in at once, which costs less than a fault for each.
 pub fn populate(room: &mut [std::mem::MaybeUninit<u8>]) {
-    /// No page is larger.
-    const STEP: usize = 64 * 1024;
-    let skip = room.as_ptr().align_offset(STEP).min(room.len());
-    let pages = &mut room[skip..];
+    let whole = whole_pages(room);
+    let pages = &mut room[whole];
     #[cfg(target_os = "linux")]
-    if pages.len() >= 2 * STEP {
-        // SAFETY: the advice changes no byte. A system that does not know it has its faults as usual.
-        unsafe { libc::madvise(pages.as_mut_ptr().cast(), pages.len(), libc::MADV_POPULATE_WRITE) };
+    if pages.len() >= 128 * 1024 {
+        // Memory that was in use a moment ago has its pages, and going through them would cost a tenth of filling them.
+        let (last, mut state) = (pages.len() - page(), 0);
+        // SAFETY: one byte is written for one page.
+        unsafe { libc::mincore(pages[last..].as_mut_ptr().cast(), page(), &raw mut state) };
+        if state & 1 == 0 {
+            // SAFETY: the advice changes no byte. A system that does not know it has its faults as usual.
+            unsafe { libc::madvise(pages.as_mut_ptr().cast(), pages.len(), libc::MADV_POPULATE_WRITE) };
+        }
     }
 }
 
@@ -348,9 +368,7 @@ pub fn resident_of_process() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm")
         .ok()
         .and_then(|text| text.split_ascii_whitespace().nth(1)?.parse::<u64>().ok());
-    // SAFETY: takes no pointers.
-    let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) }.max(0) as u64;
-    pages.unwrap_or(0) * page
+    pages.unwrap_or(0) * page() as u64
 }
 
 fn read<T: Default>(name: &CStr) -> T {

@@ -31,6 +31,8 @@
 
 mod crowd;
 mod inbox;
+mod loan;
+mod low_water;
 mod transfer;
 mod waker;
 
@@ -49,6 +51,8 @@ pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use waker::Waker;
 
 use self::crowd::Crowd;
+use self::loan::Lender;
+use self::low_water::Mark;
 use self::transfer::{fill, send};
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
 use crate::{clock, dial};
@@ -227,6 +231,8 @@ struct Core {
     /// A long argument or a long reply is under way. Who sleeps meanwhile finds more of it at once.
     streams: bool,
     crowd: Crowd,
+    lender: Lender,
+    low_water: Option<Mark>,
 }
 
 const NOBODY: usize = usize::MAX;
@@ -250,6 +256,8 @@ impl Reactor {
             patience: 1,
             streams: false,
             crowd: Crowd::new(Instant::now()),
+            lender: Lender::default(),
+            low_water: None,
         };
         Ok(Reactor { core, events: Events::with_capacity(512) })
     }
@@ -305,6 +313,10 @@ impl Core {
     /// Polls, without waiting when there is something to do already, and marks what is ready.
     fn wait(&mut self, events: &mut Events, deadline: Option<i64>, gathering: Duration) -> io::Result<()> {
         let mut timeout = deadline.map(|at| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64));
+        if self.low_water.is_some() {
+            self.mind_mark();
+            timeout = Some(timeout.map_or(low_water::LONGEST, |timeout| timeout.min(low_water::LONGEST)));
+        }
         if !self.ready.is_empty() || !self.flush.is_empty() || self.waker.is_called() {
             timeout = Some(Duration::ZERO);
         }
@@ -406,6 +418,7 @@ impl Core {
     }
 
     fn remove(&mut self, token: usize) {
+        self.lower_mark(token);
         // Closing the descriptor takes it out of the poll as well.
         if let Some(conn) = self.conns[token].take() {
             if conn.dealt {
@@ -422,6 +435,7 @@ impl Core {
         C: Connections + ?Sized,
         F: Fn(&mut C, usize, &mut Core),
     {
+        self.lower_mark(token);
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         conn.queued = false;
         self.crowd.serve(&mut conn.served);
@@ -464,7 +478,8 @@ impl Core {
             self.running = outer;
         }
         if let Some(Some(conn)) = self.conns.get_mut(token) {
-            self.streams |= handler.want(token) > 0;
+            let want = handler.want(token);
+            self.streams |= want > 0;
             if conn.eof || conn.broken.is_some() {
                 self.flush.push(token);
             }
@@ -474,6 +489,7 @@ impl Core {
                     self.buffers.push(std::mem::take(input));
                 }
             }
+            self.raise_mark(token, read, want);
         }
     }
 
@@ -515,9 +531,8 @@ impl Core {
             }
         }
         if !conn.full && conn.broken.is_none() {
-            let Conn { stream, full, broken, .. } = conn;
-            all_out = handler.output(token, &mut |slices| send(stream, slices, full, broken));
-            all_out &= !*full && broken.is_none();
+            all_out = handler.output(token, &mut |slices| send(conn, &mut self.lender, slices));
+            all_out &= !conn.full && conn.broken.is_none();
         }
         self.streams |= conn.full;
         if let Some(why) = conn.broken {

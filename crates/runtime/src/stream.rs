@@ -32,6 +32,11 @@ const SEND_FLAGS: libc::c_int = libc::MSG_NOSIGNAL;
 #[cfg(not(target_os = "linux"))]
 const SEND_FLAGS: libc::c_int = 0;
 
+#[cfg(target_os = "linux")]
+const MORE_FOLLOWS: libc::c_int = libc::MSG_MORE;
+#[cfg(not(target_os = "linux"))]
+const MORE_FOLLOWS: libc::c_int = 0;
+
 /// The most slices that one call takes (`IOV_MAX` on every platform we know).
 pub const MAX_SLICES: usize = 1024;
 
@@ -270,6 +275,11 @@ fn receive_from(fd: RawFd, buf: &mut Vec<u8>, room: usize) -> io::Result<usize> 
 /// is open, that nobody else writes to it meanwhile, and that it does not speak TLS.
 pub fn send_to(fd: RawFd, slices: &[IoSlice<'_>]) -> io::Result<usize> {
     send_with(fd, slices, SEND_FLAGS)
+}
+
+/// The same of bytes that are to wait for those that are sent next.
+pub(crate) fn send_first(fd: RawFd, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    send_with(fd, slices, SEND_FLAGS | MORE_FOLLOWS)
 }
 
 fn send_with(fd: RawFd, slices: &[IoSlice<'_>], flags: libc::c_int) -> io::Result<usize> {

@@ -191,6 +191,12 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
+impl AsMut<[u8]> for Buffer {
+    fn as_mut(&mut self) -> &mut [u8] {
+        self.as_bytes_mut()
+    }
+}
+
 impl Clone for Buffer {
     fn clone(&self) -> Self {
         Self::from_bytes(self.as_bytes())

@@ -16,6 +16,7 @@
 //! - [`pace`]: how who drops something huge lets others run.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
+//! - [`sealed`]: long strings that never change, and may be sent without a copy.
 //! - [`vector`]: products of vectors, the same to the last bit on every machine.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
@@ -43,6 +44,7 @@ pub mod packed;
 pub mod quicklist;
 pub mod ranked;
 pub mod runs;
+pub mod sealed;
 mod shortest;
 pub mod table;
 pub mod vector;

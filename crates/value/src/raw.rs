@@ -12,6 +12,7 @@
 use bytes::Bytes;
 use structures::buffer::Buffer;
 use structures::packed::size_class;
+use structures::sealed;
 
 /// A string from this length on is shared when it is made.
 pub const SHARED_MIN: usize = 16 * 1024;
@@ -45,7 +46,7 @@ impl RawString {
         if bytes.len() < SHARED_MIN {
             Self(Storage::Own(Buffer::from_bytes(bytes)))
         } else {
-            Self::from_shared(Bytes::copy_from_slice(bytes))
+            Self::from_shared(sealed::share(bytes.to_vec()))
         }
     }
 
@@ -54,7 +55,7 @@ impl RawString {
         if bytes.len() < SHARED_MIN {
             Self::from_bytes(&bytes)
         } else {
-            Self::from_shared(bytes.into_boxed_slice().into())
+            Self::from_shared(sealed::share(bytes.into_boxed_slice()))
         }
     }
 
@@ -78,7 +79,7 @@ impl RawString {
             && buffer.len() >= SHARED_MIN
         {
             buffer.shrink_to_fit();
-            *self = Self::from_shared(Bytes::from_owner(std::mem::take(buffer)));
+            *self = Self::from_shared(sealed::share(std::mem::take(buffer)));
         }
     }
 

@@ -158,7 +158,7 @@ impl Ahead {
         let longest = ranges[request.args.clone()].iter().map(|range| range.len as usize).max()?;
         is_nearly_all(longest, input.capacity()).then(|| {
             let rest = input.split_off(request.bytes.end);
-            Bytes::from(std::mem::replace(input, rest))
+            structures::sealed::share(std::mem::replace(input, rest))
         })
     }
 

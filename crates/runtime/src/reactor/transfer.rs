@@ -1,9 +1,11 @@
 //! How much is asked of a socket and given to it at once, and what a connection learns from the answer.
 
 use std::io::{self, IoSlice};
+use std::os::fd::AsRawFd;
 
+use super::loan::{self, Lender};
 use super::{Conn, MAX_SLICES, READ_SIZE, Stream};
-use crate::stream::part;
+use crate::stream::{part, send_first};
 
 /// A buffer with less room than this is grown before a read.
 const LEAST_ROOM: usize = 4 * 1024;
@@ -11,7 +13,8 @@ const LEAST_ROOM: usize = 4 * 1024;
 const BIG_STEP: usize = 1024 * 1024;
 /// It is believed for so many times what it has sent.
 const BIG_TRUST: usize = 16;
-/// Room behind a big argument for short ones that may follow it (`EX 10`).
+/// Room behind a big argument for short ones that may follow it (`EX 10`), and for the head of the next request: if that has a big
+/// argument too, little of it has to be moved.
 const BEHIND_BIG: usize = 256;
 /// The most that one call gives to a socket. The kernel hears no acknowledgement during a call: with longer ones the peer waits while
 /// we copy, and we wait while it reads.
@@ -21,14 +24,14 @@ const SEND_STEP: usize = 192 * 1024;
 pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
     let free = input.capacity() - input.len();
     let room = if want > 0 {
-        // Nothing but the argument, so that its buffer can become the value.
+        // Little but the argument, so that its buffer can become the value.
         let room = want.min(BIG_STEP.max(input.len() * BIG_TRUST));
         // Growing may move all that has come: it is done once the end is believed, and before that only when it must be.
         if free < room && (room == want || free < READ_SIZE) {
             input.reserve_exact(room + BEHIND_BIG);
             crate::alloc::populate(&mut input.spare_capacity_mut()[..room.min(BIG_STEP)]);
         }
-        want.min(input.capacity() - input.len())
+        (want + BEHIND_BIG).min(input.capacity() - input.len())
     } else {
         // A long argument that is there is not moved for the few bytes behind it.
         let least = if input.len() > READ_SIZE { 1 } else { LEAST_ROOM };
@@ -63,25 +66,60 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
 }
 
 /// Writes until all has left or the socket is full, and answers how much that was.
-pub(super) fn send(
-    stream: &mut Stream,
-    slices: &[IoSlice<'_>],
-    full: &mut bool,
-    broken: &mut Option<io::ErrorKind>,
-) -> usize {
+pub(super) fn send(conn: &mut Conn, lender: &mut Lender, slices: &[IoSlice<'_>]) -> usize {
     let slices = &slices[..slices.len().min(MAX_SLICES)];
     let total: usize = slices.iter().map(|slice| slice.len()).sum();
+    let may_lend = total >= loan::LEAST && !matches!(conn.stream, Stream::Tls(_));
     let mut sent = 0;
-    while sent < total && !*full && broken.is_none() {
+    while sent < total && conn.has_room() {
         let len = (total - sent).min(SEND_STEP);
-        match if len == total { stream.send(slices) } else { stream.send(&part(slices, sent, len)) } {
-            Ok(n) => {
-                *full = n < len || stream.has_unsent();
-                sent += n;
-            }
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => *full = true,
-            Err(e) => *broken = Some(e.kind()),
+        let loan = may_lend.then(|| first_long(slices, sent, len)).flatten().and_then(|(before, long)| {
+            lender.pages(long, long.len().min(len - before)).map(|pages| (before + pages.edge, pages))
+        });
+        let Some((before, pages)) = loan else {
+            let result =
+                if len == total { conn.stream.send(slices) } else { conn.stream.send(&part(slices, sent, len)) };
+            sent += conn.note_sent(result, len);
+            continue;
+        };
+        let socket = conn.stream.as_raw_fd();
+        if before > 0 {
+            sent += conn.note_sent(send_first(socket, &part(slices, sent, before)), before);
+        }
+        if conn.has_room() {
+            let (n, result) = lender.send(socket, &pages, total - sent);
+            sent += n;
+            conn.note_sent(result.map(|()| n), n);
         }
     }
     sent
+}
+
+/// The first slice that begins in the `len` bytes behind the first `skip` and may be worth a loan, and how many of them stand before it.
+fn first_long<'a>(slices: &'a [IoSlice<'_>], mut skip: usize, len: usize) -> Option<(usize, &'a [u8])> {
+    let mut before = 0;
+    for slice in slices {
+        let rest = slice.get(skip..).unwrap_or_default();
+        if rest.len() >= loan::LEAST {
+            return (before < len).then_some((before, rest));
+        }
+        (before, skip) = (before + rest.len(), skip.saturating_sub(slice.len()));
+    }
+    None
+}
+
+impl Conn {
+    fn has_room(&self) -> bool {
+        !self.full && self.broken.is_none()
+    }
+
+    /// Notes what a write of `len` bytes has told about the connection, and answers how many have left.
+    fn note_sent(&mut self, result: io::Result<usize>, len: usize) -> usize {
+        match &result {
+            Ok(n) => self.full = *n < len || self.stream.has_unsent(),
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => self.full = true,
+            Err(e) => self.broken = Some(e.kind()),
+        }
+        result.unwrap_or(0)
+    }
 }
