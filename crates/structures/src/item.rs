@@ -33,6 +33,7 @@ pub enum ItemText<'a> {
 impl Deref for ItemText<'_> {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         match self {
             Self::Stored(bytes) => bytes,
@@ -49,6 +50,7 @@ impl AsRef<[u8]> for ItemText<'_> {
 
 impl<'a> Item<'a> {
     /// The bytes of the element.
+    #[inline]
     pub fn text(&self) -> ItemText<'a> {
         match *self {
             Self::Int(value) => ItemText::Written(number::int(value)),
@@ -78,6 +80,7 @@ impl<'a> Item<'a> {
     }
 
     /// Lends the bytes to `f`.
+    #[inline]
     pub fn with_bytes<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
         f(&self.text())
     }

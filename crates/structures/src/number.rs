@@ -109,6 +109,10 @@ pub fn parse_u64(text: &[u8]) -> Option<u64> {
 
 /// Reads a double as a score is read.
 pub fn parse_f64(text: &[u8]) -> Option<f64> {
+    // Most are ranks, counts or times; a conversion rounds as reading does.
+    if let Some(whole) = parse_i64(text) {
+        return Some(whole as f64);
+    }
     let value: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
     if value.is_nan() {
         return None;
@@ -297,6 +301,8 @@ mod tests {
             ("1e-320", 1e-320),
             ("0e-999", 0.0),
             ("00012", 12.0),
+            ("9007199254740993", 9_007_199_254_740_992.0),
+            ("-9007199254740995", -9_007_199_254_740_996.0),
         ] {
             assert_eq!(parse_f64(text.as_bytes()), Some(value), "{text:?}");
         }

@@ -208,12 +208,12 @@ impl SortedSet {
     /// The ranks of the elements with scores between two bounds; its length is the count. O(log n).
     pub fn ranks_by_score(&self, min: Bound<f64>, max: Bound<f64>) -> Range<usize> {
         let start = match min {
-            Bound::Unbounded => 0,
+            Bound::Unbounded | Bound::Included(f64::NEG_INFINITY) => 0,
             Bound::Included(score) => self.tree.count_before(&Cut::Score { score, after: false }),
             Bound::Excluded(score) => self.tree.count_before(&Cut::Score { score, after: true }),
         };
         let end = match max {
-            Bound::Unbounded => self.len(),
+            Bound::Unbounded | Bound::Included(f64::INFINITY) => self.len(),
             Bound::Included(score) => self.tree.count_before(&Cut::Score { score, after: true }),
             Bound::Excluded(score) => self.tree.count_before(&Cut::Score { score, after: false }),
         };
@@ -249,6 +249,9 @@ impl SortedSet {
     /// Takes the elements of these ranks out, in order, and gives them to `f`. O(log n + k).
     pub fn remove_range<W: Watch<Member>>(&mut self, ranks: Range<usize>, watch: &mut W, mut f: impl FnMut(Member)) {
         let mut left = ranks.end.min(self.len()).saturating_sub(ranks.start);
+        if left == 1 {
+            return self.pop(ranks.start, watch).into_iter().for_each(f);
+        }
         while left > 0 {
             let mut run = [(0, Pointer::NONE); LEAF];
             let mut next = 0;

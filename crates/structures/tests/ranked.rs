@@ -173,7 +173,12 @@ impl World {
         let middle = order.len() / 3..order.len() - order.len() / 5;
         let mut at_one_go = Vec::new();
         self.set.range(middle.clone()).for_each(|element| at_one_go.push(element));
-        assert_eq!(at_one_go, order[middle]);
+        assert_eq!(at_one_go, order[middle.clone()]);
+        if let Some(stop) = order.get(order.len() / 2).filter(|_| order.len() > 2) {
+            let mut elements = self.set.range(middle.clone());
+            assert!(!elements.all(|element| element != *stop));
+            assert!(elements.eq(order[order.len() / 2 + 1..middle.end].iter().copied()));
+        }
         for (rank, (bytes, score)) in order.iter().enumerate() {
             assert_eq!((self.set.rank(bytes), self.set.score(bytes)), (Some(rank), Some(*score)));
         }

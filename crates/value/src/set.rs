@@ -204,6 +204,7 @@ impl Set {
     }
 
     /// Whether a member is in the set, whose hash is known.
+    #[inline]
     pub fn contains_hashed(&self, hash: u64, member: &[u8]) -> bool {
         match self.view() {
             As::Table(big) => big.table.find(hash, member).is_some(),
@@ -397,6 +398,7 @@ enum Walk<'a> {
 impl<'a> Iterator for Members<'a> {
     type Item = Item<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
         match &mut self.walk {
             Walk::Ints(ints, at) => {

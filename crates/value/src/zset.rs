@@ -238,6 +238,7 @@ impl Zset {
     }
 
     /// The score of a member whose hash is known.
+    #[inline]
     pub fn score_hashed(&self, hash: u64, member: &[u8]) -> Option<f64> {
         match self.repr.get() {
             DualRef::Small(_) => self.score(member),
@@ -525,6 +526,7 @@ enum Walk<'a> {
 impl<'a> Iterator for Elements<'a> {
     type Item = (Item<'a>, f64);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         match &mut self.walk {
             Walk::Packed(items) => Some((items.next()?, score_of(items.next()?))),
@@ -533,14 +535,19 @@ impl<'a> Iterator for Elements<'a> {
     }
 
     #[inline]
-    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
-        if let Walk::Table(elements) = self.walk {
-            return elements.fold(sum, |sum, (member, score)| f(sum, (Item::Bytes(member), score)));
+    fn all<F: FnMut(Self::Item) -> bool>(&mut self, mut f: F) -> bool {
+        match &mut self.walk {
+            Walk::Packed(_) => std::iter::from_fn(|| self.next()).all(f),
+            Walk::Table(elements) => elements.all(|(member, score)| f((Item::Bytes(member), score))),
         }
-        for element in self.by_ref() {
-            sum = f(sum, element);
+    }
+
+    #[inline]
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, sum: B, mut f: F) -> B {
+        match self.walk {
+            Walk::Packed(_) => std::iter::from_fn(|| self.next()).fold(sum, f),
+            Walk::Table(elements) => elements.fold(sum, |sum, (member, score)| f(sum, (Item::Bytes(member), score))),
         }
-        sum
     }
 }
 

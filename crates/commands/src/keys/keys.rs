@@ -14,7 +14,7 @@ pub(super) fn keys(ctx: &mut Context<'_, '_>) -> Done {
     let mut count = 0;
     let reply = &mut *ctx.reply;
     let mut look = |view: View<'_>| {
-        if (all || view.key().starts_with(prefix) && glob::matches(pattern, view.key()))
+        if (all || prefix.iter().zip(view.key()).all(|(a, b)| a == b) && glob::matches(pattern, view.key()))
             && (obey || !view.is_expired(now))
         {
             reply.bulk(view.key());

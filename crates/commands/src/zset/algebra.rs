@@ -74,6 +74,7 @@ impl<'s> Members<'s> {
         }
     }
 
+    #[inline]
     fn score(self, hash: u64, member: &[u8]) -> Option<f64> {
         match self {
             Members::Absent => None,
@@ -106,15 +107,18 @@ type Few<'s> = SmallVec<[(u64, ItemText<'s>, f64); TOGETHER]>;
 
 /// Shows members with their hashes to `f` as long as it answers true. They are looked for in the `others` a few at a time, so
 /// that memory is waited for once and not for each.
-fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, ItemText<'s>, f64) -> bool) {
+fn sift<'s>(members: Members<'s>, others: &[Input<'s>], mut f: impl FnMut(u64, &ItemText<'s>, f64) -> bool) {
     if others.iter().all(|input| input.members.len() <= structures::table::CACHED) {
-        return members.all(|member, score| f(member.with_bytes(hash), member.text(), score));
+        return members.all(|member, score| {
+            let text = member.text();
+            f(hash(&text), &text, score)
+        });
     }
     let mut few: Few<'s> = SmallVec::new();
     let mut show = |few: &mut Few<'s>| {
         let hashes: SmallVec<[u64; TOGETHER]> = few.iter().map(|(hash, ..)| *hash).collect();
         others.iter().for_each(|input| input.members.fetch(&hashes));
-        few.drain(..).all(|(hash, member, score)| f(hash, member, score))
+        few.drain(..).all(|(hash, member, score)| f(hash, &member, score))
     };
     let mut goes_on = true;
     members.all(|member, score| {
@@ -240,12 +244,13 @@ pub(super) fn intersect<'s>(
     sort(&mut inputs);
     let Some((smallest, others)) = inputs.split_first() else { return };
     sift(smallest.members, others, |hash, member, score| {
-        let weighted = or_zero(aggregate.weigh(smallest.weight, score));
-        let score = others.iter().try_fold(weighted, |so_far, input| {
-            let score = input.members.score(hash, &member)?;
-            Some(aggregate.of(so_far, aggregate.weigh(input.weight, score)))
-        });
-        score.is_none_or(|score| f(member, score))
+        let mut sum = None;
+        let first = || or_zero(aggregate.weigh(smallest.weight, score));
+        for input in others {
+            let Some(score) = input.members.score(hash, member) else { return true };
+            sum = Some(aggregate.of(sum.unwrap_or_else(first), aggregate.weigh(input.weight, score)));
+        }
+        f(*member, sum.unwrap_or_else(first))
     });
 }
 
@@ -253,8 +258,8 @@ pub(super) fn difference(inputs: Inputs<'_>) -> Ranked<'_> {
     let mut result = Vec::new();
     if let Some((first, others)) = inputs.split_first() {
         sift(first.members, others, |hash, member, score| {
-            if others.iter().all(|input| input.members.score(hash, &member).is_none()) {
-                result.push((member, score));
+            if others.iter().all(|input| input.members.score(hash, member).is_none()) {
+                result.push((*member, score));
             }
             true
         });

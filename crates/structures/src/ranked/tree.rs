@@ -340,8 +340,9 @@ impl<'a> Iterator for Elements<'a> {
 
     /// A leaf at a time, and a member is asked for a few steps before its turn.
     #[inline]
-    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, mut sum: B, mut f: F) -> B {
+    fn all<F: FnMut(Self::Item) -> bool>(&mut self, mut f: F) -> bool {
         const AHEAD: usize = 16;
+        self.front = None;
         while !self.ranks.is_empty() {
             let (leaf, first) = self.tree.seek(self.ranks.start);
             let end = leaf.len().min(first + self.ranks.len());
@@ -350,11 +351,24 @@ impl<'a> Iterator for Elements<'a> {
                 if at + AHEAD < end {
                     leaf.member(at + AHEAD).prefetch();
                 }
-                sum = f(sum, element(leaf, at));
+                if !f(element(leaf, at)) {
+                    self.ranks.start += at + 1 - first;
+                    return false;
+                }
             }
             self.ranks.start += end - first;
         }
-        sum
+        true
+    }
+
+    #[inline]
+    fn fold<B, F: FnMut(B, Self::Item) -> B>(mut self, first: B, mut f: F) -> B {
+        let mut sum = Some(first);
+        self.all(|element| {
+            sum = sum.take().map(|sum| f(sum, element));
+            true
+        });
+        sum.expect("it is put back at each step")
     }
 
     /// O(log n).

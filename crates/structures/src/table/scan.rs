@@ -3,7 +3,7 @@
 use super::bucket::SLOTS;
 use super::copy::fetch;
 use super::find::Found;
-use super::segment::{LARGEST, PLACES};
+use super::segment::{LARGEST, PLACES, Segment};
 use super::{CURSOR_BITS, Table, Thin};
 
 impl<E: Thin> Table<E> {
@@ -128,6 +128,22 @@ pub struct Iter<'a, E: Thin> {
     left: usize,
 }
 
+impl<E: Thin> Iter<'_, E> {
+    /// Goes on in its segment or to the next, and asks for entries so far ahead that they have arrived when the walk is there.
+    fn next_bucket(&mut self, mut segment: Segment) {
+        const AHEAD: usize = 3;
+        (self.slot, self.index) = (0, self.index + 1);
+        let mut coming = self.index + AHEAD;
+        if self.index == segment.buckets() {
+            (self.index, self.at) = (0, self.at + self.table.span(segment));
+            let Some(&next) = self.table.segments.get(self.at) else { return };
+            (segment, coming) = (next, 0);
+        }
+        // SAFETY: a segment of the directory is alive, and the table is borrowed.
+        (coming..segment.buckets().min(self.index + AHEAD + 1)).for_each(|at| fetch(unsafe { segment.bucket(at) }));
+    }
+}
+
 impl<'a, E: Thin> Iterator for Iter<'a, E> {
     type Item = Found<'a, E>;
 
@@ -142,16 +158,7 @@ impl<'a, E: Thin> Iterator for Iter<'a, E> {
                 // SAFETY: the slot is in use.
                 return Some(unsafe { Found::new(bucket, self.slot - 1) });
             }
-            self.slot = 0;
-            self.index += 1;
-            if self.index == segment.buckets() {
-                self.index = 0;
-                self.at += self.table.span(segment);
-            } else if self.index + 1 < segment.buckets() {
-                // By the time the walk is there, its entries have arrived.
-                // SAFETY: as above.
-                fetch(unsafe { segment.bucket(self.index + 1) });
-            }
+            self.next_bucket(segment);
         }
         None
     }
