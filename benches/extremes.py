@@ -95,6 +95,32 @@ def subscribers(_: Options, server: Server) -> Seen:
         }
 
 
+def connections(options: Options, server: Server) -> Seen:
+    """Each sends one GET at a time."""
+    count, before = int(400_000 * options.scale), server.cpu()
+    generate(options, server, count, f"-c {CROWD} -t get")
+    return {(f"GET by {CROWD:,}", "us/op"): (server.cpu() - before) / count * 1e6}
+
+
+def giant(options: Options, server: Server) -> Seen:
+    """One hash of ten million fields."""
+    count, empty = int(10_000_000 * options.scale), server.resident()
+
+    def load(times: int, command: str) -> tuple[float, float]:
+        before = server.cpu()
+        waited = longest_wait(server, lambda: generate(options, server, times, f"-c 8 -P 64 -r {count} {command}"), "PING")
+        return (server.cpu() - before) / times * 1e6, waited * 1e3
+
+    filling, waited = load(count, "--sequential HSET big f:__rand_int__ v")
+    return {
+        ("giant hash: HSET", "us/op"): filling,
+        ("giant hash: longest wait", "ms"): waited,
+        ("giant hash: a field", "B rss"): (server.resident() - empty) / count,
+        ("giant hash: HGET", "us/op"): load(count // 10, "HGET big f:__rand_int__")[0],
+        ("giant hash: wait in DEL", "ms"): longest_wait(server, lambda: server.drop("DEL", "big"), "PING") * 1e3,
+    }
+
+
 def expiry(options: Options, server: Server) -> Seen:
     """A million keys have the same time."""
     count = int(1_000_000 * options.scale)
@@ -138,7 +164,7 @@ def tools(options: Options, server: Server) -> Seen:
     }
 
 
-USES: list[Callable[[Options, Server], Seen]] = [replies, reader, sizes, subscribers, expiry, tools]
+USES: list[Callable[[Options, Server], Seen]] = [replies, reader, sizes, subscribers, connections, giant, expiry, tools]
 
 
 def main() -> None:

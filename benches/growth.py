@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import functools
 import pathlib
+import statistics
 import tempfile
 import time
 from collections.abc import Callable
@@ -57,19 +58,19 @@ def measure(options: Options, program: pathlib.Path, name: str, extra: str, keys
         found["saving: worst pause ms"] = longest_wait(server, save, "PING") * 1e3
         server.stop()
         found["restart: s"] = server.start()
-        flush = longest_wait(server, lambda: drop(server, "FLUSHALL", "ASYNC"), "PING")
+        flush = longest_wait(server, lambda: server.drop("FLUSHALL", "ASYNC"), "PING")
         found["flushing: worst pause ms"] = flush * 1e3
         members = keys // 10
         for kind, command in ("hash", "HSET big f:__rand_int__ v"), ("sorted set", "ZADD big __rand_int__ m:__rand_int__"):
             write = functools.partial(load, members, f"--sequential {command}", members)
             timed(f"{kind} of a tenth", members, write)
-            found[f"{kind}: deleting: worst pause ms"] = longest_wait(server, lambda: drop(server, "DEL", "big"), "PING") * 1e3
+            found[f"{kind}: deleting: worst pause ms"] = longest_wait(server, lambda: server.drop("DEL", "big"), "PING") * 1e3
         server.stop()
     return found
 
 
-def drop(server: Server, *words: str) -> None:
-    server.say(*words)
+def medians(rounds: list[dict[str, float]]) -> dict[str, float]:
+    return {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
 
 
 def main() -> None:
@@ -80,8 +81,9 @@ def main() -> None:
     figures: dict[str, dict[str, dict[str, float]]] = {}
     for millions in options.millions.split(","):
         keys = int(float(millions) * 1e6)
-        ours = measure(options, options.ours.absolute(), "ours", options.ours_args, keys)
-        theirs = measure(options, peer, options.peer, options.peer_args, keys)
+        sides = (options.ours.absolute(), "ours", options.ours_args), (peer, options.peer, options.peer_args)
+        rounds = [[measure(options, *side, keys) for side in sides] for _ in range(options.rounds)]
+        ours, theirs = (medians([one[who] for one in rounds]) for who in (0, 1))
         figures[millions] = {"ours": ours, options.peer: theirs}
         print(f"\n{millions + ' million keys':42}{'ours':>10}{options.peer:>10}{'ratio':>8}")
         for name, value in ours.items():

@@ -77,11 +77,14 @@ class Server:
 
     def send(self, batch: bytes) -> bytes:
         """Sends a pipeline and reads all of its replies, while requests still leave; answers the first bytes."""
-        left, end = memoryview(batch + wire("ECHO", MARK)), MARK + b"\r\n"
+        # Joining the two would copy the batch, which takes longer than a server needs for long values.
+        left, behind, end = memoryview(batch), memoryview(wire("ECHO", MARK)), MARK + b"\r\n"
         tail = first = b""
         self.line.setblocking(False)
         try:
             while True:
+                if not left:
+                    left, behind = behind, left
                 readable, writable, _ = select.select([self.line], [self.line] if left else [], [], 120)
                 if not readable and not writable:
                     raise TimeoutError(f"{self.name} does not answer")
@@ -94,10 +97,16 @@ class Server:
                         raise EOFError(f"{self.name} has closed the connection")
                     first = first or got[:200]
                     tail = (tail + got[-40:])[-40:]
-                    if not left and tail.endswith(end):
+                    if tail.endswith(end):
                         return first
         finally:
             self.line.setblocking(True)
+
+    def drop(self, *words: Word) -> None:
+        """Runs a command that deletes, and waits until that is freed."""
+        self.say(*words)
+        while self.info("lazyfree_pending_objects") != "0":
+            time.sleep(0.02)
 
     def cpu(self) -> float:
         """Seconds on a processor, in the scheduler's nanoseconds: ticks are too coarse for short rows."""
@@ -121,7 +130,7 @@ class Server:
         return total
 
 
-def longest_wait(server: Server, work: Callable[[], None], *words: Word) -> float:
+def longest_wait(server: Server, work: Callable[[], object], *words: Word) -> float:
     """The longest wait, in seconds, of a client that sends one request after the other while `work` runs."""
     worst, over = [0.0], threading.Event()
     request = wire(*words)
