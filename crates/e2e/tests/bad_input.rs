@@ -272,6 +272,7 @@ fn limits_of_clients() {
     wait::until("a place to be free", || {
         server.connect().call(&["PING"]).is_ok_and(|reply| reply.to_string() == "PONG")
     });
+    clients[0].expect("CONFIG SET maxclients 100", "OK");
     // A command larger than the query buffer may be.
     let mut large = server.connect();
     let _ = large.send(&[b"SET".as_slice(), b"key", &vec![b'x'; 3_000_000]]);
@@ -279,9 +280,10 @@ fn limits_of_clients() {
     // A client that asks and asks and does not read.
     clients[0].expect(&format!("SET key {}", "x".repeat(100_000)), "OK");
     let mut deaf = server.connect();
+    let list = format!("CLIENT LIST ID {}", deaf.run("CLIENT ID").integer());
     wait::until("the client that does not read to be closed", || {
         let sent = (0..100).try_for_each(|_| deaf.send(&["GET", "key"]));
-        sent.is_err() || clients[0].run("CLIENT LIST").text().lines().count() < 3
+        sent.is_err() || clients[0].run(&list).text().is_empty()
     });
     clients[1].expect("PING", "PONG");
 }

@@ -11,7 +11,7 @@
 //! Replies are slices by the time they reach a socket, so the sender asks by address.
 //!
 //! Invariants
-//! 1. Memory is in `SEALED` only while a [`Sealed`] owns it, which shows it to nobody for writing before it has taken it out.
+//! 1. Memory is in `SEALED` only while a `Sealed` owns it, which shows it to nobody for writing before it has taken it out.
 //! 2. Memory that was lent is freed only after its `Disown` has succeeded.
 //!
 //! Costs: one lock for all threads, taken for each long string that is made, sent or freed, which takes a hundred times as long.

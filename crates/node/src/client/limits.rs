@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `maxclients`, `maxclients-per-address`, `protected-mode` | when it connects | an error, then the connection is closed |
 //! | `maxclients-per-user` | when it authenticates | an error |
-//! | `client-query-buffer-limit` | when its request is not complete yet | closed at once |
+//! | `client-query-buffer-limit` | when its request is long, or not complete yet | closed at once |
 //! | `client-output-buffer-limit` | after each command (hard limit), each turn, each message, and by the clock (soft limit) | closed at once |
 //! | `timeout` | by the clock | closed at once |
 //!
@@ -179,7 +179,7 @@ pub fn spare_input(free: u64) -> i64 {
     free.saturating_sub(LARGE_INPUT as u64) as i64
 }
 
-/// Closes a client whose unfinished request has grown beyond the limit.
+/// Closes a client whose request has grown beyond the limit.
 pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut Client) {
     let queued = client.multi.as_ref().map_or(0, |multi| multi.bytes);
     let used = (client.input.len() + queued) as u64;

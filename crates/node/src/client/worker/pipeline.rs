@@ -89,6 +89,11 @@ impl<'s> Worker<'s> {
         if turn.is_none() && client.attempt.is_queued() {
             self.answer_parked_command(client);
         }
+        // One read may bring megabytes, and with them the end of a request that is too long.
+        if client.input.len() >= LONG && client.is_ready() {
+            let control = self.executor.control();
+            limits::check_input(&mut self.executor, &control, client);
+        }
         if !client.is_ready() {
             self.note_wait(client);
             return;
@@ -258,6 +263,16 @@ mod tests {
             let logged = node.server.journal.read(ReplOffset(0), usize::MAX).expect("it is awake");
             assert!(logged.pieces.iter().any(|piece| piece.len() >= 100_000 && memory.contains(&piece.as_ptr())));
         }
+    }
+
+    #[test]
+    fn a_request_beyond_the_limit_does_not_run_though_it_has_come_whole() {
+        let mut node = Node::start("client-query-buffer-limit 1mb\n");
+        let (fitting, large, other) = (node.connect(), node.connect(), node.connect());
+        node.send(fitting, &set(&vec![b'v'; 1_000_000], &[]));
+        node.send(large, &set(&vec![b'v'; 1_100_000], &[]));
+        assert_eq!(node.say(other, "STRLEN k"), ":1000000\r\n");
+        assert!(node.say(other, "INFO stats").contains("client_query_buffer_limit_disconnections:1\r"));
     }
 
     #[test]
