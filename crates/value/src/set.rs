@@ -410,6 +410,14 @@ impl<'a> Iterator for Members<'a> {
             Walk::Table(found) => found.next().map(|found| Item::Bytes(found.bytes())),
         }
     }
+
+    #[inline]
+    fn all<F: FnMut(Item<'a>) -> bool>(&mut self, mut f: F) -> bool {
+        match &mut self.walk {
+            Walk::Table(found) => found.all(|found| f(Item::Bytes(found.bytes()))),
+            _ => std::iter::from_fn(|| self.next()).all(f),
+        }
+    }
 }
 
 #[cfg(test)]

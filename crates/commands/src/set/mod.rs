@@ -75,17 +75,17 @@ fn sift<'s>(set: &'s Set, others: &[&Set], test: impl Fn(u64, &[u8]) -> bool, mu
         members.all(|member| !member.with_bytes(holds) || f(member));
         return;
     }
+    let (mut some, mut hashes) = ([Item::Int(0); TOGETHER], [0; TOGETHER]);
     loop {
-        let some: SmallVec<[Item<'s>; TOGETHER]> = members.by_ref().take(TOGETHER).collect();
-        let hashes: SmallVec<[u64; TOGETHER]> =
-            some.iter().map(|member| if looks { member.with_bytes(hash) } else { 0 }).collect();
-        others.iter().for_each(|set| set.fetch(&hashes));
-        for (&member, &hash) in some.iter().zip(&hashes) {
-            if member.with_bytes(|bytes| test(hash, bytes)) && !f(member) {
-                return;
-            }
-        }
-        if some.len() < TOGETHER {
+        let mut count = 0;
+        let is_last = members.all(|member| {
+            (some[count], hashes[count]) = (member, if looks { member.with_bytes(hash) } else { 0 });
+            count += 1;
+            count < TOGETHER
+        });
+        others.iter().for_each(|set| set.fetch(&hashes[..count]));
+        let mut looked = some[..count].iter().zip(&hashes);
+        if !looked.all(|(&member, &hash)| !member.with_bytes(|bytes| test(hash, bytes)) || f(member)) || is_last {
             return;
         }
     }

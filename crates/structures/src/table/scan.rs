@@ -163,6 +163,24 @@ impl<'a, E: Thin> Iterator for Iter<'a, E> {
         None
     }
 
+    /// A bucket at a time.
+    #[inline]
+    fn all<F: FnMut(Self::Item) -> bool>(&mut self, mut f: F) -> bool {
+        while let Some(&segment) = self.table.segments.get(self.at) {
+            // SAFETY: a segment of the directory is alive, and the table is borrowed for `'a`.
+            let bucket = unsafe { segment.bucket(self.index) };
+            // SAFETY: the slot is in use.
+            let refused = (self.slot..bucket.len()).find(|&slot| !f(unsafe { Found::new(bucket, slot) }));
+            let end = refused.map_or(bucket.len(), |slot| slot + 1);
+            (self.left, self.slot) = (self.left.saturating_sub(end - self.slot), end);
+            if refused.is_some() {
+                return false;
+            }
+            self.next_bucket(segment);
+        }
+        true
+    }
+
     fn size_hint(&self) -> (usize, Option<usize>) {
         (self.left, Some(self.left))
     }
@@ -217,5 +235,28 @@ impl<E: Thin> IntoIterator for Table<E> {
 
     fn into_iter(self) -> IntoIter<E> {
         IntoIter { table: self, at: 0, index: 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::blob::Blob;
+
+    #[test]
+    fn a_walk_that_was_stopped_goes_on_where_it_was() {
+        let count: u32 = if cfg!(miri) { 500 } else { 2000 };
+        let table = Table::from_distinct((0..count).map(|n| Blob::new(&n.to_be_bytes())));
+        let whole: Vec<_> = table.iter().map(|found| found.raw()).collect();
+        for step in [1, 7, 16, 5000] {
+            let (mut walk, mut seen) = (table.iter(), Vec::new());
+            while !walk.all(|found| {
+                seen.push(found.raw());
+                seen.len() % step != 0
+            }) {
+                assert_eq!(walk.size_hint().0, whole.len() - seen.len());
+            }
+            assert!(seen == whole && whole.len() == count as usize && walk.next().is_none());
+        }
     }
 }
