@@ -46,6 +46,13 @@ pub struct Record {
     file: Option<File>,
 }
 
+impl Drop for Record {
+    /// Closing is not enough: a process that is being started has a copy of the file until its `exec`.
+    fn drop(&mut self) {
+        let _ = self.file.as_ref().map(File::unlock);
+    }
+}
+
 /// The step that ends an adoption.
 pub const FINISHED: &str = "finished";
 
@@ -100,7 +107,8 @@ impl Record {
             OpenOptions::new().read(true).append(true).create_new(true).open(folder.join(FILE)).map_err(failed)?;
         lock(&file, folder)?;
         let folder = fs::canonicalize(folder).map_err(failed)?;
-        let mut record = Record { folder, file: Some(file), ..Record::plan(kind, pairs) };
+        let mut record = Record::plan(kind, pairs);
+        (record.folder, record.file) = (folder, Some(file));
         let pairs: String = pairs.iter().map(|pair| format!("pair {} {}\n", pair.old, pair.port)).collect();
         record.write(&format!("{HEAD}kind {}\n{pairs}", kind.name()))?;
         Ok(record)
@@ -210,6 +218,7 @@ mod tests {
         record.set_state("start-2", State::Begun).unwrap();
         record.set_note("moved-1", "7010").unwrap();
         record.set_note("moved-1", "7011 or so").unwrap();
+        let _inherited = record.file.as_ref().unwrap().try_clone().unwrap();
         drop(record);
         let path = dir.path().join(FILE);
         let text = fs::read_to_string(&path).unwrap();

@@ -116,7 +116,8 @@ proptest! {
             node.handle(UnixMillis(now), Event::Received { link, bytes: &bytes }, &mut out);
             node.handle(UnixMillis(now), Event::Timer, &mut out);
         }
-        let text = String::from_utf8(node.nodes_text(Default::default())).unwrap();
+        // An address that was heard of is bytes, like a key.
+        let text = String::from_utf8_lossy(&node.nodes_text(Default::default())).into_owned();
         prop_assert!(text.lines().all(|line| line.split(' ').count() >= 8), "{text}");
         let again = Cluster::new(Config::default(), Saved { newest: Some(&node.saved_config()), previous: None }, 1, UnixMillis(now), &mut out);
         prop_assert_eq!(again.unwrap().my_id(), node.my_id());

@@ -167,6 +167,11 @@ mod tests {
         assert!(held.is_some());
         assert!(lock(&path).unwrap().is_none());
         drop(held);
-        assert!(lock(&path).unwrap().is_some());
+        // A process that another test is starting has a copy of the file until its `exec`.
+        let began = std::time::Instant::now();
+        while lock(&path).unwrap().is_none() {
+            assert!(began.elapsed().as_secs() < 60, "it is held still");
+            std::thread::yield_now();
+        }
     }
 }

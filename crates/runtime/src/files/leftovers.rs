@@ -71,7 +71,7 @@ mod tests {
         claim(&held);
         assert_eq!(remove_leftovers(folder.path()), (3, 30));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), names.len() - 3 + 2);
-        drop(held);
+        held.unlock().unwrap();
         assert_eq!(remove_leftovers(folder.path()), (1, 10));
         assert_eq!(remove_leftovers(Path::new("/no/such/folder")), (0, 0));
     }
