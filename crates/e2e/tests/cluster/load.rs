@@ -51,12 +51,7 @@ impl Failovers {
         self.absences.iter().any(|(begin, end)| (*begin..=*end).contains(&at))
     }
 
-    /// Whether a command may fail at this time.
-    fn allow(&self, at: u64) -> bool {
-        self.spans.iter().any(|(begin, end)| (*begin..=*end).contains(&at))
-    }
-
-    /// Whether a write that was acknowledged at this time may be lost: its replication was under way when a node died.
+    /// Whether a command of this time may fail, or its write be lost: it, or its replication, was under way when a node died.
     fn excuse(&self, at: u64) -> bool {
         self.spans.iter().any(|(begin, end)| (begin.saturating_sub(SLACK)..=*end).contains(&at))
     }
@@ -103,8 +98,7 @@ impl Load {
                     (Some("error"), Some(at)) if line.contains("Connection refused") && failovers.is_one_away(at) => {
                         true
                     }
-                    (Some("error"), Some(at)) => failovers.allow(at),
-                    (Some("lost"), Some(at)) => failovers.excuse(at),
+                    (Some("error" | "lost"), Some(at)) => failovers.excuse(at),
                     // Its summary, and what a library logs about what it has got over.
                     _ => true,
                 };

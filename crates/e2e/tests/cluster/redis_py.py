@@ -3,7 +3,7 @@
 Reads and writes numbers over all slots, one command after the other, until its standard input ends; then every key is read
 once more. What it prints are events with their time in milliseconds:
 
-    error TIME what           a command failed
+    error TIME what           a command that began then has failed
     lost TIME key ...         a write that was acknowledged at that time is not there
     content: ...              the end
 
@@ -31,11 +31,13 @@ class Checker:
 
     def attempt(self, call):
         """The reply, and whether there was one."""
+        # It tries again and rests before it tells, on a busy machine for longer than a second.
+        began = now()
         try:
             return call(), True
         except Exception as error:
             self.errors += 1
-            print(f"error {now()} {error!r}", flush=True)
+            print(f"error {began} {error!r}", flush=True)
             time.sleep(0.05)
             return None, False
 
