@@ -265,6 +265,26 @@ fn what_a_killed_manager_has_left_is_done_by_the_next() {
 }
 
 #[test]
+fn a_replica_that_is_late_delays_a_move_and_does_not_end_it() {
+    let scene = Scene::with_cluster(&Program::ours(), 6, 1, 0);
+    let replicas = &scene.servers[3..];
+    replicas.iter().for_each(|replica| replica.wait_for_info("master_link_status", "up"));
+    wait::until("a replica that counts", || scene.servers[0].info("slave0").contains("state=online"));
+    let (from, to, place) = (scene.id(2), scene.id(0), scene.place(1));
+    let had = scene.slots(0);
+    replicas.iter().for_each(|replica| replica.connect().expect("CLIENT PAUSE 600000 WRITE", "OK"));
+    std::thread::scope(|scope| {
+        let what = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "1"];
+        let scene = &scene;
+        scope.spawn(move || scene.must(&[&what[..], &["--cluster-yes"]].concat()));
+        wait::until("a refusal", || scene.servers[0].run("INFO errorstats").text().contains("NOREPLICAS"));
+        replicas.iter().for_each(|replica| replica.connect().expect("CLIENT UNPAUSE", "OK"));
+    });
+    assert_eq!(scene.slots(0), had + 1);
+    scene.wait_for_agreement(6);
+}
+
+#[test]
 fn a_cluster_that_was_half_made_is_made() {
     for peer in scene::servers() {
         let scene = Scene::set(&peer, 6);

@@ -15,8 +15,14 @@ const HARMLESS: [&str; 4] = [
     "ERR Please use SETSLOT only with masters.",
     "ERR Please use SETSLOT only with primaries.",
     "UNBLOCKED",
-    "NOREPLICAS",
+    REPLICAS_ARE_LATE,
 ];
+
+/// A primary tells its replicas of a `SETSLOT` first, and answers this when one of them has not confirmed it in two seconds.
+const REPLICAS_ARE_LATE: &str = "NOREPLICAS";
+
+/// For how long it is then asked again: with the usual `repl-timeout` a replica that stays silent has been given up by then.
+const LATENESS: Duration = Duration::from_secs(90);
 
 /// For how long a new replica may not have heard of its primary.
 const INTRODUCTION: Duration = Duration::from_secs(10);
@@ -53,10 +59,7 @@ impl Cluster<'_> {
         match step {
             Step::Move { slot, from, to } => self.move_slots(&[*slot], from, to, voice)?,
             Step::MoveKeys { slot, from, to } => self.carry(*slot, from, to, voice)?,
-            Step::Assign { slot, at, owner } => match self.set_slot(at, *slot, "NODE", Some(owner)) {
-                Err(Halt::Refused { text, .. }) if is_harmless(&text) => (),
-                other => other?,
-            },
+            Step::Assign { slot, at, owner } => self.set_slots(at, &[*slot], "NODE", Some(owner), true)?,
             Step::Import { slot, at, from } => self.set_slot(at, *slot, "IMPORTING", Some(from))?,
             Step::Close { slot, at } => self.set_slot(at, *slot, "STABLE", None)?,
             Step::Drop { slot, at } => {
@@ -138,9 +141,7 @@ impl Cluster<'_> {
     }
 
     pub fn set_slot(&mut self, at: &NodeId, slot: Slot, state: &str, node: Option<&NodeId>) -> Result<(), Halt> {
-        let mut words = vec!["CLUSTER".to_owned(), "SETSLOT".to_owned(), slot.to_string(), state.to_owned()];
-        words.extend(node.map(|node| node.as_str().to_owned()));
-        self.tell(at, &words)
+        self.set_slots(at, &[slot], state, node, false)
     }
 
     /// The classic protocol, for several slots at once: what they are told goes to each node in one piece. The new owner is told first: if it
@@ -189,13 +190,22 @@ impl Cluster<'_> {
             words
         };
         let Some(link) = self.link(at) else { return Err(refused("not connected".to_owned())) };
-        let replies = link.pipeline(&slots.iter().map(words).collect::<Vec<_>>());
-        let replies = replies.map_err(|error| refused(error.to_string()))?;
-        let texts = replies.iter().filter_map(|reply| Some(String::from_utf8_lossy(reply.as_error()?).into_owned()));
-        match { texts }.find(|text| !may_follow || !is_harmless(text)) {
-            Some(text) => Err(refused(text)),
-            None => Ok(()),
+        let began = Instant::now();
+        let mut left: Vec<Vec<String>> = slots.iter().map(words).collect();
+        while !left.is_empty() {
+            let replies = link.pipeline(&left).map_err(|error| refused(error.to_string()))?;
+            for (command, reply) in std::mem::take(&mut left).into_iter().zip(replies) {
+                match reply.as_error().map(String::from_utf8_lossy) {
+                    None => (),
+                    Some(text) if may_follow && is_harmless(&text) => (),
+                    Some(text) if text.starts_with(REPLICAS_ARE_LATE) && began.elapsed() < LATENESS => {
+                        left.push(command);
+                    }
+                    Some(text) => return Err(refused(text.into_owned())),
+                }
+            }
         }
+        Ok(())
     }
 
     /// Those of the slots that have keys. Slots that are leaving get no new ones.
