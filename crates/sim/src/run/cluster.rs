@@ -51,7 +51,7 @@ struct Owner {
 /// A promise, and what is known of it.
 struct Promise {
     kept: Kept,
-    /// All replicas that its node knew of had it.
+    /// All replicas that its node knew of in its shard had it.
     everywhere: bool,
     in_force: bool,
 }
@@ -345,7 +345,10 @@ impl World<'_> {
             if !owns && !imports {
                 continue;
             }
-            let replicas = view.map_or(0, |view| view.replicas(view.my_index()).count());
+            // One that has slept through a failover still names the former primary, and may be elected all the same.
+            let replicas = view.map_or(0, |view| {
+                view.nodes().iter().filter(|node| !node.is_primary && node.shard == view.me().shard).count()
+            });
             let everywhere = replicas > 0 && kept.replicas >= replicas as i64;
             watch.promises.push(Promise { kept, everywhere, in_force: true });
         }
