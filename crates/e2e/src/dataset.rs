@@ -67,6 +67,10 @@ fn hashes_of(server: &Server, with_times: bool) -> Hashes {
                 continue;
             }
             let content = client.call(&[b"HGETALL", key]).expect("the server answers").in_resp2();
+            // A replica that is catching up may have another type there by now.
+            if content.is_error() {
+                continue;
+            }
             let mut fields = Vec::new();
             for pair in content.items().chunks(2) {
                 let [name, value] = [0, 1].map(|at| pair[at].bytes().expect("a string"));
