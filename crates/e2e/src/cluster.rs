@@ -146,6 +146,8 @@ pub struct Client {
     known: Vec<SocketAddr>,
     asked: usize,
     owners: HashMap<u16, SocketAddr>,
+    /// For how long a node may be silent before its command is sent again.
+    silence: Duration,
     /// Who has answered last.
     pub answered: SocketAddr,
 }
@@ -158,7 +160,13 @@ impl Client {
 
     /// The same by their addresses.
     pub fn knowing(known: Vec<SocketAddr>) -> Client {
-        Client { connections: HashMap::new(), answered: known[0], known, asked: 0, owners: HashMap::new() }
+        let silence = Duration::from_secs(2);
+        Client { connections: HashMap::new(), answered: known[0], known, asked: 0, owners: HashMap::new(), silence }
+    }
+
+    /// A new client that does not take a slow node for a lost one.
+    pub fn patient(self) -> Client {
+        Client { silence: wait::PATIENCE, ..self }
     }
 
     fn at(&mut self, address: SocketAddr) -> Option<&mut Connection> {
@@ -166,7 +174,7 @@ impl Client {
             Entry::Occupied(there) => Some(there.into_mut()),
             Entry::Vacant(free) => {
                 let mut connection = Connection::open_at(address).ok()?;
-                connection.set_patience(Duration::from_secs(2)).ok()?;
+                connection.set_patience(self.silence).ok()?;
                 Some(free.insert(connection))
             }
         }

@@ -27,6 +27,8 @@ fn create(nodes: &[Server], replicas: &str) {
 
 fn wait_for_ok(server: &Server) {
     wait::until("the cluster serves", || server.run("CLUSTER INFO").text().contains("cluster_state:ok"));
+    // CLUSTER INFO tells it a moment before commands are routed by it.
+    wait::until("keys are served", || !server.run(&format!("EXISTS {KEY}")).to_string().contains("CLUSTERDOWN"));
 }
 
 fn info(server: &Server, field: &str) -> String {
@@ -40,6 +42,10 @@ fn nodes_whose_bus_ports_have_all_changed_find_each_other_through_a_seed() {
     let mut nodes: Vec<Server> = (0..3).map(|_| node(&[])).collect();
     create(&nodes, "0");
     let names: Vec<String> = nodes.iter().map(|server| server.run("CLUSTER MYID").text()).collect();
+    // What a node has only just heard of the others may not be in its file yet.
+    for server in &nodes {
+        assert_eq!(server.run("CLUSTER SAVECONFIG").text(), "OK");
+    }
     nodes.iter_mut().for_each(Server::kill);
     // Below the ports that the system lends, above those of other tests.
     let mut free = (32_100..40_000u16).filter(|port| e2e::ports::is_free(*port));
@@ -97,7 +103,7 @@ fn keys_that_were_set_aside_survive_a_restart_and_come_back_with_their_slot() {
     nodes[0].run(&format!("RPUSH {KEY} a b c"));
     nodes[0].run("RPUSH {foo}2 d");
     wait::until("what the owner has is dropped", || info(&nodes[2], "cluster_keys_set_aside") == "0");
-    assert!(nodes[2].log().contains("their owner has them"));
+    nodes[2].wait_for_log("their owner has them");
 }
 
 /// The snapshot for a replica becomes `dump.rdb`, and does not hold them.
@@ -147,6 +153,8 @@ fn a_primary_that_is_shut_down_hands_over() {
         (text.contains("state=online")).then_some(port)
     });
     let replica = nodes.iter().find(|server| server.port().to_string() == replica).expect("one of the nodes");
+    // To its primary it is online while it still loads, and an heir is waited for only a second.
+    replica.wait_for_info("master_link_status", "up");
     primary.run("WAIT 1 10000");
     let _ = primary.connect().call(&["SHUTDOWN", "NOSAVE", "FAILOVER"]);
     assert!(primary.wait_for_end().success());

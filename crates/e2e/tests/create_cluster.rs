@@ -87,15 +87,26 @@ impl Scene {
                 .iter()
                 .all(|line| info.matches(line).count() == everybody)
         });
-        assert_eq!(self.call(program, &["call", "cluster", "keyslot", "foo"]), "12182\n".repeat(everybody));
+        // A replica refuses this while it loads its first copy.
+        let slots = wait::until_some("no replica to be loading", || {
+            Some(self.call(program, &["call", "cluster", "keyslot", "foo"])).filter(|said| !said.contains("LOADING"))
+        });
+        assert_eq!(slots, "12182\n".repeat(everybody));
         let timeout = self.call(program, &["call", "config", "get", "cluster-node-timeout"]);
         assert_eq!(timeout.matches("2000").count(), everybody);
 
         let mut watch = Shell::open(self.command(program, &["watch"]));
-        wait::until("the table to be shown twice", || watch.output().matches("myself,master").count() == 2);
+        wait::until("the table to be shown twice", || watch.output().matches("myself,master").count() >= 2);
         watch.end_input();
         let tail = Shell::open(self.command(program, &["tail", "1"]));
-        tail.wait_for("Cluster state changed: ok");
+        // It begins with the last ten lines, and the sync of a replica may write more than that at any time.
+        let first = (self.base + 1).to_string();
+        wait::until("the first node's log to be followed", || {
+            self.call("redis-cli", &["-p", &first, "debug", "log", "a line to follow"]);
+            tail.output().contains("a line to follow")
+        });
+        let log = self.folder.path().join(format!("{first}.log"));
+        wait::until("its log to tell", || std::fs::read_to_string(&log).unwrap().contains("Cluster state changed: ok"));
         drop((watch, tail));
 
         self.call(program, &["restart"]);

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::{Connection, Output, Program, Server, absent, wait};
 
+use crate::cluster::scene::wait_for_agreement;
+
 /// A primary with an append-only file and a replica, watched by three Sentinels.
 struct Watched {
     primary: Server,
@@ -16,6 +18,11 @@ struct Watched {
 impl Watched {
     /// `None` when a peer is under test: it takes writes that it will lose.
     fn start(sentinels: &Program, down_after: u32) -> Option<Watched> {
+        Watched::start_with(sentinels, down_after, "")
+    }
+
+    /// The same with more lines for the Sentinels' file.
+    fn start_with(sentinels: &Program, down_after: u32, more: &str) -> Option<Watched> {
         let ours = Program::ours();
         if !ours.is_rubellite() {
             absent("a peer does not ask whether it still leads");
@@ -27,7 +34,7 @@ impl Watched {
         replica.wait_for_info("master_link_status", "up");
         let text = format!(
             "port PORT\nsentinel monitor m 127.0.0.1 {port} 2\nsentinel down-after-milliseconds m {down_after}\n\
-             sentinel failover-timeout m 10000\n"
+             sentinel failover-timeout m 10000\n{more}"
         );
         let sentinels: Vec<Server> = (0..3).map(|_| Server::sentinel(sentinels, &text)).collect();
         let group = Watched { primary, replica, sentinels };
@@ -93,7 +100,9 @@ fn a_primary_that_is_restarted_stays_the_primary() {
 fn a_primary_that_died_and_is_back_at_once_goes_on() {
     let peers: Vec<Program> = [Program::ours()].into_iter().chain(Program::peers()).collect();
     for sentinels in peers {
-        let Some(mut group) = Watched::start(&sentinels, 30_000) else { return };
+        // On a busy machine a start takes longer than the second that our Sentinels give a dead process.
+        let grace = if sentinels.is_rubellite() { "sentinel dead-grace-ms 20000\n" } else { "" };
+        let Some(mut group) = Watched::start_with(&sentinels, 30_000, grace) else { return };
         group.primary.connect().expect("SET before 1", "OK");
         group.primary.kill_and_restart();
         group.primary.connect().expect("SET after 2", "OK");
@@ -164,5 +173,7 @@ fn slots_are_moved_to_a_node_as_soon_as_it_was_added() {
         added.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     });
     assert!(nodes[0].run("CLUSTER INFO").text().contains("cluster_size:4"));
+    // Packets from before the last move may reach a node after the manager's word.
+    wait_for_agreement(&nodes.iter().collect::<Vec<_>>());
     manage(&["check", &places[3]]);
 }

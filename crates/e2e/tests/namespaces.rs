@@ -13,7 +13,8 @@ const PATIENCE: Duration = wait::PATIENCE;
 fn group(hosts: &Hosts) -> Vec<Machine> {
     let settings = Settings {
         server: "min-replicas-to-write 1\nmin-replicas-max-lag 2\nrepl-timeout 10\n",
-        down_after: Duration::from_secs(1),
+        // A primary that has lost the processor for a second is not to be replaced.
+        down_after: Duration::from_secs(2),
         failover_timeout: Duration::from_secs(10),
         quorum: 2,
     };
@@ -38,6 +39,11 @@ fn wait_until_three_of_three(machines: &[Machine]) {
         );
     }
     wait::until("the first write", || set(&machines[0], "before") == "OK");
+    // Sentinels count a replica before it is in sync, and a write is acknowledged before a replica has it.
+    for machine in machines {
+        let get = || machine.ask(&machine.server, &["GET", "before"]).to_string();
+        wait::until("the first write to be everywhere", || get() == "\"value\"");
+    }
 }
 
 #[test]
@@ -140,8 +146,14 @@ fn a_minority_gives_up(fault: Fault) {
     }
     let begin = Instant::now();
     // The minority takes no write for longer than the node timeout, and says why.
+    // What counts is when the last write that it took was sent: the refusal may be asked for late, or be read late.
+    let mut last = Duration::ZERO;
     let refused = wait::until_some("writes to be refused", || {
+        let sent = begin.elapsed();
         let reply = inside.call(&["SET", &key, "lost"]).expect("a node that answers").to_string();
+        if reply == "OK" {
+            last = sent;
+        }
         (reply != "OK").then_some((begin.elapsed(), reply))
     });
     assert_eq!(refused.1, "(error) CLUSTERDOWN The cluster is down");
@@ -152,7 +164,7 @@ fn a_minority_gives_up(fault: Fault) {
     });
     let taken = begin.elapsed();
     eprintln!("{fault:?}: writes are refused after {:?}, accepted elsewhere after {taken:?}", refused.0);
-    assert!(refused.0 < TIMEOUT + TIMEOUT / 4, "a minority has taken writes for {:?}", refused.0);
+    assert!(last < TIMEOUT + TIMEOUT / 4, "a minority has taken writes for {last:?}");
     assert!(refused.0 < taken, "two primaries took writes at once");
     for key in keys("meanwhile") {
         client.set(&key, "kept", PATIENCE);

@@ -11,6 +11,10 @@ use super::scene::{address, create, id, manage, node, take_over, wait_for_agreem
 fn a_primary_dies_and_comes_back() {
     let mut nodes: Vec<Server> = (0..6).map(|_| node(&Program::ours())).collect();
     create(&nodes, "1");
+    // Before its first sync a replica has nothing, though both offsets are 0.
+    for replica in &nodes[3..] {
+        replica.wait_for_info("master_link_status", "up");
+    }
     // A primary is killed: its replica takes over with every key that it had acknowledged.
     let mut client = Client::of([&nodes[1]]);
     let patience = Duration::from_secs(20);
@@ -41,8 +45,8 @@ fn a_primary_dies_and_comes_back() {
     wait::until("it is a replica", || nodes[0].info("role") == "slave");
     assert_eq!(id(&nodes[0]), name, "it knows who it is");
     nodes[0].wait_for_info("master_link_status", "up");
-    let check = manage(&["check", &address(&nodes[1])]);
-    assert!(check.stdout.contains("[OK] All nodes agree about slots configuration"), "{}", check.stdout);
+    // The other replicas had no part in the failover, and may hear of it later.
+    wait_for_agreement(&nodes.iter().collect::<Vec<_>>());
     wait::until("every key is there", || {
         nodes[1..].iter().filter(|node| node.info("role") == "master").count() == 3
             && nodes[0].run("DBSIZE").integer() > 0
@@ -70,11 +74,16 @@ fn without_full_coverage_the_rest_is_served() {
     assert_eq!(nodes[0].run(hello).to_string(), "OK", "slot 866");
 
     // A slot of nobody: its keys are not served, all others are.
-    for node in &nodes {
+    for node in nodes.iter().rev() {
         assert_eq!(node.run("CLUSTER DELSLOTS 12182").to_string(), "OK");
     }
     let unserved = "(error) CLUSTERDOWN Hash slot not served";
-    wait::until("the slot to be nobody's", || nodes.iter().all(|node| node.run("GET foo").to_string() == unserved));
+    // Its owner was the first to let go. A packet that it sent before binds the slot to it again, for good.
+    let has_forgotten = |node: &Server| {
+        node.run("CLUSTER DELSLOTS 12182");
+        node.run("GET foo").to_string() == unserved
+    };
+    wait::until("the slot to be nobody's", || nodes.iter().all(has_forgotten));
     assert_eq!(nodes[0].run("GET hello").to_string(), "\"world\"");
     assert_eq!(nodes[2].run("CLUSTER ADDSLOTS 12182").to_string(), "OK");
 

@@ -18,14 +18,14 @@ let writes = 0;
 let errors = 0;
 let lost = 0;
 
-// The reply, in an array; nothing if there was none.
-async function attempt(call) {
+// The reply, in an array; nothing if there was none. A failure counts from the beginning: ioredis tries again before it tells.
+async function attempt(call, began = Date.now()) {
   try {
     return [await call()];
   } catch (error) {
     errors += 1;
     const why = error.lastNodeError ? `: ${error.lastNodeError}` : '';
-    say(`error ${Date.now()} ${error}${why}`);
+    say(`error ${began} ${error}${why}`);
     await pause(50);
     return null;
   }
@@ -59,17 +59,19 @@ async function several(number) {
   const tag = `{tag:${number % KEYS}}`;
   const keys = [0, 1, 2].map((n) => `${tag}:js:${n}`);
   if (!(await attempt(() => client.mset(...keys.flatMap((key) => [key, number]))))) return;
+  const when = Date.now();
   const values = await attempt(() => client.mget(...keys));
   if (values && values[0].some((value) => Number(value) !== number)) {
     lost += 1;
-    say(`lost ${Date.now()} ${tag}: ${values[0]} for ${number}`);
+    say(`lost ${when} ${tag}: ${values[0]} for ${number}`);
   }
   const commands = [['incr', `${tag}:n`], ['rpush', `${tag}:l`, number], ['lpop', `${tag}:l`]];
+  const began = Date.now();
   const piped = await attempt(() => client.pipeline(commands).exec());
   for (const [at, [error]] of (piped ? piped[0] : []).entries()) {
     // While a slot moves, one key may be here and the next not. ioredis repeats no pipeline of which a part has written.
     const [name, ...words] = commands[at];
-    if (error) await attempt(() => (/^(ASK|MOVED) /.test(error.message) ? client[name](...words) : Promise.reject(error)));
+    if (error) await attempt(() => (/^(ASK|MOVED) /.test(error.message) ? client[name](...words) : Promise.reject(error)), began);
   }
 }
 

@@ -72,11 +72,12 @@ class Checker:
         written, answered = self.attempt(lambda: self.client.mset(pairs))
         if answered:
             assert written is True, written
+            when = now()
             values, answered = self.attempt(lambda: self.client.mget(list(pairs)))
             # A failover in between may have taken what was not replicated yet.
             if answered and values != [str(number)] * 3:
                 self.lost += 1
-                print(f"lost {now()} {tag}: {values} for {number}", flush=True)
+                print(f"lost {when} {tag}: {values} for {number}", flush=True)
 
         def pipeline():
             pipe = self.client.pipeline()

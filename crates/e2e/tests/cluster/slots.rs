@@ -8,7 +8,7 @@ use std::time::Duration;
 use e2e::cluster::Client;
 use e2e::{Program, Server, wait};
 
-use super::scene::{address, create, manage, node, reshard};
+use super::scene::{address, create, manage, node, reshard, wait_for_agreement};
 
 #[test]
 fn slots_move_under_load_without_a_lost_key() {
@@ -19,7 +19,8 @@ fn slots_move_under_load_without_a_lost_key() {
     let writes = Arc::new(AtomicUsize::new(0));
     let load = {
         let (over, written, writes) = (over.clone(), written.clone(), writes.clone());
-        let mut client = Client::of([&nodes[0]]);
+        // An INCR that is sent again for want of a reply counts twice.
+        let mut client = Client::of([&nodes[0]]).patient();
         std::thread::spawn(move || {
             let mut n = 0u64;
             while !over.load(Ordering::Relaxed) {
@@ -35,6 +36,8 @@ fn slots_move_under_load_without_a_lost_key() {
     wait::until("the load is under way", || writes.load(Ordering::Relaxed) > 2000);
     for (from, to, count) in [(0, 1, "1500"), (1, 2, "2000"), (2, 0, "1000")] {
         reshard(&nodes[from], &nodes[to], count);
+        // Packets from before the last move may reach the third node after the manager's word.
+        wait_for_agreement(&nodes.iter().collect::<Vec<_>>());
     }
     over.store(true, Ordering::Relaxed);
     load.join().expect("every write was served");
