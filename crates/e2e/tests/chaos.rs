@@ -149,8 +149,10 @@ fn nobody_waits_for_ever() {
         });
         wait::until("the last pause to be over", || server.run("SET last word").to_string() == "OK");
         wait::until(|| server.run("CLIENT LIST").text(), || server.info("connected_clients") == "1");
+        // A rewrite that has waited for a save begins a moment after it, and would remove the files that are loaded below.
         wait::until("the saves to be over", || {
-            server.info("rdb_bgsave_in_progress") == "0" && server.info("aof_rewrite_in_progress") == "0"
+            let fields = ["rdb_bgsave_in_progress", "aof_rewrite_scheduled", "aof_rewrite_in_progress"];
+            fields.iter().all(|field| server.info(field) == "0")
         });
         assert_eq!(server.info("blocked_clients"), "0");
         wait_until_equal(&server, &replica);

@@ -116,7 +116,10 @@ fn fields_end_while_the_server_is_down() {
     primary.run("HPEXPIRE h 500 FIELDS 1 a");
     primary.run("HSETEX gone PX 500 FIELDS 1 a 1");
     primary.shut_down("SAVE");
-    wait::until("the field to be due", || replica.run("HEXISTS h a").to_string() == "(integer) 0");
+    // Each has a time of its own, and one that comes after the start would end nothing.
+    for key in ["h", "gone"] {
+        wait::until("the field to be due", || replica.run(&format!("HEXISTS {key} a")).to_string() == "(integer) 0");
+    }
     primary.boot();
     primary.run("DEBUG SET-ACTIVE-EXPIRE 0");
     for server in [&primary, &replica] {

@@ -141,7 +141,8 @@ fn a_broken_link_is_mended_without_a_full_sync() {
 fn a_promoted_replica_goes_on_with_the_history() {
     for (old, other) in pairs() {
         println!("{} fails, {} takes over", old.name, other.name);
-        let primary = Server::start_program(&old, &[]);
+        // A PING that only the sibling gets, after the promotion, would make the histories differ.
+        let primary = Server::start_program(&old, &["--repl-ping-replica-period", "3600"]);
         let heir = Server::start_program(&other, &[]);
         let sibling = Server::start_program(&old, &[]);
         follow(&heir, primary.port());

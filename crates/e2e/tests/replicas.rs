@@ -166,6 +166,8 @@ fn a_command_that_nobody_knows_ends_the_link_before_it() {
     wait::until("the end of the stream", || replica.run("GET a").to_string() == "\"5\"");
     assert_eq!(replica.info("master_link_status"), "up");
     assert_eq!(replica.info("master_commands_missed"), "noso=2");
+    // The log comes by another way than replies, and may be behind them.
+    replica.wait_for_log("== CRITICAL ==");
     assert_eq!(replica.log().matches("== CRITICAL ==").count(), 1, "{}", replica.log());
     // Its own file holds them as well, and is read the same way.
     wait::until("a first base", || {

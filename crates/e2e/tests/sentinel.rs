@@ -239,8 +239,10 @@ fn fails_over(servers: &Program, sentinels: &[Program]) {
     println!("{names:?} over servers of {}", servers.name);
     let mut group = Group::start(servers, 2, sentinels, sentinels.len() / 2 + 1, QUICK);
     let first = group.servers[0].port();
-    group.servers[0].run("SET kept value");
-    assert_eq!(group.servers[0].run("WAIT 2 0").to_string(), "(integer) 2");
+    // WAIT is about the writes of its own connection.
+    let mut client = group.servers[0].connect();
+    client.expect("SET kept value", "OK");
+    client.expect("WAIT 2 0", "(integer) 2");
     group.servers[0].kill();
     let second = group.wait_for_another(first);
     let kept = wait::until_some("an answer of the new primary", || ask(group.server(second), &["GET", "kept"]));

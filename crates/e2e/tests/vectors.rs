@@ -110,6 +110,10 @@ fn redis_follows_us_and_we_follow_redis() {
         follow(&replica, &primary);
         fill(&primary, 30, 60);
         let wanted = Picture::of(&primary);
+        // A picture takes many commands, between which a replica that is catching up may remove an element.
+        wait::until("the end of the stream", || {
+            primary.info("master_repl_offset") == replica.info("master_repl_offset")
+        });
         wait::until("the replica to have all", || wanted.is_that_of(&replica));
         check_searches(&replica);
     }
