@@ -1,7 +1,7 @@
 //! What the command line tools say to wrong words, absent servers and servers that are none: one clear line on standard
 //! error and the exit code that `docs/cli.md` promises; never a panic.
 
-use e2e::{Program, Server};
+use e2e::{Program, Server, ports};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -44,12 +44,9 @@ fn refused(words: &[&str], line: &str) {
     assert_eq!((ended.code, ended.out.as_str(), ended.err.as_str()), (Some(1), "", format!("{line}\n").as_str()));
 }
 
-/// A port on which nobody listens for as long as the result lives.
-fn closed_port() -> (TcpListener, String) {
-    // Bound, so that nobody else gets it, to another address of this machine than the one that is asked.
-    let listener = TcpListener::bind(("127.0.0.2", 0)).unwrap();
-    let port = listener.local_addr().unwrap().port().to_string();
-    (listener, port)
+/// A port on which nobody listens: no other test is given it, and the system does not lend it.
+fn closed_port() -> String {
+    ports::claim().to_string()
 }
 
 #[test]
@@ -82,7 +79,7 @@ fn words_that_are_no_flags() {
 
 #[test]
 fn servers_that_are_not_there() {
-    let (_kept, port) = closed_port();
+    let port = closed_port();
     for (name, server) in [("valkey-cli", "Valkey"), ("redis-cli", "Redis")] {
         let mut command = tool(name);
         command.args(["-p", &port, "ping"]);
@@ -177,7 +174,7 @@ fn strange_node(nodes: &str) -> String {
 
 #[test]
 fn clusters_that_are_none() {
-    let (_kept, closed) = closed_port();
+    let closed = closed_port();
     let unreachable = format!(
         "a 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-5\nb 127.0.0.1:{closed}@1 master - 0 0 1 connected 6-9\n\
          c :0@0 master,noaddr - 0 0 1 disconnected\n"

@@ -10,6 +10,7 @@
 //! the recording itself is checked against its tool, and both tools are run side by side against both servers, in a
 //! session and with a process for each command.
 
+use crate::terminal::tells_a_time;
 use e2e::{Program, Reply, Server, absent, encode, words};
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -73,7 +74,9 @@ fn shown(bytes: &[u8]) -> String {
 fn session(program: &Program, port: u16, protocol: u8, style: &str, input: &str) -> Vec<u8> {
     let mut command = program.cli();
     command.args(["-p", &port.to_string(), &format!("-{protocol}"), &format!("--{style}")]);
-    output(command, input)
+    let printed = output(command, input);
+    let lines = printed.split_inclusive(|byte| *byte == b'\n');
+    lines.filter(|line| !tells_a_time(&String::from_utf8_lossy(line))).flatten().copied().collect()
 }
 
 fn output(mut command: Command, input: &str) -> Vec<u8> {

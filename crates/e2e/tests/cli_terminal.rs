@@ -142,6 +142,8 @@ fn what_was_typed_is_remembered_but_for_secrets() {
         terminal.enter(line);
     }
     terminal.wait_for("\"blue\"");
+    // Until the prompt is back, the terminal takes Ctrl-U, Ctrl-R and Ctrl-D for itself.
+    terminal.wait_for_line(&scene.prompt());
     terminal.press(UP);
     terminal.press(UP);
     terminal.press(UP);
@@ -156,6 +158,7 @@ fn what_was_typed_is_remembered_but_for_secrets() {
     terminal.press(ENTER);
     terminal.press(ENTER);
     terminal.wait_until("the value twice", |screen| screen.matches("\"blue\"").count() == 2);
+    terminal.wait_for_line(&scene.prompt());
     terminal.press(CTRL_D);
     assert_eq!(terminal.end(), Some(0));
     assert_eq!(scene.file(".valkeycli_history"), "set colour blue\nget colour\nget colour\n");
@@ -308,7 +311,8 @@ fn ctrl_c_leaves_what_does_not_end_by_itself() {
     terminal.wait_for("Reading messages...");
     terminal.press(CTRL_C);
     terminal.wait_for(&format!("Closing current connection. Ready to reconnect to Valkey server...\n{prompt}"));
-    assert_eq!(scene.server.run("PUBLISH news hello").integer(), 0);
+    // The thread that had the old connection may not have seen its end yet.
+    wait::until("the subscriber to be gone", || scene.server.run("PUBLISH news hello").integer() == 0);
     terminal.enter("monitor");
     terminal.wait_for("OK\n");
     scene.server.run("PING monitored");

@@ -90,7 +90,10 @@ fn a_server_that_goes_is_away_until_it_is_back() {
     // A key is a user's text: it stays text.
     let mut connection = server.connect();
     connection.expect("CONFIG SET slowlog-log-slower-than 0", "OK");
-    connection.expect("SET \"\\x1b[2Jkey\" 1", "OK");
+    // Nothing is noted behind it, or the questions of `top` push it off the screen in a second.
+    let last = [vec!["SET", "\x1b[2Jkey", "1"], vec!["CONFIG", "SET", "slowlog-log-slower-than", "-1"]];
+    let replies = connection.pipeline(&last).expect("two replies");
+    assert!(replies.iter().all(|reply| reply.to_string() == "OK"), "{replies:?}");
     terminal.press("4");
     terminal.wait_for(r"SET \x1b[2Jkey");
     terminal.press("1");

@@ -235,23 +235,24 @@ fn what_a_killed_manager_has_left_is_done_by_the_next() {
         scene.fill(200);
         let (from, to, place) = (scene.id(2), scene.id(0), scene.place(1));
         let how = ["--cluster-pipeline", "1", "--cluster-plan", "plan", "--cluster-yes"];
-        let what = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "700"];
+        // A manager runs ahead of its reader until the pipe is full, by some 1300 slots. Two that do must leave something.
+        let what = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "3000"];
         kill_after(&scene, 50, &[&what[..], &how[..]].concat());
         // The servers may be at the last command that was sent.
         let moved = 5461 - scene.slots(2);
-        assert!((45..700).contains(&moved), "{moved} slots were moved");
+        assert!((45..3000).contains(&moved), "{moved} slots were moved");
         kill_after(&scene, 50, &["apply", "plan", "--cluster-yes"]);
         // A slot may be open now. That somebody mends it makes no difference.
         wait::until("what is open to be closed", || scene.manage(&["fix", &place], "").code == Some(0));
         let dry = scene.must(&["apply", "plan", "--dry-run"]);
         assert!(dry.contains("\nmove slots "), "{dry}");
         let out = scene.must(&["apply", "plan", "--cluster-yes"]);
-        assert!(out.contains("of the 700 steps of the reshard plan are left"), "{out}");
-        assert_eq!((scene.slots(0), scene.slots(2)), (5461 + 700, 5461 - 700));
+        assert!(out.contains("of the 3000 steps of the reshard plan are left"), "{out}");
+        assert_eq!((scene.slots(0), scene.slots(2)), (5461 + 3000, 5461 - 3000));
         scene.wait_for_agreement(3);
         assert_eq!(scene.keys(), 200);
         let again = scene.must(&["apply", "plan", "--cluster-yes"]);
-        assert!(again.contains(">>> 0 of the 700 steps"), "{again}");
+        assert!(again.contains(">>> 0 of the 3000 steps"), "{again}");
         // Somebody else takes a slot of the plan: then it is not for this cluster any more.
         let third = scene.id(1);
         for server in [1, 0, 2] {
@@ -292,11 +293,19 @@ fn a_cluster_that_was_half_made_is_made() {
         let mut words = vec!["create"];
         words.extend(places.iter().map(String::as_str));
         words.extend(["--cluster-replicas", "1", "--cluster-plan", "plan", "--cluster-yes"]);
+        let permit = |rule: &str| {
+            for server in &scene.servers {
+                server.connect().expect(&format!("ACL SETUSER default {rule}"), "OK");
+            }
+        };
+        // However late the manager is killed, it has not done its last steps.
+        permit("-cluster|replicate");
         let mut child = scene.command(&scene.ours(), &words).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         assert!(lines.any(|line| line == "Waiting for the cluster to join"));
         child.kill().unwrap();
         child.wait().unwrap();
+        permit("+@all");
         let out = scene.must(&["apply", "plan", "--cluster-yes"]);
         assert!(out.ends_with("[OK] The plan is done.\n"), "{out}");
         scene.wait_for_agreement(6);

@@ -91,10 +91,10 @@ impl Terminal {
         self.press(ENTER);
     }
 
-    /// What a person sees: lines without the blanks at their ends.
+    /// What a person sees: lines without the blanks at their ends, and without those that [tell a time](tells_a_time).
     pub fn screen(&self) -> String {
         let contents = self.screen.lock().unwrap().screen().contents();
-        contents.lines().map(|line| format!("{}\n", line.trim_end())).collect()
+        contents.lines().filter(|line| !tells_a_time(line)).map(|line| format!("{}\n", line.trim_end())).collect()
     }
 
     /// The last line that is not empty.
@@ -132,6 +132,12 @@ impl Drop for Terminal {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Whether a line is like `(0.52s)`. A session prints one behind a command that was slow, and on a busy machine any may be.
+pub fn tells_a_time(line: &str) -> bool {
+    let seconds = line.trim_end().strip_prefix('(').and_then(|rest| rest.strip_suffix("s)"));
+    seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }
 
 fn show(mut master: File, screen: &Mutex<vt100::Parser>) {

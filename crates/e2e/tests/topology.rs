@@ -119,7 +119,11 @@ fn only_what_is_missing_is_started_and_only_ours_is_stopped() {
     assert!(topology.up().status.success());
     let [primary, replica, _] = NODES.map(|node| topology.process_id(node));
     assert!(Command::new("kill").args(["-9", &replica]).status().expect("kill starts").success());
-    wait::until("the end of a replica", || Connection::open(topology.base_port + 1).is_err());
+    // Its port closes before its process has ended, and `up` does not replace one that is still there.
+    let stat = || std::fs::read_to_string(format!("/proc/{replica}/stat")).ok();
+    wait::until("the end of a replica", || {
+        stat().is_none_or(|stat| stat.contains(") Z ")) && Connection::open(topology.base_port + 1).is_err()
+    });
     let output = topology.up();
     assert!(output.status.success() && output.stdout.contains("server-2 started"), "{output:?}");
     assert_eq!(topology.process_id("server-1"), primary);

@@ -230,6 +230,10 @@ fn a_command_restarts_what_was_started_otherwise() {
     };
     let same = upgrade(&again(&programs.older));
     assert!(same.stderr.contains("has come back with"), "{same:?}");
+    // That is told of a server that still loads, too, and no upgrade begins with one that does.
+    wait::until("the data to be loaded", || {
+        Connection::open(port).expect("it runs").run("INFO persistence").text().contains("\nloading:0")
+    });
     let done = upgrade(&again(&programs.ours));
     assert!(done.status.success() && done.stdout.contains("All servers run"), "{done:?}");
     Connection::open(port).expect("it runs").expect("GET k", "\"v\"");
