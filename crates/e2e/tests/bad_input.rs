@@ -206,12 +206,15 @@ fn writes_are_refused_while_snapshots_cannot_be_saved() {
     limit_files(&server, "100");
     assert!(!client.run("BGSAVE").is_error());
     server.wait_for_info("rdb_last_bgsave_status", "err");
+    // INFO knows of the end of a save a moment before commands do.
+    wait::until("writes to be refused", || client.run("SET probe value").is_error());
     let reply = client.run("SET key value").to_string();
     assert!(reply.starts_with("(error) MISCONF "), "{reply}");
     client.expect("EXISTS key", "(integer) 0");
     limit_files(&server, "unlimited");
     assert!(!client.run("BGSAVE").is_error());
     server.wait_for_info("rdb_last_bgsave_status", "ok");
+    wait::until("writes to be accepted again", || !client.run("SET probe value").is_error());
     client.expect("SET key value", "OK");
 }
 
@@ -236,6 +239,7 @@ fn writes_are_refused_while_the_append_only_file_cannot_grow() {
         client.expect("GET before", "\"limit\"");
         assert!(client.run(&format!("SET full:{number} {}", "x".repeat(50))).is_error(), "write {number}");
     }
+    server.wait_for_log("Error writing to the AOF file");
     assert_eq!(server.log().matches("Error writing to the AOF file").count(), 1);
     limit_files(&server, "unlimited");
     server.wait_for_log("AOF write error looks solved.");

@@ -73,6 +73,10 @@ fn a_long_script_keeps_only_its_keys() {
             assert!(reply == BUSY || reply == "\"old\"", "{reply}");
             reply == BUSY
         });
+        // A script that has lost the processor is busy before it makes way, and then begins again.
+        wait::until("the script to make way", || {
+            others.iter_mut().all(|other| !other.run("GET k").is_error() && other.run("GET before").to_string() == BUSY)
+        });
         for other in &mut others {
             other.expect("SET k v", "OK");
             other.expect("GET k", "\"v\"");

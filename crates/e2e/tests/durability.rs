@@ -11,11 +11,11 @@ fn kill_under_load(settings: &[&str]) {
     for round in 0..4 {
         let port = server.port();
         let going = AtomicBool::new(true);
-        let started = AtomicBool::new(false);
+        let started: [AtomicBool; 4] = Default::default();
         acknowledged = std::thread::scope(|scope| {
             let writers: Vec<_> = (0..4)
                 .map(|writer| {
-                    let (going, started) = (&going, &started);
+                    let (going, started) = (&going, &started[writer]);
                     let mut told = acknowledged[writer];
                     scope.spawn(move || {
                         let mut client = Connection::open(port).unwrap();
@@ -35,7 +35,8 @@ fn kill_under_load(settings: &[&str]) {
                     })
                 })
                 .collect();
-            wait::until("the writers to be at work", || started.load(Ordering::Relaxed));
+            // All of them: one that is late would find no server.
+            wait::until("the writers to be at work", || started.iter().all(|one| one.load(Ordering::Relaxed)));
             server.kill();
             going.store(false, Ordering::Relaxed);
             let told: Vec<i64> = writers.into_iter().map(|writer| writer.join().unwrap()).collect();

@@ -179,6 +179,8 @@ fn random_commands_from_several_connections_end_equal_everywhere() {
     assert_eq!(digest(&primary), memory, "after a load of the append-only file");
     primary.kill_and_restart();
     assert_eq!(digest(&primary), memory, "after kill -9 and a start");
+    // Until the replica is back, the link that it calls up may be the old one.
+    primary.wait_for_info("connected_slaves", "1");
     replica.wait_for_info("master_link_status", "up");
     wait_until_equal(&primary, &replica);
 }

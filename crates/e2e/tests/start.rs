@@ -198,10 +198,11 @@ fn a_save_is_a_process_that_can_be_killed() {
         output.trim().split_once(' ').map(|(pid, title)| (pid.to_owned(), title.to_owned()))
     };
     let kill = |signal: &str, title: &str| {
-        let (pid, shown) = wait::until_some("the save to show itself", || {
-            children().filter(|(_, shown)| !shown.starts_with("rubellite") && !shown.contains("<defunct>"))
-        });
-        assert!(shown.starts_with(title) && shown.ends_with(&server.port().to_string()), "{shown}");
+        // Until its exec a child shows the title of the server, and then others before its own.
+        let (pid, _) = wait::until_some(
+            || format!("the save to show itself as {title:?}, not as {:?}", children()),
+            || children().filter(|(_, shown)| shown.starts_with(title) && shown.ends_with(&server.port().to_string())),
+        );
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     };
     let mut client = server.connect();
@@ -215,7 +216,8 @@ fn a_save_is_a_process_that_can_be_killed() {
     client.expect("BGSAVE", "Background saving started");
     kill("-KILL", "redis-rdb-bgsave ");
     server.wait_for_info("rdb_last_bgsave_status", "err");
-    assert!(client.run("SET key value").to_string().starts_with("(error) MISCONF "));
+    // INFO knows of the end of a save a moment before commands do.
+    wait::until("writes to be refused", || client.run("SET key value").to_string().starts_with("(error) MISCONF "));
     client.expect("BGREWRITEAOF", "Background append only file rewriting started");
     kill("-KILL", "redis-aof-rewrite ");
     server.wait_for_info("aof_last_bgrewrite_status", "err");

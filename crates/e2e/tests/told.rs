@@ -63,7 +63,8 @@ fn time_is_told_in_microseconds() {
 /// Counters of accesses do what their formula says, whoever has written the key, and are not begun anew by a restart of counting.
 #[test]
 fn accesses_are_counted_with_chance() {
-    let server = Server::start(&["--maxmemory-policy", "allkeys-lfu"]);
+    // Counters would lose one whenever the clock passes a full minute.
+    let server = Server::start(&["--maxmemory-policy", "allkeys-lfu", "--lfu-decay-time", "0"]);
     let mut client = server.connect();
     client.run("SET often v");
     client.run("SET seldom v");
@@ -73,7 +74,8 @@ fn accesses_are_counted_with_chance() {
         client.pipeline(&gets("often", 1000)).unwrap();
     }
     let [seldom, often] = ["seldom", "often"].map(|key| client.run(&format!("OBJECT FREQ {key}")).integer());
-    assert!((5..=9).contains(&seldom) && (45..=90).contains(&often), "after 10 and 20,000 reads: {seldom}, {often}");
+    // By the formula ten reads lead to 10 once in some thousand times.
+    assert!((5..=11).contains(&seldom) && (45..=90).contains(&often), "after 10 and 20,000 reads: {seldom}, {often}");
     // Served to one who waited, a key is counted by the same policy.
     let mut waiting = server.connect();
     waiting.send(&["BLMOVE", "from", "to", "LEFT", "LEFT", "0"]).unwrap();
@@ -214,7 +216,8 @@ fn a_new_connection_is_the_same_or_sends_nothing() {
     command.args(["-p", &server.port().to_string()]);
     let mut terminal = Terminal::run(&command, home.path());
     let prompt = format!("127.0.0.1:{}", server.port());
-    let cut = || assert_eq!(server.run("CLIENT KILL TYPE normal SKIPME yes").integer(), 1);
+    // By its user: the server may not have seen the end of our own connections yet.
+    let cut = || assert_eq!(server.run("CLIENT KILL USER alice").integer(), 1);
     terminal.wait_for_line(&format!("{prompt}>"));
     terminal.enter("auth alice secret");
     terminal.enter("select 3");

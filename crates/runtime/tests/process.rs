@@ -148,7 +148,9 @@ fn alarm_from_outside() {
         // SAFETY: a signal to ourselves, handled before the call returns.
         unsafe { libc::raise(libc::SIGALRM) };
         crash::arm_watchdog(1);
-        while !std::fs::read_to_string(std::env::var("LOG").unwrap()).is_ok_and(|log| log.contains("WATCHDOG")) {
+        // The timer's signal goes to another thread, whose trace an exit would cut short.
+        let has_both = |log: String| log.matches("STACK TRACE DONE").count() == 2;
+        while !std::fs::read_to_string(std::env::var("LOG").unwrap()).is_ok_and(has_both) {
             std::thread::yield_now();
         }
         std::process::exit(7);
