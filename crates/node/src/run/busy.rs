@@ -295,6 +295,14 @@ impl<'s> Stopwatch<'s> {
         self.unit.as_ref().is_none_or(|unit| unit.decide(FINAL))
     }
 
+    /// The unit runs no more, and nobody finds it to kill from now on. False: it was killed before.
+    pub fn withdraw(&mut self) -> bool {
+        let Some(unit) = self.unit.take() else { return true };
+        self.server.busy.units.lock().retain(|other| !Arc::ptr_eq(other, &unit));
+        self.server.busy.count.fetch_sub(1, Ordering::AcqRel);
+        unit.fate.load(Ordering::Acquire) != KILLED
+    }
+
     fn is_killed(&self) -> bool {
         self.unit.as_ref().is_some_and(|unit| unit.fate.load(Ordering::Acquire) == KILLED)
     }
@@ -302,10 +310,7 @@ impl<'s> Stopwatch<'s> {
 
 impl Drop for Stopwatch<'_> {
     fn drop(&mut self) {
-        if let Some(unit) = &self.unit {
-            self.server.busy.units.lock().retain(|other| !Arc::ptr_eq(other, unit));
-            self.server.busy.count.fetch_sub(1, Ordering::AcqRel);
-        }
+        self.withdraw();
     }
 }
 
@@ -352,6 +357,7 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::testing::Node;
 
     const SLOW: &str = "enable-debug-command yes\nbusy-reply-threshold 100";
@@ -372,6 +378,26 @@ mod tests {
         assert_eq!(node.say(c, "EXEC"), "-EXECABORT Transaction discarded because of previous errors.\r\n");
         assert_eq!(node.say(b, "GET k"), "$-1\r\n", "afterwards all is as before");
         assert!(!node.server.busy.is_busy());
+    }
+
+    #[test]
+    fn a_kill_behind_the_last_look_is_heeded_or_refused() {
+        let mut node = Node::start(SLOW);
+        let server = node.server;
+        let mut executor = Executor::new(server, 1);
+        let mut long = || {
+            let mut watch = Stopwatch::start(&mut executor);
+            node.pass(200);
+            assert!(watch.look(&mut executor, &mut Nobody, &About::default));
+            watch
+        };
+        let mut watch = long();
+        assert!(server.busy.kill(false).is_ok());
+        assert!(!watch.withdraw());
+        let mut watch = long();
+        assert!(watch.withdraw());
+        assert!(server.busy.kill(false).is_err_and(|error| error.code() == error::script::NOTBUSY.code()));
+        assert!(!server.busy.is_busy());
     }
 
     #[test]

@@ -158,8 +158,13 @@ impl<'c, 's> Calls<'c, 's> {
     pub(crate) fn finish(&mut self) -> Result<(), End> {
         self.come_home();
         self.executor.script_slot = self.slot.filter(|_| self.outer == Purpose::Client);
-        if self.ended.is_none() && !self.is_final && !self.watch.settles() {
-            // Killed after its last look.
+        // It may have been killed after its last look, and then does not begin again either.
+        let is_spared = match self.ended {
+            None => self.is_final || self.watch.settles(),
+            Some(End::Again(_)) => self.watch.withdraw(),
+            Some(End::Killed(_)) => true,
+        };
+        if !is_spared {
             self.note_kill();
         }
         let Some(end) = self.ended.take() else {
