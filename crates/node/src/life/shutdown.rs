@@ -70,6 +70,8 @@ pub struct Shutdown {
     stage: Stage,
     /// Who has sent SHUTDOWN: client and thread.
     waiters: Vec<(u64, usize)>,
+    /// Where the stream ended when it was asked for.
+    offset: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,7 +107,8 @@ pub fn request(server: &Server, mut wish: Wish, waiter: Option<(u64, usize)>, de
     }
     let text = described.map_or_else(|| log_text::shutdown::REQUESTED.to_owned(), log_text::shutdown::requested_by);
     server.host.log(LogLevel::Notice, &text);
-    *shutdown = Some(Shutdown { wish, stage: Stage::Asked, waiters: waiter.into_iter().collect() });
+    let offset = server.journal.end().0;
+    *shutdown = Some(Shutdown { wish, stage: Stage::Asked, waiters: waiter.into_iter().collect(), offset });
     drop(shutdown);
     // What needs no waiting happens at once, whatever the control thread is waiting for.
     let control = server.control.load();
@@ -324,16 +327,19 @@ fn hand_over(executor: &mut Executor<'_>) {
     executor.failover_attempt = attempt;
 }
 
-/// Who takes over: the client and the name of a replica that has acknowledged everything.
+/// Who takes over: the client and the name of the foremost replica, if that has acknowledged all from before the wish to end.
+/// What has come since, a PING or a write before the pause, reaches it before the word to take over.
 fn heir(server: &Server) -> Option<(u64, NodeId)> {
+    let wanted = server.life.shutdown.lock().as_ref()?.offset;
     let replicas = server.replication.replicas.lock();
     if replicas.iter().any(|replica| !replica.announced.takes_over()) {
         server.host.log(LogLevel::Notice, log_text::shutdown::OLD_HEIRS);
         return None;
     }
-    let end = server.journal.end().0;
-    let fit = |replica: &&Arc<Replica>| replica.stage() == Sync::Online && replica.acked.load(Ordering::Relaxed) == end;
-    let heir = replicas.iter().filter(fit).find_map(|replica| Some((replica.card.id, replica.announced.node_id?)));
+    let acked = |replica: &Replica| replica.acked.load(Ordering::Relaxed);
+    let fit = replicas.iter().filter(|replica| replica.stage() == Sync::Online && acked(replica) >= wanted);
+    let named = fit.filter_map(|replica| Some((acked(replica), (replica.card.id, replica.announced.node_id?))));
+    let heir = named.max_by_key(|(acked, _)| *acked).map(|(_, heir)| heir);
     if heir.is_none() {
         server.host.log(LogLevel::Notice, log_text::shutdown::NO_HEIR);
     }
@@ -415,6 +421,24 @@ mod tests {
         node.say(replica, &format!("REPLCONF ACK {end}"));
         node.pass(100);
         assert!(node.server.is_over());
+    }
+
+    #[test]
+    fn a_write_behind_the_last_look_does_not_cost_the_heir() {
+        let mut node = Node::start("save ''\ncluster-enabled yes");
+        node.server.journal.wake(ReplId::parse(ID).expect("an id"));
+        let (a, b, replica) = (node.connect(), node.connect(), node.connect());
+        let name = node.say(a, "CLUSTER MYID").lines().nth(1).expect("a name").to_owned();
+        assert_eq!(node.say(replica, &format!("REPLCONF version 9.0.0 set-cluster-node-id {name}")), "+OK\r\n");
+        let id = String::from_utf8_lossy(ID).into_owned();
+        node.say(replica, &format!("PSYNC {id} {}", node.server.journal.end().next_byte()));
+        node.say(replica, &format!("REPLCONF ACK {}", node.server.journal.end()));
+        assert_eq!(node.say(a, "SHUTDOWN FAILOVER"), "");
+        assert_eq!(node.say(b, "FLUSHDB"), "+OK\r\n");
+        node.pass(100);
+        let stream = node.streamed(replica);
+        let places = ["FLUSHDB", "REPLICAID"].map(|word| stream.find(word));
+        assert!(places[0].is_some() && places.is_sorted(), "{stream}");
     }
 
     #[test]
