@@ -596,11 +596,13 @@ pub fn tick(executor: &mut Executor<'_>) {
             }
             Due::Rewrite(text) => {
                 let mut saving = server.persistence.saving.lock();
-                saving.rewrites.scheduled = false;
-                saving.rewrites.promised = false;
+                // Who asks INFO meanwhile must not take it for over.
+                (saving.rewrites.scheduled, saving.rewrites.promised) = (false, true);
                 drop(saving);
                 text.inspect(|text| server.host.log(LogLevel::Notice, text));
-                begin_rewrite(executor)
+                let begun = begin_rewrite(executor);
+                server.persistence.saving.lock().rewrites.promised = false;
+                begun
             }
         };
         executor.lease.release();

@@ -311,6 +311,7 @@ pub fn load_snapshot(executor: &mut Executor<'_>, how: How) -> Result<(), String
 pub fn load_log(executor: &mut Executor<'_>, meanwhile: &mut dyn Meanwhile) -> Result<(), String> {
     let config = executor.control().config.clone();
     let server: &Server = executor.server;
+    let _files = server.persistence.aof.files.lock();
     // It may be where `dir` was before.
     let dir = server.persistence.aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
     let manifest = read_manifest(&server.persistence.aof.world, &dir, &Names::new(&config.aof.appendfilename))?

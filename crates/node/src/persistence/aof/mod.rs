@@ -52,6 +52,8 @@ pub struct Aof {
     has_failed: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
     offline: Mutex<Option<Offline>>,
+    /// Held while a running server reads the files that the manifest names, and while a rewrite replaces them. Taken before `state`.
+    files: Mutex<()>,
     /// Nothing is written for so many microseconds after something was written (DEBUG AOF-FLUSH-SLEEP).
     pub flush_sleep: AtomicU64,
     /// Bytes of all files after the last rewrite, and now.
@@ -100,6 +102,7 @@ impl Aof {
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             offline: Mutex::new(None),
+            files: Mutex::new(()),
             flush_sleep: AtomicU64::new(0),
             base_size: AtomicU64::new(0),
             current_size: AtomicU64::new(0),
@@ -337,6 +340,7 @@ impl Aof {
     pub fn finish_rewrite(&self, path: &Path, snapshot: bool, config: &Config) -> Result<(), String> {
         // Most of it while others write; what they write meanwhile is synced below.
         self.sync_one(|state| state.next.as_mut())?;
+        let _files = self.files.lock();
         let mut state = self.state.lock();
         let offline = self.offline.lock().take();
         let Some(state) = &mut *state else {
