@@ -482,7 +482,12 @@ impl Cluster {
 
     /// `CLUSTER INFO`, lines ended by CRLF.
     pub fn info_text(&self) -> Vec<u8> {
-        self.describe_info()
+        self.describe_info(true)
+    }
+
+    /// The same while keys are routed by `view`, which may be behind: who is told that all is well sends a key next.
+    pub fn info_text_under(&self, view: &View) -> Vec<u8> {
+        self.describe_info(view.is_ok())
     }
 
     /// `CLUSTER SHARDS`.

@@ -213,7 +213,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn describe_info(&self) -> Vec<u8> {
+    pub(crate) fn describe_info(&self, serves: bool) -> Vec<u8> {
         #[derive(Default)]
         struct Count {
             assigned: usize,
@@ -246,7 +246,7 @@ impl Cluster {
             }
         }
         let mut lines = vec![
-            format!("cluster_state:{}", if self.health.ok { "ok" } else { "fail" }),
+            format!("cluster_state:{}", if self.health.ok && serves { "ok" } else { "fail" }),
             format!("cluster_slots_assigned:{}", n.assigned),
             format!("cluster_slots_ok:{}", n.ok),
             format!("cluster_slots_pfail:{}", n.pfail),

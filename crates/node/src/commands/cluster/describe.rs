@@ -21,7 +21,9 @@ pub(super) fn myshardid(call: &mut Call<'_, '_>) -> Done {
 
 pub(super) fn info(call: &mut Call<'_, '_>) -> Done {
     let node = node(call)?;
-    let mut text = node.ask(::cluster::Cluster::info_text);
+    let control = call.executor.control();
+    let view = control.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
+    let mut text = node.ask(|machine| machine.info_text_under(view));
     // Ours alone.
     for (name, count) in [("slots", node.aside.slots()), ("keys", node.aside.keys())] {
         text.extend(format!("cluster_{name}_set_aside:{count}\r\n").bytes());
