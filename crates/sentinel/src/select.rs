@@ -33,6 +33,9 @@ use std::cmp::Reverse;
 /// How long candidates have to answer the INFO before the choice.
 const ANSWER_TIME: Ms = 1_000;
 
+/// The same in a planned failover while no fit one has answered: the primary serves meanwhile, and nobody would try again.
+const PLANNED_ANSWER_TIME: Ms = 5_000;
+
 /// A connection that was reset stands again within this time, if its server lives.
 const RETURN_TIME: Ms = 300;
 
@@ -62,13 +65,14 @@ impl Sentinel {
             link if link.disconnected() => link.refused.is_none_or(|(first, _)| self.now - first < RETURN_TIME),
             _ => !fresh(&replica),
         };
-        if self.now - asked_at < ANSWER_TIME && self.alive(id).any(is_awaited) {
-            return Candidates::Waiting;
-        }
         let heard = || self.reachable(id).filter(fresh).filter(|replica| self.is_linked(id, replica));
         let failover = &self.group(id).failover;
         let planned = failover.is_planned() && !failover.plan.insists;
         let full = self.best(id, planned, heard().filter(|replica| !self.is_empty(id, replica)));
+        let patience = if planned && full.is_none() { PLANNED_ANSWER_TIME } else { ANSWER_TIME };
+        if self.now - asked_at < patience && self.alive(id).any(is_awaited) {
+            return Candidates::Waiting;
+        }
         if full.is_some() || planned {
             return Candidates::Chosen(full);
         }

@@ -43,6 +43,19 @@ fn a_forced_failover_hands_over_when_the_primary_can() {
 }
 
 #[test]
+fn replicas_that_are_slow_to_answer_delay_a_forced_failover_and_do_not_end_it() {
+    let mut it = settled(46);
+    (1..=3).for_each(|number| it.server(number).knows_failover = true);
+    it.run(11_000);
+    (2..=3).for_each(|number| it.server(number).hung = true);
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run(2_000);
+    (2..=3).for_each(|number| it.wake(number));
+    it.run_until(20_000, |it| it.any_heard("+switch-master", 0));
+    assert_eq!(it.server(1).orders, ["failover"]);
+}
+
+#[test]
 fn a_former_primary_hears_that_the_pause_is_over_though_nobody_else_is_told_anything() {
     let mut it = Universe::new(3, FILE, 49).with_servers(1);
     it.start_all();
