@@ -166,15 +166,14 @@ impl Client {
             self.input.drain(..self.used);
             self.used = 0;
         }
-        let len = self.input.len();
-        self.input.resize(len + READ_SIZE, 0);
+        let mut room = [0; READ_SIZE];
         let read = loop {
-            match self.stream.read(&mut self.input[len..]) {
+            match self.stream.read(&mut room) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => (),
                 other => break other,
             }
         };
-        self.input.truncate(len + *read.as_ref().unwrap_or(&0));
+        self.input.extend_from_slice(&room[..*read.as_ref().unwrap_or(&0)]);
         match read {
             Ok(0) => Err(Error::Closed),
             Ok(_) => Ok(()),

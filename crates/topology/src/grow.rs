@@ -15,11 +15,11 @@ use crate::shape::Sizes;
 pub fn grow(sizes: &Sizes, nodes: &[Node], files: &[Files], members: usize) -> Result<(), String> {
     let (Some(first), Some(its_files)) = (nodes.first(), files.first()) else { return Ok(()) };
     let entrance = format!("127.0.0.1:{}", first.port);
-    for (node, own) in nodes.iter().zip(files).skip(members) {
+    for (at, (node, own)) in nodes.iter().zip(files).enumerate().skip(members) {
         if known(node, own)?.len() > 1 {
             continue;
         }
-        let primaries = known(first, its_files)?.iter().filter(|node| !node.is_replica()).count();
+        let primaries = own_lines(&nodes[..at], files)?.iter().filter(|node| !node.is_replica()).count();
         let place = format!("127.0.0.1:{}", node.port);
         let mut words = vec!["add-node", &place, &entrance];
         if primaries >= usize::from(sizes.primaries) {
@@ -27,11 +27,16 @@ pub fn grow(sizes: &Sizes, nodes: &[Node], files: &[Files], members: usize) -> R
         }
         manage(&words, own)?;
     }
-    let all = known(first, its_files)?;
-    if all.iter().any(|node| !node.is_replica() && node.slots.is_empty()) {
+    if own_lines(nodes, files)?.iter().any(|node| !node.is_replica() && node.slots.is_empty()) {
         manage(&["rebalance", &entrance, "--cluster-use-empty-primaries"], its_files)?;
     }
     Ok(())
+}
+
+/// What each node says of itself: the others hear of a new replica a little later.
+fn own_lines(nodes: &[Node], files: &[Files]) -> Result<Vec<cluster_admin::Node>, String> {
+    let known: Result<Vec<_>, _> = nodes.iter().zip(files).map(|(node, files)| known(node, files)).collect();
+    Ok(known?.into_iter().flatten().filter(|node| node.has_flag("myself")).collect())
 }
 
 /// Whom a node knows, itself included.

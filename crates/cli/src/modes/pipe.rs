@@ -47,7 +47,8 @@ pub fn run(session: &mut Session) -> Result<i32, Failure> {
             if !announced && all_sent.load(Ordering::Acquire) {
                 live.close()?;
                 screen::print_line("All data transferred. Waiting for the last reply...")?;
-                announced = true;
+                // The server has been silent for as long as it was sent nothing.
+                (announced, last_read) = (true, Instant::now());
             }
             live.draw(|| {
                 let sent = human_bytes(sent.load(Ordering::Relaxed) as i64);
@@ -70,8 +71,7 @@ pub fn run(session: &mut Session) -> Result<i32, Failure> {
                 }
                 Ok(_) => replies += 1,
                 Err(Error::TimedOut) => {
-                    let waits = all_sent.load(Ordering::Acquire) && !timeout.is_zero();
-                    if waits && last_read.elapsed() > timeout {
+                    if announced && !timeout.is_zero() && last_read.elapsed() > timeout {
                         live.close()?;
                         complain!("No replies for {} seconds: exiting.", timeout.as_secs());
                         errors += 1;
