@@ -37,8 +37,9 @@ fn full_sync_and_stream(primary: &Program, replica: &Program, settings: &[&str])
     wait_until_equal(&primary, &replica);
     let workload = Workload::new(1, both_know(&primary, &replica));
     random_writes(&primary, workload, 5000);
-    assert_eq!(primary.run("SET last word").to_string(), "OK");
-    assert_eq!(primary.run("WAIT 1 0").to_string(), "(integer) 1");
+    let mut client = primary.connect();
+    client.expect("SET last word", "OK");
+    client.expect("WAIT 1 0", "(integer) 1");
     wait_until_equal(&primary, &replica);
     assert_eq!(replica.run("GET last").to_string(), "\"word\"");
     assert_eq!(replica.run("EXISTS stale").to_string(), "(integer) 0");
@@ -92,7 +93,8 @@ fn a_replica_gets_the_data_from_disk() {
 const SLOWLY: [&str; 2] = ["--key-load-delay", "50000"];
 
 fn with_a_hundred_keys(program: &Program) -> Server {
-    let primary = Server::start_program(program, &["--repl-diskless-sync-delay", "0", "--repl-timeout", "3"]);
+    let times = ["--repl-diskless-sync-delay", "0", "--repl-timeout", "3", "--repl-ping-replica-period", "1"];
+    let primary = Server::start_program(program, &times);
     let keys: String = (0..100).map(|i| format!(" key:{i} {i}")).collect();
     assert_eq!(primary.run(&format!("MSET{keys}")).to_string(), "OK");
     primary

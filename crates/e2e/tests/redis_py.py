@@ -69,7 +69,10 @@ assert client.transaction(lambda p: (p.multi(), p.incr("counter")), "counter") =
 subscriber = text.pubsub(ignore_subscribe_messages=True)
 subscriber.subscribe("news")
 subscriber.psubscribe("n*")
-ready = redis.Redis.from_url(URL, decode_responses=True).pubsub_numsub("news")
+# Neither waits for its reply, and another connection may overtake them.
+while text.pubsub_numpat() == 0:
+    time.sleep(0.001)
+ready = text.pubsub_numsub("news")
 assert ready == [("news", 1)], ready
 assert client.publish("news", "hello") == 2
 seen = []
