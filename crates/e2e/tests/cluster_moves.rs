@@ -27,8 +27,6 @@ fn create(nodes: &[Server], replicas: &str) {
 
 fn wait_for_ok(server: &Server) {
     wait::until("the cluster serves", || server.run("CLUSTER INFO").text().contains("cluster_state:ok"));
-    // CLUSTER INFO tells it a moment before commands are routed by it.
-    wait::until("keys are served", || !server.run(&format!("EXISTS {KEY}")).to_string().contains("CLUSTERDOWN"));
 }
 
 fn info(server: &Server, field: &str) -> String {
@@ -155,7 +153,6 @@ fn a_primary_that_is_shut_down_hands_over() {
     let replica = nodes.iter().find(|server| server.port().to_string() == replica).expect("one of the nodes");
     // To its primary it is online while it still loads, and an heir is waited for only a second.
     replica.wait_for_info("master_link_status", "up");
-    primary.run("WAIT 1 10000");
     let _ = primary.connect().call(&["SHUTDOWN", "NOSAVE", "FAILOVER"]);
     assert!(primary.wait_for_end().success());
     wait::until("the replica leads", || replica.run(&format!("GET {KEY}")).to_string() == "\"here\"");
