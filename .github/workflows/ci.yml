@@ -17,6 +17,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: .ci/run
+        env:
+          # Every night other universes, though the tree is the same.
+          SEED: ${{ github.event_name == 'schedule' && github.run_id || '' }}
 
   other:
     strategy:
