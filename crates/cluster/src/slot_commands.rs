@@ -98,7 +98,7 @@ impl Cluster {
         from_primary: bool,
     ) -> Result<(), Error> {
         let node = self.may_set_slot(slot, what, keys, from_primary)?;
-        if node != Some(self.nodes.me) {
+        if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);
         }
@@ -154,8 +154,9 @@ impl Cluster {
         }
         let ours = to == me || self.nodes[me].replica_of == Some(to);
         let giver = if ours { self.slots.importing.remove(&slot) } else { None };
-        if let Some(giver) = giver.filter(|_| to == me) {
-            self.remember_giver(t, slot, giver);
+        let Some(giver) = giver else { return };
+        self.remember_giver(t, slot, giver);
+        if to == me {
             // The claim needs a new epoch to win over the giver's.
             if self.bump(t) {
                 t.notice(|| format!("ConfigEpoch updated after importing slot {slot}"));

@@ -30,7 +30,7 @@ pub(crate) struct Slots {
     pub unclaimed: SlotSet,
     pub migrating: BTreeMap<Slot, Key>,
     pub importing: BTreeMap<Slot, Key>,
-    /// Slots of this node whose giver may still claim them.
+    /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
     /// Slots that changed hands in this call: their shard channels lose their subscribers. Few calls move any.
     pub moved: Option<SlotSet>,
@@ -206,7 +206,8 @@ impl Cluster {
             return;
         }
         let me = self.nodes.me;
-        if let Some(owner) = owner {
+        let is_reopened = self.reopen_import(t, slot, claimant);
+        if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
                 claim.moved.push((slot, owner));
             }

@@ -1,4 +1,4 @@
-//! Slots that a command has just given to this node, and what their giver has said before.
+//! Slots that a command has just given to this node or its primary, and what their giver has said before.
 //!
 //! ```text
 //!   giver   epoch 9 ── "42 is mine" ─────────────── late ───────────────┐
@@ -14,6 +14,9 @@
 //! the slot, and when the giver is heard without it after a time in which every older packet has come or never will.
 //!
 //! A primary that may have been replaced takes no epoch: it would win over its own successor.
+//!
+//! A replica is told of the end before its primary acts on it, and can take no epoch. Where the giver's claim wins there, the
+//! import is open again until the primary's claim comes: its shard has lost no slot, and if it is elected it keeps the keys.
 //!
 //! The peers lose such a slot, and delete the keys that have just arrived.
 
@@ -52,19 +55,32 @@ impl Cluster {
         if self.slots.taken.is_empty() {
             return;
         }
-        let me = self.nodes.me;
+        let primary = self.nodes.primary_of(self.nodes.me);
         let mut claims = false;
         let mut taken = std::mem::take(&mut self.slots.taken);
         taken.retain(|slot, taken| {
             let is_giver = self.nodes.same_shard(taken.from, claimant);
             claims |= is_giver && claimed.contains(*slot);
             let has_let_go = is_giver && itself && !claimed.contains(*slot) && t.now > taken.until;
-            self.slots.owner(*slot) == Some(me) && !has_let_go
+            self.slots.owner(*slot) == Some(primary) && !has_let_go
         });
         self.slots.taken = taken;
-        if claims && epoch > self.nodes.myself().config_epoch && !self.may_be_replaced(t.now) {
+        let me = self.nodes.myself();
+        if claims && me.is_primary() && epoch > me.config_epoch && !self.may_be_replaced(t.now) {
             self.bump(t);
         }
+    }
+
+    /// A claim has won a slot. True if this is a replica, and the slot goes back to its giver: then it is imported again.
+    pub(crate) fn reopen_import(&mut self, t: &mut Turn<'_>, slot: Slot, claimant: Key) -> bool {
+        let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.nodes.same_shard(taken.from, claimant));
+        if !is_giver || self.nodes.myself().is_primary() {
+            return false;
+        }
+        t.notice(|| format!("Slot {slot} is still claimed by node {}: its import goes on.", self.called(claimant)));
+        self.slots.taken.remove(&slot);
+        self.slots.importing.insert(slot, claimant);
+        true
     }
 }
 

@@ -342,6 +342,50 @@ fn what_the_giver_has_said_before_does_not_take_a_slot_back() {
     assert!(net.nodes[1].set_aside.is_empty());
 }
 
+/// Node 3 takes slot 42 from node 0, as its first. Its replica, node 4, has been told that the move is over, and has since heard
+/// from both that it is not.
+fn a_replica_is_ahead_of_its_primary() -> Net {
+    let mut net = Net::form(3, 3, 10);
+    let slot = Slot::new(42).unwrap();
+    for _ in 0..2 {
+        let at = net.add();
+        net.meet(at, 0);
+    }
+    net.until(10_000, "all know the new ones", Net::is_settled);
+    net.run(2000);
+    let (giver, taker) = (net.id(0), net.id(3));
+    net.ask(4, |cluster, now, out| cluster.replicate(now, taker.as_bytes(), &Data::default(), out)).unwrap();
+    net.until(10_000, "all know the replica", Net::is_settled);
+    for (at, what) in [
+        (4, SetSlot::Importing(giver)),
+        (3, SetSlot::Importing(giver)),
+        (0, SetSlot::Migrating(taker)),
+        (4, SetSlot::Node(taker)),
+    ] {
+        net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), at == 4, out)).unwrap();
+    }
+    net.until(5000, "the replica has heard the giver", |net| net.owner(4, 42) == Some(0));
+    net
+}
+
+#[test]
+fn a_replica_that_was_told_of_a_first_slot_too_early_stays_with_its_primary() {
+    let mut net = a_replica_is_ahead_of_its_primary();
+    let (slot, taker) = (Slot::new(42).unwrap(), net.id(3));
+    net.ask(3, |cluster, now, out| cluster.set_slot(now, slot, SetSlot::Node(taker), &Data::default(), false, out))
+        .unwrap();
+    net.until(3000, "all know the new owner", |net| (0..5).all(|at| net.owner(at, 42) == Some(3)) && net.is_settled());
+    assert_eq!(net.nodes[4].follows, Some(net.nodes[3].ip));
+    assert!(!net.nodes[4].text().contains('['), "{}", net.nodes[4].text());
+}
+
+/// It has the keys that have arrived, and would set them aside if it were elected.
+#[test]
+fn a_replica_imports_again_what_its_primary_has_not_taken() {
+    let net = a_replica_is_ahead_of_its_primary();
+    assert!(net.nodes[4].text().contains(&format!("[42-<-{}]", net.id(0))), "{}", net.nodes[4].text());
+}
+
 #[test]
 fn a_slot_lost_by_hearsay_is_set_aside() {
     let mut net = Net::form(3, 3, 11);
