@@ -13,7 +13,9 @@
 //! the claim is looked at. A giver that nobody has told learns by this that the slot is gone. The memory ends with a command about
 //! the slot, and when the giver is heard without it after a time in which every older packet has come or never will.
 //!
-//! A primary that may have been replaced takes no epoch: it would win over its own successor.
+//! A primary that may have been replaced takes no epoch: it would win over its own successor. Nor is anybody of its own shard a giver,
+//! though one that gives its last slot becomes a replica there. And it bids only a few times: the giver may have been told the
+//! same of the same slot, and both would go on for ever.
 //!
 //! A replica is told of the end before its primary acts on it, and can take no epoch. Where the giver's claim wins there, the
 //! import is open again until the primary's claim comes: its shard has lost no slot, and if it is elected it keeps the keys.
@@ -29,17 +31,25 @@ use units::{Slot, SlotSet};
 /// No packet is on its way for longer than so many node timeouts: its connection would have been given up.
 const TIMEOUTS: i64 = 2;
 
+/// How often a giver is outbid for one slot. Once is enough, unless it takes further epochs before it hears of that.
+const BIDS: u8 = 4;
+
 /// From whom a slot was taken, and until when older packets may come.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Taken {
     pub from: Key,
     until: i64,
+    bids: u8,
 }
 
 impl Cluster {
     pub(crate) fn remember_giver(&mut self, t: &Turn<'_>, slot: Slot, from: Key) {
         let until = t.now + self.config.timeout_ms() * TIMEOUTS;
-        self.slots.taken.insert(slot, Taken { from, until });
+        self.slots.taken.insert(slot, Taken { from, until, bids: 0 });
+    }
+
+    fn is_giver(&self, taken: &Taken, node: Key) -> bool {
+        self.nodes.same_shard(taken.from, node) && !self.nodes.same_shard(node, self.nodes.me)
     }
 
     /// To be called before a claim is looked at: sees to it that it takes no slot which the claimant's shard has given away.
@@ -56,24 +66,28 @@ impl Cluster {
             return;
         }
         let primary = self.nodes.primary_of(self.nodes.me);
-        let mut claims = false;
+        let me = self.nodes.myself();
+        let may_bid = me.is_primary() && epoch > me.config_epoch && !self.may_be_replaced(t.now);
+        let mut bids = false;
         let mut taken = std::mem::take(&mut self.slots.taken);
         taken.retain(|slot, taken| {
-            let is_giver = self.nodes.same_shard(taken.from, claimant);
-            claims |= is_giver && claimed.contains(*slot);
-            let has_let_go = is_giver && itself && !claimed.contains(*slot) && t.now > taken.until;
-            self.slots.owner(*slot) == Some(primary) && !has_let_go
+            let is_giver = self.is_giver(taken, claimant);
+            if may_bid && is_giver && claimed.contains(*slot) {
+                (bids, taken.bids) = (true, taken.bids + 1);
+            }
+            let has_let_go =
+                is_giver && itself && !claimed.contains(*slot) || self.nodes.same_shard(taken.from, primary);
+            self.slots.owner(*slot) == Some(primary) && taken.bids < BIDS && !(has_let_go && t.now > taken.until)
         });
         self.slots.taken = taken;
-        let me = self.nodes.myself();
-        if claims && me.is_primary() && epoch > me.config_epoch && !self.may_be_replaced(t.now) {
+        if bids {
             self.bump(t);
         }
     }
 
     /// A claim has won a slot. True if this is a replica, and the slot goes back to its giver: then it is imported again.
     pub(crate) fn reopen_import(&mut self, t: &mut Turn<'_>, slot: Slot, claimant: Key) -> bool {
-        let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.nodes.same_shard(taken.from, claimant));
+        let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant));
         if !is_giver || self.nodes.myself().is_primary() {
             return false;
         }

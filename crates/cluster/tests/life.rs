@@ -342,6 +342,44 @@ fn what_the_giver_has_said_before_does_not_take_a_slot_back() {
     assert!(net.nodes[1].set_aside.is_empty());
 }
 
+/// Somebody tells only the taker, there and back.
+#[test]
+fn two_that_have_taken_a_slot_from_each_other_stop_bidding() {
+    let mut net = Net::form(3, 3, 10);
+    let slot = Slot::new(42).unwrap();
+    for (giver, taker) in [(0, 1), (1, 0)] {
+        for what in [SetSlot::Importing(net.id(giver)), SetSlot::Node(net.id(taker))] {
+            net.ask(taker, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), false, out))
+                .unwrap();
+        }
+        net.until(3000, "all agree", Net::is_settled);
+    }
+}
+
+#[test]
+fn a_giver_that_has_become_a_replica_of_the_taker_can_take_over() {
+    let mut net = Net::form(3, 3, 10);
+    let slot = Slot::new(42).unwrap();
+    let small = net.add();
+    net.meet(small, 0);
+    net.until(10_000, "all know the new one", Net::is_settled);
+    net.run(2000);
+    for (giver, taker) in [(0, small), (small, 0)] {
+        let (from, to) = (net.id(giver), net.id(taker));
+        for (at, what) in
+            [(taker, SetSlot::Importing(from)), (giver, SetSlot::Migrating(to)), (taker, SetSlot::Node(to))]
+        {
+            net.ask(at, |cluster, now, out| cluster.set_slot(now, slot, what, &Data::default(), false, out)).unwrap();
+        }
+        net.until(3000, "all agree", Net::is_settled);
+    }
+    net.run(5 * TIMEOUT);
+    assert_eq!(net.nodes[small].follows, Some(net.nodes[0].ip));
+    net.ask(small, |cluster, now, out| cluster.failover(now, FailoverMode::Force, None, false, out)).unwrap();
+    net.run(3000);
+    assert!(net.is_primary(small) && !net.is_primary(0) && net.is_settled(), "{}", net.picture());
+}
+
 /// Node 3 takes slot 42 from node 0, as its first. Its replica, node 4, has been told that the move is over, and has since heard
 /// from both that it is not.
 fn a_replica_is_ahead_of_its_primary() -> Net {
