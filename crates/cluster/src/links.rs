@@ -256,14 +256,16 @@ impl Cluster {
         if limit == 0 {
             return;
         }
-        let over: Vec<(LinkId, u64)> =
-            self.links.iter().filter(|(_, link)| link.queued > limit).map(|(id, link)| (id, link.queued)).collect();
-        for (id, queued) in over {
+        // The limit is one of memory, and the peers count so much for a queue that is empty.
+        const EMPTY: u64 = 48;
+        let used = self.links.iter().map(|(id, link)| (id, link.queued + EMPTY));
+        let over: Vec<(LinkId, u64)> = used.filter(|(_, used)| *used > limit).collect();
+        for (id, used) in over {
             let node =
                 self.links.get(id).and_then(|link| link.node).map_or("unknown".to_owned(), |key| self.called(key));
             t.warning(|| {
                 let way = if id.is_inbound() { "from" } else { "to" };
-                format!("Freeing cluster link({way} node {node}, used memory: {queued}) due to exceeding send buffer memory limit.")
+                format!("Freeing cluster link({way} node {node}, used memory: {used}) due to exceeding send buffer memory limit.")
             });
             self.close(t, id);
             self.stats.buffer_limit_exceeded += 1;

@@ -20,7 +20,7 @@
 //! A replica is told of the end before its primary acts on it, and can take no epoch. Where the giver's claim wins there, the
 //! import is open again until the primary's claim comes: its shard has lost no slot, and if it is elected it keeps the keys.
 //!
-//! The peers lose such a slot, and delete the keys that have just arrived.
+//! The peers lose such a slot, and delete the keys that have just arrived; and a replica whose shard had no other leaves for the giver.
 
 use crate::cluster::Cluster;
 use crate::id::Epoch;
