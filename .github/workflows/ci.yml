@@ -24,7 +24,7 @@ jobs:
   other:
     strategy:
       matrix:
-        what: [release, runtime]
+        what: [release, runtime, docs]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
