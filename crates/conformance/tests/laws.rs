@@ -47,26 +47,32 @@ impl Court {
         self.client.run("DEBUG DIGEST").text()
     }
 
-    /// Runs an instance of every form that many times: (instance, digest before, reply, digest after).
-    fn try_all(&mut self, times: usize, mut verdict: impl FnMut(&mut Court, &Trial)) {
+    /// Runs an instance of every form that many times.
+    fn run_all(&mut self, times: usize, mut verdict: impl FnMut(&mut Court, &Trial)) {
         for _ in 0..times {
             for form in 0..self.workload.forms().len() {
-                let before = self.digest();
                 let words = self.workload.of(form).words;
                 let reply = self.client.call(&words).unwrap();
-                let after = self.digest();
-                verdict(self, &Trial { form, words, before, reply, after });
+                verdict(self, &Trial { form, words, reply });
             }
         }
+    }
+
+    /// The same, and the verdict is told whether the instance has changed the data. It changes nothing itself.
+    fn try_all(&mut self, times: usize, mut verdict: impl FnMut(&Court, &Trial, bool)) {
+        let mut before = self.digest();
+        self.run_all(times, |court, trial| {
+            let after = court.digest();
+            verdict(court, trial, after != before);
+            before = after;
+        });
     }
 }
 
 struct Trial {
     form: usize,
     words: Vec<Vec<u8>>,
-    before: String,
     reply: Reply,
-    after: String,
 }
 
 impl Trial {
@@ -95,12 +101,12 @@ fn flags_of(row: &Reply) -> BTreeSet<String> {
 #[test]
 fn commands_that_say_they_read_only_read() {
     let mut court = Court::convene(11, &[]);
-    court.try_all(30, |court, trial| {
+    court.try_all(30, |court, trial, changed| {
         let form = &court.workload.forms()[trial.form];
         // What is not a write is held to the same: the containers (OBJECT) and what looks at no key.
         // PFCOUNT keeps the count in the value, and says so.
         if !court.has_flag(form, "write") && !court.has_flag(form, "RW") {
-            assert_eq!(trial.before, trial.after, "{} changed the data", trial.line());
+            assert!(!changed, "{} changed the data", trial.line());
         }
     });
 }
@@ -109,7 +115,7 @@ fn commands_that_say_they_read_only_read() {
 fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_changes_nothing() {
     let mut court = Court::convene_node(15);
     let (mut failed, mut crossed) = (0, 0);
-    court.try_all(20, |court, trial| {
+    court.try_all(20, |court, trial, changed| {
         let form = &court.workload.forms()[trial.form];
         if trial.reply.is_error() {
             failed += 1;
@@ -117,7 +123,7 @@ fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_chang
         }
         let reads = !court.has_flag(form, "write") && !court.has_flag(form, "RW");
         if trial.reply.is_error() || reads {
-            assert_eq!(trial.before, trial.after, "{} changed the data", trial.line());
+            assert!(!changed, "{} changed the data", trial.line());
         }
     });
     assert!(failed > crossed && crossed > 50, "{failed} commands failed, {crossed} of them for their keys' slots");
@@ -127,10 +133,10 @@ fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_chang
 fn a_command_that_fails_changes_nothing() {
     let mut court = Court::convene(12, &[]);
     let mut failed = 0;
-    court.try_all(30, |_, trial| {
+    court.try_all(30, |_, trial, changed| {
         if trial.reply.is_error() {
             failed += 1;
-            assert_eq!(trial.before, trial.after, "{} failed with {} and changed the data", trial.line(), trial.reply);
+            assert!(!changed, "{} failed with {} and changed the data", trial.line(), trial.reply);
         }
     });
     assert!(failed > 100, "only {failed} commands failed: the law was hardly tried");
@@ -143,10 +149,10 @@ fn what_changes_the_data_is_propagated() {
     let mut court = Court::convene(13, &[]);
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
-    court.try_all(30, |court, trial| {
+    court.try_all(30, |court, trial, changed| {
         let seen = observer.look(&mut control).unwrap();
         let form = &court.workload.forms()[trial.form];
-        if trial.before != trial.after {
+        if changed {
             assert!(!seen.effects.is_empty(), "{} changed the data and told no one", trial.line());
         }
         if trial.reply.is_error() || !court.has_flag(form, "write") && !court.has_flag(form, "RW") {
@@ -277,7 +283,7 @@ fn both_protocols_say_the_same() {
     three.run("HELLO 3");
     let readonly: BTreeSet<String> =
         court.flags.iter().filter(|(_, flags)| flags.contains("readonly")).map(|(name, _)| name.clone()).collect();
-    court.try_all(30, |court, trial| {
+    court.run_all(30, |court, trial| {
         let form = &court.workload.forms()[trial.form];
         if !readonly.contains(form.name()) || form.comparison == Comparison::Chance {
             return;

@@ -68,7 +68,7 @@ impl Connection {
 
     /// Sends all commands at once and reads all replies.
     pub fn pipeline<W: AsRef<[u8]>>(&mut self, commands: &[Vec<W>]) -> io::Result<Vec<Reply>> {
-        let bytes: Vec<u8> = commands.iter().flat_map(|command| encode(command)).collect();
+        let bytes = commands.iter().map(|command| encode(command)).collect::<Vec<_>>().concat();
         let mut writer = self.stream.get_ref().try_clone()?;
         // The server may stop reading while its replies are not read, so a thread of its own writes.
         std::thread::scope(|scope| {

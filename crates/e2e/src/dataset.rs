@@ -62,10 +62,11 @@ fn hashes_of(server: &Server, with_times: bool) -> Hashes {
     let mut client = server.connect();
     for database in 0..3 {
         client.expect(&format!("SELECT {database}"), "OK");
-        for key in client.run("KEYS *").items().iter().filter_map(Reply::bytes) {
-            if client.run(&format!("TYPE {}", words::quote(key))).to_string() != "hash" {
-                continue;
-            }
+        let keys = client.run("KEYS *");
+        let keys: Vec<&[u8]> = keys.items().iter().filter_map(Reply::bytes).collect();
+        let asked: Vec<Vec<&[u8]>> = keys.iter().map(|key| vec![b"TYPE", *key]).collect();
+        let types = client.pipeline(&asked).expect("the server answers");
+        for (key, _) in keys.into_iter().zip(types).filter(|(_, kind)| kind.to_string() == "hash") {
             let content = client.call(&[b"HGETALL", key]).expect("the server answers").in_resp2();
             // A replica that is catching up may have another type there by now.
             if content.is_error() {
