@@ -10,7 +10,7 @@
 //!                            save points, or SAVE? ── yes ─► writes paused ─► a snapshot ─► written: the end
 //!                                        │ no                                                not: no end (unless FORCE)
 //!                                        ▼                                                            ▼
-//!                            FAILOVER, in a cluster? ── yes ─► a replica that has everything is told to take over,
+//!                            FAILOVER, in a cluster? ── yes ─► the foremost replica (`heir`) is told to take over,
 //!                                        │ no                and has a moment to acknowledge it ─► the end
 //!                                        ▼
 //!                                     the end
@@ -58,7 +58,7 @@ pub struct Wish {
     pub force: bool,
     /// A primary that votes in a cluster does not end.
     pub safe: bool,
-    /// A replica takes over first, if one has everything.
+    /// A replica takes over first, if one has all that was written before the wish to end.
     pub failover: bool,
     /// Then the program begins anew, after this time.
     pub again: Option<Duration>,
@@ -301,7 +301,7 @@ fn leave(server: &Server) {
     server.stop(0);
 }
 
-/// Tells a replica that has everything to take over, while nobody can write. Without one this server ends all the same.
+/// Tells the [`heir`] to take over, while nobody can write. Without one this server ends all the same.
 fn hand_over(executor: &mut Executor<'_>) {
     let server = executor.server;
     let mut attempt = std::mem::take(&mut executor.failover_attempt);
