@@ -1,13 +1,14 @@
 //! The programs within the command line tool, and the ways to give it words: side by side with the peers' tools where
 //! they are at hand, and against our own server.
 
-use e2e::{Program, Server, absent, wait};
+use e2e::{Program, Server, Shell, absent, wait};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
+use std::time::{Duration, Instant};
 
 /// Our tool by one of its names.
 fn ours(name: &str) -> PathBuf {
@@ -250,6 +251,24 @@ fn keys_are_listed_and_reported() {
     }
     let report = run(&ours("redis-cli"), &["-p", &port, "--bigkeys"], b"").out;
     assert!(report.contains("Biggest string found \"other\" has 3 bytes"), "{report}");
+}
+
+#[test]
+fn a_pause_of_the_input_does_not_count_against_the_server_of_a_pipe() {
+    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
+    let mut command = Command::new(ours("valkey-cli"));
+    command.args(["-p", &port, "--pipe", "--pipe-timeout", "1"]);
+    let mut pipe = Shell::open(command);
+    pipe.type_line("PING");
+    let (mut silent, _) = listener.accept().unwrap();
+    silent.read_exact(&mut [0; 4]).unwrap();
+    let sent = Instant::now();
+    wait::until("more than its patience to pass", || sent.elapsed() > Duration::from_millis(1200));
+    let ended = Instant::now();
+    let (output, _) = pipe.close();
+    assert!(output.contains("No replies for 1 seconds"), "{output}");
+    assert!(ended.elapsed() >= Duration::from_secs(1), "it gave up after {:?}", ended.elapsed());
 }
 
 #[test]

@@ -150,3 +150,21 @@ fn the_append_only_file_begins_and_ends_while_the_server_runs() {
     server.boot();
     server.connect().expect("MGET before behind after", "1) \"1\"\n2) \"1\"\n3) (nil)");
 }
+
+/// A rewrite that ends removes the files that it replaces, but not from under a load of them.
+#[test]
+fn the_append_only_file_is_loaded_whole_while_a_rewrite_ends() {
+    let server = Server::start(&["--appendonly", "yes", "--key-load-delay", "200"]);
+    let mut client = server.connect();
+    (0..20).for_each(|key| client.expect(&format!("SET {key} value"), "OK"));
+    for round in 1..=100 {
+        server.wait_for_info("aof_rewrite_in_progress", "0");
+        client.run("INCR round");
+        client.run("BGREWRITEAOF");
+        // Each round meets the rewrite at another point.
+        (0..round % 25).for_each(|_| client.expect("PING", "PONG"));
+        client.expect("DEBUG LOADAOF", "OK");
+        assert_eq!((client.run("GET round").text(), client.run("DBSIZE").integer()), (round.to_string(), 21));
+    }
+    server.wait_for_log("Background AOF rewrite finished successfully");
+}
