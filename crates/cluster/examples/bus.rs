@@ -196,7 +196,7 @@ impl Bus {
                 Ok(())
             }
             ["info"] => {
-                print!("{}", String::from_utf8_lossy(&node.info_text()));
+                print!("{}", String::from_utf8_lossy(&node.info_text(node.view())));
                 Ok(())
             }
             _ => return println!("what is {line:?}?"),

@@ -480,13 +480,9 @@ impl Cluster {
         self.describe_replicas(name, asker)
     }
 
-    /// `CLUSTER INFO`, lines ended by CRLF.
-    pub fn info_text(&self) -> Vec<u8> {
-        self.describe_info(true)
-    }
-
-    /// The same while keys are routed by `view`, which may be behind: who is told that all is well sends a key next.
-    pub fn info_text_under(&self, view: &View) -> Vec<u8> {
+    /// `CLUSTER INFO`, lines ended by CRLF, while keys are routed by `view`. That may be behind, and who is told that all is well
+    /// sends a key next.
+    pub fn info_text(&self, view: &View) -> Vec<u8> {
         self.describe_info(view.is_ok())
     }
 

@@ -40,6 +40,15 @@ pub(crate) struct Link {
     pub local: Option<IpAddr>,
 }
 
+impl Link {
+    /// The memory that `cluster-link-sendbuf-limit` limits.
+    fn send_buffer(&self) -> u64 {
+        /// What the peers count for a queue that is empty.
+        const EMPTY: u64 = 48;
+        self.queued + EMPTY
+    }
+}
+
 /// All connections.
 #[derive(Default, Debug)]
 pub(crate) struct Links {
@@ -256,9 +265,7 @@ impl Cluster {
         if limit == 0 {
             return;
         }
-        // The limit is one of memory, and the peers count so much for a queue that is empty.
-        const EMPTY: u64 = 48;
-        let used = self.links.iter().map(|(id, link)| (id, link.queued + EMPTY));
+        let used = self.links.iter().map(|(id, link)| (id, link.send_buffer()));
         let over: Vec<(LinkId, u64)> = used.filter(|(_, used)| *used > limit).collect();
         for (id, used) in over {
             let node =
@@ -283,7 +290,7 @@ impl Cluster {
                     node: node.id,
                     create_time: UnixMillis(link.created),
                     events: if link.queued > 0 { "rw" } else { "r" },
-                    send_buffer_allocated: link.queued,
+                    send_buffer_allocated: link.send_buffer(),
                     send_buffer_used: link.queued,
                 });
             }

@@ -18,10 +18,35 @@ fn nodes_that_meet_one_all_meet_and_their_epochs_differ() {
     assert!(
         shards.iter().all(|shard| shard.slots.len() == 1 && shard.nodes.iter().all(|node| node.health == "online"))
     );
-    let info = String::from_utf8(net.nodes[0].cluster.info_text()).unwrap();
+    let cluster = &net.nodes[0].cluster;
+    let info = String::from_utf8(cluster.info_text(cluster.view())).unwrap();
     assert!(info.starts_with("cluster_state:ok\r\ncluster_slots_assigned:16384\r\n"), "{info}");
     assert!(info.contains("cluster_known_nodes:6\r\ncluster_size:3\r\n"), "{info}");
-    assert_eq!(net.nodes[0].cluster.links().len(), 10);
+    assert_eq!(cluster.links().len(), 10);
+}
+
+#[test]
+fn all_is_well_only_when_keys_are_routed_by_a_view_that_says_so() {
+    let mut net = Net::new(1, 1);
+    let behind = net.nodes[0].cluster.view().clone();
+    net.give(0, 0..16384);
+    net.until(10_000, "it serves", |net| net.nodes[0].cluster.view().is_ok());
+    let cluster = &net.nodes[0].cluster;
+    assert!(cluster.info_text(&behind).starts_with(b"cluster_state:fail\r\n"));
+    assert!(cluster.info_text(cluster.view()).starts_with(b"cluster_state:ok\r\n"));
+}
+
+#[test]
+fn a_link_is_closed_when_the_buffer_that_it_tells_of_is_over_the_limit() {
+    let mut net = Net::form(3, 3, 1);
+    let link = net.nodes[0].cluster.links().remove(0);
+    assert_eq!((link.send_buffer_allocated, link.send_buffer_used), (48, 0));
+    for (limit, is_closed) in [(10_000, false), (47, true)] {
+        let config = Config { node_timeout_ms: TIMEOUT as u64, link_sendbuf_limit: limit, ..Config::default() };
+        net.ask(0, |cluster, now, out| cluster.configure(now, config, out));
+        net.run(200);
+        assert_eq!(net.nodes[0].has_logged("used memory: 48) due to exceeding send buffer"), is_closed, "{limit}");
+    }
 }
 
 #[test]

@@ -220,8 +220,8 @@ const SELF: [&str; 6] = ["role", "redis_version", "rubellite_version", "redis_mo
 pub fn page(server: &Server, open: bool) -> String {
     let mut info = super::everything(server);
     if let Some(node) = &server.cluster {
-        info.push_str(&String::from_utf8_lossy(&node.ask(::cluster::Cluster::info_text)));
         let view = node.view();
+        info.push_str(&String::from_utf8_lossy(&node.ask(|machine| machine.info_text(&view))));
         let _ = write!(info, "cluster_slots_owned:{}\r\n", view.slots_of(view.my_index()).len());
     }
     render(&info, open)
