@@ -8,7 +8,7 @@ mod common;
 use std::path::PathBuf;
 
 use common::{Plain, entry, read};
-use e2e::{Program, Server, absent, dataset};
+use e2e::{Program, Reply, Server, absent, dataset};
 use rdb::decode::Options;
 use rdb::{Acceptance, Checksum, Content, Decoder, Event, Form, Meta, Version, dump};
 use structures::entry::{Entry, Payload};
@@ -131,11 +131,20 @@ fn files_of_peers_and_ours_agree() {
     }
 }
 
+/// A reply of `XINFO STREAM` without the fields that only newer servers of Redis have.
+fn what_all_tell(reply: &Reply) -> Reply {
+    let Reply::Array(items) = reply else { return reply.clone() };
+    let is_newer = |name: &[u8]| [&b"idmp-"[..], b"pids-", b"iids-", b"nacked-"].iter().any(|it| name.starts_with(it));
+    let common = items.chunks(2).filter(|pair| !pair[0].bytes().is_some_and(is_newer));
+    Reply::Array(common.flatten().map(what_all_tell).collect())
+}
+
 /// The groups of streams, which no digest has, go both ways with owners, times and counts.
 #[test]
 fn groups_of_streams_agree() {
-    let told =
-        |server: &Server| ["s", "empty"].map(|key| server.run(&format!("XINFO STREAM {key} FULL COUNT 0")).to_string());
+    let told = |server: &Server| {
+        ["s", "empty"].map(|key| what_all_tell(&server.run(&format!("XINFO STREAM {key} FULL COUNT 0"))).to_string())
+    };
     for program in Program::peers() {
         let server = Server::start_program(&program, &["--stream-node-max-entries", "5"]);
         let mut client = server.connect();
