@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
+use std::sync::atomic::Ordering;
 
 use ::cluster::{Action, Event, LinkId};
 use bytes::Bytes;
@@ -125,6 +126,10 @@ impl Bus {
         if any {
             executor.pay_nodes(Payer::Bus);
         }
+        // It may be ending because its file could not be written, and nothing may leave that rests on the file.
+        if server.life.exit_code.load(Ordering::Relaxed) != 0 {
+            self.wire.clear();
+        }
         while let Some(action) = self.wire.pop_front() {
             match action {
                 Action::Connect { link, ip, port } => self.connect(server, link, ip, port, wire),
@@ -224,6 +229,42 @@ mod tests {
         fn send(&mut self, _: usize, _: Bytes) {}
 
         fn close(&mut self, _: usize) {}
+    }
+
+    /// A system with one connection; how many packets have left on it.
+    struct Counts(usize);
+
+    impl Wire for Counts {
+        fn connect(&mut self, _: IpAddr, _: u16) -> Option<usize> {
+            Some(0)
+        }
+
+        fn resolve(&mut self, _: LinkId, _: Vec<u8>, _: u16) {}
+
+        fn send(&mut self, _: usize, _: Bytes) {
+            self.0 += 1;
+        }
+
+        fn close(&mut self, _: usize) {}
+    }
+
+    #[test]
+    fn a_node_that_ends_by_a_fault_sends_nothing_more() {
+        for (exit_code, packets) in [(0, 1), (1, 0)] {
+            let mut node = Node::start("cluster-enabled yes");
+            let client = node.connect();
+            assert_eq!(node.say(client, "CLUSTER MEET 10.0.0.9 7000"), "+OK\r\n");
+            let mut executor = Executor::new(node.server, 1);
+            let mut attempt = executor.new_attempt(OwnTask::Cluster);
+            let (mut bus, mut wire) = (Bus::default(), Counts(0));
+            node.pass(100);
+            note_time(node.server);
+            bus.turn(&mut executor, &mut attempt, &mut wire);
+            bus.connected(node.server, 0);
+            node.server.stop(exit_code);
+            bus.turn(&mut executor, &mut attempt, &mut wire);
+            assert_eq!(wire.0, packets, "exit code {exit_code}");
+        }
     }
 
     #[test]

@@ -139,8 +139,31 @@ impl<'s> ServerCron<'s> {
         shutdown::request(self.server, wish, None, None);
     }
 
-    /// The thread ends.
+    /// The thread ends. It leaves no place in a queue behind: threads that have yet to end may sleep behind it.
     pub fn end(mut self) {
         self.replicas.give_up(&mut self.executor);
+        self.executor.lease.abandon(&mut self.cluster_attempt);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::background::Sleeper;
+    use engine::lease::Taken;
+
+    use super::*;
+    use crate::testing::Node;
+
+    #[test]
+    fn a_thread_that_has_ended_is_in_nobodys_way() {
+        let node = Node::start("cluster-enabled yes");
+        let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
+        let mut other = Executor::with_wake(node.server, 0, Sleeper::new());
+        let mut attempt = other.new_attempt(OwnTask::Apply);
+        assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
+        assert_eq!(cron.executor.lease.take_world(&mut cron.cluster_attempt), Taken::Parked);
+        other.lease.release();
+        cron.end();
+        assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
     }
 }
