@@ -171,7 +171,8 @@ fn exceeds(control: &Control, client: &mut Client, used: u64, now: UnixMillis) -
         return false;
     }
     let since = *client.soft_limit_since.get_or_insert(now);
-    now.0 - since.0 > limit.soft_seconds as i64 * 1000
+    // By the clock's whole seconds, like the peers: a client has up to a second more.
+    now.0 / 1000 - since.0 / 1000 > limit.soft_seconds as i64
 }
 
 /// How much of the free room in an input buffer is more than any client has, in bytes: what a long request has left behind.
@@ -325,5 +326,17 @@ mod tests {
         node.pass(super::PATIENCE_MS);
         assert_eq!(waits(&mut node), all.len());
         assert!(node.heard(client) == all);
+    }
+
+    #[test]
+    fn a_soft_limit_counts_whole_seconds() {
+        let mut node = Node::start("client-output-buffer-limit normal 0 100kb 3");
+        let who = node.connect();
+        let control = node.server.control.load();
+        let client = node.client(who).expect("it is connected");
+        let mut exceeds = |used, now| super::exceeds(&control, client, used, keyspace::UnixMillis(now));
+        assert!(!exceeds(200_000, 10_100) && !exceeds(200_000, 13_999));
+        assert!(exceeds(200_000, 14_000));
+        assert!(!exceeds(0, 14_000) && !exceeds(200_000, 15_000), "who has read begins anew");
     }
 }

@@ -74,7 +74,7 @@ impl Replica {
             since => since,
         };
         self.behind_since.store(since, Ordering::Relaxed);
-        now - since > limits.replica.soft_seconds as i64 * 1000
+        now / 1000 - since / 1000 > limits.replica.soft_seconds as i64
     }
 }
 
