@@ -41,7 +41,14 @@ pub struct Folder {
     /// How many of the nodes, the first ones, are members of a cluster that grows; `None`: all.
     pub members: Option<usize>,
     /// Nobody else works on it while this is open.
-    _lock: File,
+    lock: File,
+}
+
+/// Closing is not enough: a program that another thread is starting has a copy of the descriptor until its `exec`.
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = self.lock.unlock();
+    }
 }
 
 impl Folder {
@@ -59,7 +66,7 @@ impl Folder {
         let known = understand(&text).map_err(|reason| format!("{}: {reason}", file.display()))?;
         let Known { shape, sizes, is_formed, members } = known;
         let path = fs::canonicalize(path).map_err(|error| format!("{}: {}", path.display(), os_text(&error)))?;
-        Ok(Some(Folder { path, shape, sizes, is_formed, members, _lock: lock }))
+        Ok(Some(Folder { path, shape, sizes, is_formed, members, lock }))
     }
 
     /// Makes a new one. The error is a line for people.
@@ -70,7 +77,7 @@ impl Folder {
         take(&lock, path)?;
         lock.write_all(describe(shape, &sizes).as_bytes()).map_err(failed)?;
         let path = fs::canonicalize(path).map_err(failed)?;
-        Ok(Folder { path, shape, sizes, is_formed: false, members: None, _lock: lock })
+        Ok(Folder { path, shape, sizes, is_formed: false, members: None, lock })
     }
 
     /// Writes down that the nodes need not be formed again.
@@ -156,6 +163,7 @@ mod tests {
         let folder = Folder::create(&path, Shape::PrimaryReplica, sizes).unwrap();
         assert!(folder.path.is_absolute());
         assert!(Folder::open(&path).unwrap_err().contains("another `up` or `down`"));
+        let _inherited = folder.lock.try_clone().unwrap();
         drop(folder);
         let folder = Folder::open(&path).unwrap().unwrap();
         assert_eq!((folder.shape, folder.sizes, folder.is_formed), (Shape::PrimaryReplica, sizes, false));
