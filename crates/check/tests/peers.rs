@@ -36,9 +36,7 @@ fn lines(all: &[String], beginnings: &[&str]) -> Vec<String> {
 
 #[test]
 fn logs_are_judged_alike() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-check-aof");
-    };
+    let valkey = Program::valkey();
     let folder = tempfile::tempdir().unwrap();
     let set = b"*3\r\n$3\r\nset\r\n$3\r\nfoo\r\n$5\r\nhello\r\n";
     for (index, tail) in [
@@ -68,9 +66,7 @@ fn logs_are_judged_alike() {
 
 #[test]
 fn snapshots_are_judged_alike() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-check-rdb");
-    };
+    let valkey = Program::valkey();
     let peers = std::env::var_os("RUBELLITE_PEERS").unwrap_or_default();
     let assets = Path::new(&peers).join("suite/tests/assets");
     let Ok(files) = std::fs::read_dir(assets) else { return absent("RUBELLITE_PEERS holds no snapshots") };

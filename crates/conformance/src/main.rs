@@ -22,11 +22,11 @@ fn main() -> ExitCode {
     while let Some(word) = words.next() {
         match word.as_str() {
             "--bless" => blessing = true,
-            "--valkey" => match Program::valkey() {
+            "--valkey" => match Program::find_valkey() {
                 Some(valkey) => program = Some(valkey),
                 None => return without("valkey"),
             },
-            "--redis" => match Program::redis() {
+            "--redis" => match Program::find_redis() {
                 Some(redis) => program = Some(redis),
                 None => return without("redis"),
             },
@@ -40,7 +40,9 @@ fn main() -> ExitCode {
 }
 
 fn fill_in(specs: &[Spec], program: Option<Program>) -> ExitCode {
-    let Some(witness) = program.filter(Program::is_redis).or_else(Program::valkey) else { return without("valkey") };
+    let Some(witness) = program.filter(Program::is_redis).or_else(Program::find_valkey) else {
+        return without("valkey");
+    };
     let mut runner = Runner::start(&witness);
     for spec in specs {
         if let Some(text) = bless(&mut runner, spec) {

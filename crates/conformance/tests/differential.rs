@@ -5,7 +5,7 @@
 
 use conformance::observer::Observer;
 use e2e::workload::{Comparison, Workload, foundation};
-use e2e::{Connection, Program, Reply, Server, absent, dataset, words};
+use e2e::{Connection, Program, Reply, Server, dataset, words};
 
 /// One of the two servers, and what looks at it.
 struct Side {
@@ -49,7 +49,7 @@ fn without_moments(line: &str) -> String {
 }
 
 fn in_step(seed: u64, protocol: u8, commands: usize) {
-    let Some(valkey) = Program::valkey() else { return absent("no valkey-server to compare with") };
+    let valkey = Program::valkey();
     let (mut ours, mut theirs) = (Side::start(&Program::ours(), protocol), Side::start(&valkey, protocol));
     let ports = [ours.server.port(), theirs.server.port()];
     let both_know = |name: &str| ports.iter().all(|&port| dataset::knows(&mut Connection::open(port).unwrap(), name));
@@ -116,7 +116,7 @@ fn uses(client: &mut Connection) -> Vec<Option<i64>> {
 /// What counts as a use of a key is what eviction goes by: also a write that does not come about, but no look from outside.
 #[test]
 fn the_same_commands_use_the_same_keys() {
-    let Some(valkey) = Program::valkey() else { return absent("no valkey-server to compare with") };
+    let valkey = Program::valkey();
     let every_use_counts = ["--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0"];
     let servers = [Program::ours(), valkey].map(|program| Server::start_program(&program, &every_use_counts));
     let mut clients = [servers[0].connect(), servers[1].connect()];

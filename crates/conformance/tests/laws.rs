@@ -409,7 +409,7 @@ fn transactions_on_several_threads_answer_as_if_one_after_another() {
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     // The model is a real Valkey where there is one: it cannot share our errors.
-    let model = Program::valkey().unwrap_or_else(Program::ours);
+    let model = Program::find_valkey().unwrap_or_else(Program::ours);
     let model = Server::start_program(&model, &[]);
     let mut one_client = model.connect();
     one_client.pipeline(&foundation()).unwrap();

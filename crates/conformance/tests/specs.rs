@@ -1,7 +1,7 @@
 //! Every page of the commands, against our server and against a real one.
 
 use conformance::{Failure, Runner, Spec, all_pages, bless, data_pages};
-use e2e::{Program, absent};
+use e2e::Program;
 use std::path::{Path, PathBuf};
 
 fn own_page() -> PathBuf {
@@ -27,26 +27,19 @@ fn the_specs_hold_on_our_server() {
 
 #[test]
 fn the_specs_hold_on_valkey() {
-    match Program::valkey() {
-        Some(valkey) => run(&valkey, &all_pages()),
-        None => absent("RUBELLITE_PEERS names no folder with bin/valkey-server"),
-    }
+    run(&Program::valkey(), &all_pages());
 }
 
 #[test]
 fn the_specs_of_what_only_redis_has_hold_on_redis() {
-    let Some(redis) = Program::redis_8() else {
-        return absent("RUBELLITE_PEERS names no folder with the bin/redis-server of a Redis 8");
-    };
+    let redis = Program::redis();
     run(&redis, &all_pages());
 }
 
 /// What a Valkey that is a node of a cluster does as the page says, ours does, too.
 #[test]
 fn the_specs_hold_on_a_node_of_a_cluster() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-server");
-    };
+    let valkey = Program::valkey();
     let (mut theirs, mut ours) = (Runner::start_node(&valkey), Runner::start_node(&Program::ours()));
     let (mut all, mut held) = (0, 0);
     let mut failures = Vec::new();
@@ -83,9 +76,7 @@ fn a_difference_is_noticed() {
 
 #[test]
 fn a_real_server_fills_in_what_is_missing() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-server");
-    };
+    let valkey = Program::valkey();
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("empty.md");
     let before = "prose\n```transcript\n> RPUSH l a b\neffects: ?\n# a remark\n> LRANGE l 0 -1\n> PTTL l\n(integer) <int>\n> GET l\nwrong\n```\nmore\n";

@@ -46,7 +46,7 @@ struct Run {
 
 fn main() -> ExitCode {
     let rounds = std::env::args().nth(1).map_or(Ok(5), |word| word.parse::<usize>());
-    let (Ok(rounds @ 1..), Some(peer)) = (rounds, Program::valkey()) else {
+    let (Ok(rounds @ 1..), Some(peer)) = (rounds, Program::find_valkey()) else {
         eprintln!("usage: generators [ROUNDS]; a real Valkey has to be in RUBELLITE_PEERS or on PATH");
         return ExitCode::FAILURE;
     };

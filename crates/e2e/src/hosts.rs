@@ -10,7 +10,7 @@
 //! one host go on reaching each other. A cable may also be broken in one direction only, or be so thin that packets queue up
 //! for it and are lost when the queue is full.
 
-use crate::{Connection, absent};
+use crate::{Connection, require};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
 use std::io;
@@ -50,8 +50,8 @@ pub enum Fault {
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
 impl Hosts {
-    /// That many machines; `None`, and a word about it, where this process may not make any.
-    pub fn new(count: u8) -> Option<Hosts> {
+    /// That many machines. Panics if this process may not create network namespaces.
+    pub fn new(count: u8) -> Hosts {
         let number = std::process::id().wrapping_mul(7).wrapping_add(COUNT.fetch_add(1, Ordering::Relaxed));
         let name = format!("rbt{}", number % 1_000_000);
         let ip = |host: u8| Ipv4Addr::new(10, 200 + (number / 250 % 50) as u8, (number % 250) as u8, host);
@@ -60,8 +60,7 @@ impl Hosts {
         if let Err(why) = ip_tool(&["netns", "add", &switch]) {
             // What was not made need not be taken away.
             std::mem::forget(hosts);
-            absent(&format!("no network namespaces: {}", why.trim()));
-            return None;
+            require::missing(&format!("root and iproute2, for network namespaces: {}", why.trim()));
         }
         let made = (|| {
             ip_tool(&["-n", &switch, "link", "add", "br0", "type", "bridge"])?;
@@ -83,13 +82,10 @@ impl Hosts {
             ip_tool(&["addr", "add", &format!("{}/24", ip(254)), "dev", &name])?;
             ip_tool(&["link", "set", &name, "up"])
         })();
-        match made {
-            Ok(()) => Some(hosts),
-            Err(why) => {
-                absent(&format!("no machines of network namespaces: {}", why.trim()));
-                None
-            }
+        if let Err(why) = made {
+            require::missing(&format!("bridge and veth devices: {}", why.trim()));
         }
+        hosts
     }
 
     pub fn host(&self, at: usize) -> &Host {

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+use crate::require;
+
 /// A family of programs that belong together: a server, its CLI, its checkers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
@@ -45,28 +47,41 @@ impl Program {
         numbers.next().zip(numbers.next()).unwrap_or_else(|| panic!("no version in {told}"))
     }
 
-    /// A real Valkey, if one is at hand.
-    pub fn valkey() -> Option<Program> {
+    /// A real Valkey 9.1 or later. Panics if there is none.
+    pub fn valkey() -> Program {
+        Program::require(Program::find_valkey(), "Valkey", (9, 1))
+    }
+
+    /// A real Redis 8.0 or later. Panics if there is none.
+    pub fn redis() -> Program {
+        Program::require(Program::find_redis(), "Redis", (8, 0))
+    }
+
+    /// A real Redis 8.8 or later, which has arrays. Panics if there is none.
+    pub fn redis_8_8() -> Program {
+        Program::require(Program::find_redis(), "Redis", (8, 8))
+    }
+
+    /// A real Redis and a real Valkey. Panics if either is missing.
+    pub fn peers() -> Vec<Program> {
+        vec![Program::redis(), Program::valkey()]
+    }
+
+    /// For tools that can work without Valkey. Tests use [`Program::valkey`].
+    pub fn find_valkey() -> Option<Program> {
         Program::find("Valkey", "valkey")
     }
 
-    /// A real Redis, if one is at hand.
-    pub fn redis() -> Option<Program> {
+    /// For tools that can work without Redis. Tests use [`Program::redis`].
+    pub fn find_redis() -> Option<Program> {
         Program::find("Redis", "redis")
     }
 
-    /// A real Redis of version 8, which has what Valkey has not, if one is at hand.
-    pub fn redis_8() -> Option<Program> {
-        Program::redis().filter(|redis| redis.release() >= (8, 0))
-    }
-
-    /// Every real peer at hand; says so when there is none.
-    pub fn peers() -> Vec<Program> {
-        let peers: Vec<Program> = [Program::redis(), Program::valkey()].into_iter().flatten().collect();
-        if peers.is_empty() {
-            absent("no redis-server or valkey-server in RUBELLITE_PEERS, or without that on PATH");
-        }
-        peers
+    fn require(found: Option<Program>, name: &str, oldest: (u32, u32)) -> Program {
+        let (major, minor) = oldest;
+        found.filter(|program| program.release() >= oldest).unwrap_or_else(|| {
+            require::missing(&format!("{name} {major}.{minor} or later in RUBELLITE_PEERS or on PATH"))
+        })
     }
 
     fn find(name: &'static str, family: &'static str) -> Option<Program> {
@@ -120,33 +135,16 @@ impl Program {
     }
 }
 
-/// An interpreter that has redis-py with its `RedisCluster`: the system's, or the first one on `PATH`.
-pub fn python() -> Option<&'static str> {
-    ["/usr/bin/python3", "python3"].into_iter().find(|python| {
-        let found = Command::new(python).args(["-c", "import redis.cluster"]).output();
-        found.is_ok_and(|output| output.status.success())
-    })
-}
-
-/// Node with ioredis: from `NODE_PATH`, or as `npm install --prefix target/clients ioredis` leaves it.
-pub fn ioredis() -> Option<Command> {
-    let mut modules = vec![profile().parent()?.join("clients/node_modules")];
-    modules.extend(std::env::split_paths(&std::env::var_os("NODE_PATH").unwrap_or_default()));
-    let modules = std::env::join_paths(modules).ok()?;
-    let node = || {
-        let mut command = Command::new("node");
-        command.env("NODE_PATH", &modules);
-        command
-    };
-    let found = node().args(["-e", "require('ioredis')"]).output();
-    found.is_ok_and(|output| output.status.success()).then(node)
-}
-
-/// Says on the terminal, past the test runner's capture, that a test has nothing to test against.
+/// Reports that a test does not apply to the Redis or Valkey that `RUBELLITE_BIN` puts in Rubellite's place.
+///
+/// Panics when Rubellite itself is under test: then no test may be skipped.
 pub fn absent(why: &str) {
+    if Program::ours().is_rubellite() {
+        require::missing(why);
+    }
     let test = std::thread::current().name().unwrap_or("a test").to_string();
-    // A terminal that is gone is no reason to fail.
-    let _ = writeln!(std::io::stderr(), "{test}: left out: {why}");
+    // Written past the test runner's capture. A closed stderr is no reason to fail.
+    let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
 }
 
 /// The folder of the profile with which cargo built this test.

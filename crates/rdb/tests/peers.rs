@@ -101,9 +101,7 @@ fn with_file(program: &Program, bytes: &[u8], arguments: &[&str]) -> Server {
 
 #[test]
 fn files_of_peers_and_ours_agree() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-server");
-    };
+    let valkey = Program::valkey();
     for program in Program::peers() {
         for compressed in
             [&["--list-compress-depth", "1", "--list-max-listpack-size", "4"][..], &["--rdbcompression", "no"]]
@@ -186,9 +184,7 @@ fn groups_of_streams_agree() {
 
 #[test]
 fn fields_that_expire_agree_with_valkey() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-server");
-    };
+    let valkey = Program::valkey();
     let server = Server::start_program(&valkey, &[]);
     let mut client = server.connect();
     client.run("HSET h a 1 b 2 c 3");
@@ -208,9 +204,7 @@ fn fields_that_expire_agree_with_valkey() {
 
 #[test]
 fn fields_that_expire_are_read_from_redis() {
-    let Some(redis) = Program::redis_8() else {
-        return absent("RUBELLITE_PEERS names no folder with the bin/redis-server of a Redis 8");
-    };
+    let redis = Program::redis();
     let server = Server::start_program(&redis, &[]);
     let mut client = server.connect();
     if client.run("HSET small a 1 b 2 c 3").is_error()
@@ -279,9 +273,7 @@ fn asset(name: &str) -> Option<Vec<u8>> {
 
 #[test]
 fn old_files_agree() {
-    let Some(valkey) = Program::valkey() else {
-        return absent("RUBELLITE_PEERS names no folder with bin/valkey-server");
-    };
+    let valkey = Program::valkey();
     for name in [
         "encodings.rdb",
         "encodings-rdb12.rdb",

@@ -40,8 +40,8 @@ fn ask(address: SocketAddr, words: &[&str]) -> Option<String> {
 }
 
 impl Group {
-    fn start(program: Program) -> Option<Group> {
-        let hosts = Hosts::new(3)?;
+    fn start(program: Program) -> Group {
+        let hosts = Hosts::new(3);
         let settings = Settings {
             server: "",
             down_after: Duration::from_secs(5),
@@ -49,7 +49,7 @@ impl Group {
             quorum: 2,
         };
         let machines = sentinels::start(&program, &hosts, &settings);
-        Some(Group { program, hosts, machines })
+        Group { program, hosts, machines }
     }
 
     /// Waits until every server is in its place and every Sentinel knows it.
@@ -110,7 +110,7 @@ pub fn measure(rounds: usize) {
     for (fault, name) in FAULTS {
         let mut groups: Vec<(Group, Vec<Duration>)> = Vec::new();
         for program in shared::programs() {
-            let Some(group) = Group::start(program) else { return };
+            let group = Group::start(program);
             groups.push((group, Vec::new()));
         }
         for _ in 0..rounds {

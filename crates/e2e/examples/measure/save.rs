@@ -7,7 +7,7 @@
 
 use crate::sample::{Sample, millis, seconds};
 use crate::shared::{self, Probe};
-use e2e::{Program, Server, absent};
+use e2e::{Program, Server};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -66,7 +66,7 @@ fn save(server: &Server) -> Duration {
 
 /// Prints the table.
 pub fn measure(rounds: Option<usize>, scale: f64) {
-    let Some(load) = Program::valkey() else { return absent("no valkey-benchmark is at hand") };
+    let load = Program::valkey();
     let strings = ((STRINGS as f64 * scale) as usize).max(BATCH);
     println!(
         "\n| whose | a save takes | without one: 99.9 % | worst | meanwhile: 99.9 % | worst | median of the worst |"

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Ours, and the peer if it is at hand.
 pub fn programs() -> Vec<Program> {
-    [Some(Program::ours()), Program::valkey()].into_iter().flatten().collect()
+    [Some(Program::ours()), Program::find_valkey()].into_iter().flatten().collect()
 }
 
 pub fn title(program: &Program) -> &'static str {

@@ -5,7 +5,7 @@
 //! quarter of a second, so a run has to last for some seconds before its requests per second mean anything.
 
 use crate::shared;
-use e2e::{Cluster, Output, Program, absent};
+use e2e::{Cluster, Output, Program};
 
 const ROUNDS: usize = 3;
 
@@ -45,7 +45,7 @@ fn median(mut figures: Vec<f64>) -> f64 {
 
 /// Prints the table.
 pub fn measure(scale: f64) {
-    let Some(load) = Program::valkey() else { return absent("no valkey-benchmark is at hand") };
+    let load = Program::valkey();
     let programs = shared::programs();
     let clusters: Vec<Cluster> = programs.iter().map(|program| shared::cluster(program, 0)).collect();
     println!("\n| three primaries | whose | requests/s | processor time for each |\n|---|---|---|---|");

@@ -3,7 +3,7 @@
 //! Random vectors, the hardest to tell apart, are added to each server, and random ones are looked for. What is nearest to those is
 //! known from the vectors themselves. The servers' own processor time is counted, so that it does not matter who else is at work.
 
-use e2e::{Connection, Program, Reply, Server, absent};
+use e2e::{Connection, Program, Reply, Server};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -77,7 +77,7 @@ fn search(connection: &mut Connection, wanted: &[Vector], truth: &[Vec<usize>]) 
 
 /// Prints the tables.
 pub fn measure(scale: f64) {
-    let Some(redis) = Program::redis() else { return absent("no redis-server is at hand") };
+    let redis = Program::redis();
     println!(
         "\n| set | whose | us to add one | bytes of each | {} |",
         EFFORTS.map(|ef| format!("EF {ef}: found, us")).join(" | ")

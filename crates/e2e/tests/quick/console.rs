@@ -1,0 +1,182 @@
+//! The console in the browser, as far as a browser sees it: what it lets in, what it tells, and what it refuses to do.
+
+use std::time::Duration;
+
+use e2e::cluster::Cluster;
+use e2e::ports::claim;
+use e2e::{Program, Reply, Server, cluster, wait};
+
+use crate::support::console::{Console, exchange, invitation, is_ours, program};
+
+#[test]
+fn a_browser_with_the_address_sees_servers_and_keys_and_changes_nothing() {
+    if !is_ours() {
+        return;
+    }
+    let server = Server::start(&[]);
+    server.run("SET \"<b>name\" value");
+    server.run("HSET hash field <script>");
+    let mut console = Console::start(&[&format!("127.0.0.1:{}", server.port())]);
+    let page = console.get("");
+    assert!(page.starts_with("HTTP/1.1 200 OK") && page.contains("default-src 'none'; script-src 'self'"), "{page}");
+    for file in
+        ["style.css", "main.js", "draw.js", "topology.js", "plans.js", "now.js", "keys.js", "prompt.js", "icon.svg"]
+    {
+        assert!(console.get(file).starts_with("HTTP/1.1 200 OK"), "{file}");
+    }
+    let place = format!("\"place\":\"127.0.0.1:{}\",\"role\":\"primary\"", server.port());
+    wait::until("the server on the page", || console.get("api/state").contains(&place));
+    let keys = console.get("api/keys?pattern=name");
+    assert!(keys.contains(r#""text":"\u003cb>name"#) && keys.contains(r#""type":"string""#), "{keys}");
+    let hash = console.get(&format!("api/key?node=127.0.0.1:{}&key=68617368", server.port()));
+    assert!(hash.contains(r#""columns":["field","value"]"#) && hash.contains(r#"\u003cscript>"#), "{hash}");
+    assert!(console.get("api/key?node=127.0.0.1:1&key=68617368").contains("none of the servers that are watched"));
+    assert!(console.send("POST", "api/run", "HGET hash field").contains(r#""text":"\u003cscript>""#));
+    for line in ["SET a 1", "FLUSHALL", "CONFIG SET port 1", "EVAL x 0", "KEYS *", "NONSENSE"] {
+        assert!(console.send("POST", "api/run", line).starts_with("HTTP/1.1 400 "), "{line}");
+    }
+    assert_eq!(server.run("DBSIZE").integer(), 2);
+    // Whoever lacks something is not let in, and the next browser has an address of its own.
+    let (port, room, cookie) = (console.port, console.room.clone(), console.cookie.clone());
+    for head in [
+        format!("Host: evil.example\r\nCookie: {cookie}\r\nX-Console: 1"),
+        format!("Host: localhost\r\nCookie: {cookie}"),
+        "Host: localhost\r\nX-Console: 1".to_owned(),
+        format!("Host: localhost\r\nCookie: {cookie}\r\nX-Console: 1\r\nSec-Fetch-Site: cross-site"),
+    ] {
+        let answer = exchange(port, &format!("GET {room}api/state HTTP/1.1\r\n{head}\r\n\r\n"));
+        assert!(answer.starts_with("HTTP/1.1 403 ") && !answer.contains("Access-Control"), "{head}: {answer}");
+    }
+    let (_, next) = invitation(&mut console.output);
+    assert!(exchange(port, &format!("GET {next} HTTP/1.1\r\nHost: localhost\r\n\r\n")).contains("Set-Cookie: "));
+}
+
+#[test]
+fn who_may_write_says_so_at_the_start() {
+    if !is_ours() {
+        return;
+    }
+    let server = Server::start(&[]);
+    let console = Console::start(&[&server.port().to_string(), "--write"]);
+    wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));
+    assert!(console.send("POST", "api/run", "SET a 1").contains(r#""text":"OK""#));
+    assert!(console.send("POST", "api/run", "MULTI").contains("needs a connection that lasts"));
+    assert_eq!(server.run("GET a").text(), "1");
+}
+
+#[test]
+fn what_is_wrong_is_told_in_words() {
+    if !is_ours() {
+        return;
+    }
+    // A server that is away is waited for.
+    let port = claim();
+    let console = Console::start(&[&port.to_string()]);
+    wait::until("the reason", || console.get("api/state").contains("connection refused"));
+    assert!(console.get("api/keys").contains("No primary answers at the moment."));
+    let server = Server::start(&["--requirepass", "right"]);
+    let place = format!("127.0.0.1:{}", server.port());
+    for (words, expect) in [
+        (vec![place.as_str()], "it wants a password"),
+        (vec![place.as_str(), "-a", "wrong"], "does not know this user with this password"),
+        (vec![place.as_str(), "-a", "right", "--port", &console.port.to_string()], "is taken"),
+    ] {
+        let output = program().args(&words).output().expect("the console ends");
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(said.contains(expect) && output.status.code() == Some(1), "{words:?}: {said}");
+    }
+}
+
+#[test]
+fn a_plan_is_a_picture_until_somebody_who_may_write_wants_it_done() {
+    if !is_ours() {
+        return;
+    }
+    let nodes = (0..3).map(|_| cluster::node(&Program::ours(), None, Duration::from_secs(5))).collect();
+    let cluster = Cluster::create(nodes, 0);
+    let place = |node: usize| format!("127.0.0.1:{}", cluster.nodes[node].port());
+    let slots = || cluster.nodes[0].run("CLUSTER SLOTS");
+    for words in [vec![place(0)], vec![place(0), "--write".to_owned()]] {
+        let console = Console::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
+        let says = |text: &str| console.get("api/state").contains(text);
+        let are_up = || console.get("api/state").matches("\"state\":\"up\",").count() == 3;
+        wait::until("all nodes on the page", || are_up() && says("\"slots\":5462"));
+        assert!(console.send("POST", "api/plan?kind=reshard&slots=0", "").contains("A number from 1 to 16384"));
+        let before = slots();
+        let wish = format!("api/plan?kind=reshard&slots=20&from={}&to={}", place(0), place(2));
+        let answer = console.send("POST", &wish, "");
+        assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+        wait::until("the plan", || says("\"phase\":\"ready\"") && says("\"left\":20"));
+        assert_eq!(slots(), before, "a plan alone changes nothing");
+        let applied = console.send("POST", "api/apply", "");
+        if words.len() == 1 {
+            assert!(applied.contains("This console only reads"), "{applied}");
+            continue;
+        }
+        wait::until("its end", || says("\"phase\":\"done\"") && says("\"left\":0"));
+        assert!(says(&format!("Slots move from {} to {}", place(0), place(2))));
+        console.send("POST", "api/stop", "");
+        assert!(says("\"plan\":null"));
+    }
+}
+
+#[test]
+fn the_heaviest_keys_are_found() {
+    if !is_ours() {
+        return;
+    }
+    let server = Server::start(&[]);
+    server.run("MSET a 1 b 2 c 3");
+    server.run(&format!("SET large {}", "x".repeat(9000)));
+    let console = Console::start(&[&server.port().to_string()]);
+    wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));
+    let largest = console.get("api/largest");
+    let names: Vec<&str> = largest.split("\"text\":\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
+    assert_eq!((names.len(), names[0]), (4, "large"), "{largest}");
+    std::thread::scope(|scope| {
+        let counted = scope.spawn(|| console.send("POST", "api/busiest", ""));
+        wait::until("the server to count", || {
+            server.run("GET b").text() == "2" && server.run("HOTKEYS GET") != Reply::Nil
+        });
+        (0..100).for_each(|_| drop(server.run("GET b")));
+        let counted = counted.join().expect("an answer");
+        assert!(counted.contains("\"text\":\"b\"") && counted.contains("\"seconds\":5"), "{counted}");
+    });
+    assert_eq!(server.run("HOTKEYS GET"), Reply::Nil, "what was counted is forgotten");
+}
+
+#[test]
+fn a_server_shows_itself_to_whom_it_knows() {
+    if !is_ours() {
+        return;
+    }
+    let port = claim();
+    let server = Server::start(&["--console-port", &port.to_string()]);
+    server.run("ACL SETUSER reader on >secret ~* &* +@read +info +client|setname +client|no-touch");
+    let log_in = |form: &str| {
+        let head = format!("POST /login HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nContent-Length: {}", form.len());
+        exchange(port, &format!("{head}\r\n\r\n{form}"))
+    };
+    let page = exchange(port, &format!("GET / HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n\r\n"));
+    assert!(page.contains("<form method=post action=\"/login\">"), "{page}");
+    assert!(log_in("user=reader&password=wrong").contains("Not let in: it does not know this user with this password"));
+    let inside = |answer: String| {
+        let part = |name: &str| answer.split(name).nth(1).and_then(|rest| rest.split(';').next()).map(str::to_owned);
+        (part("Path=").expect("a path"), part("Set-Cookie: ").expect("a cookie"))
+    };
+    let ask = |(room, cookie): &(String, String), method: &str, path: &str, body: &str| {
+        let head =
+            format!("{method} {room}{path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nCookie: {cookie}\r\nX-Console: 1");
+        exchange(port, &format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    };
+    let reader = inside(log_in("user=reader&password=secret&write=on"));
+    wait::until("the server on its page", || ask(&reader, "GET", "api/state", "").contains("\"state\":\"up\""));
+    assert!(ask(&reader, "POST", "api/run", "SET a 1").contains("NOPERM"));
+    let owner = inside(log_in("user=&password=&write=on"));
+    assert!(ask(&(owner.0.clone(), reader.1.clone()), "GET", "", "").starts_with("HTTP/1.1 403 "));
+    wait::until("the server on its page", || ask(&owner, "GET", "api/state", "").contains("\"state\":\"up\""));
+    assert!(ask(&owner, "POST", "api/run", "SET a 1").contains("\"text\":\"OK\""));
+    ask(&owner, "POST", "api/leave", "");
+    assert!(ask(&owner, "GET", "api/state", "").starts_with("HTTP/1.1 403 "));
+    assert_eq!(server.run("GET a").text(), "1");
+}

@@ -1,0 +1,68 @@
+//! `rubellite doctor` and `rubellite top`, as those use them who run a server: ours, Valkey, Redis.
+
+use e2e::Server;
+
+use crate::support::doctor::{rubellite, run};
+use crate::support::terminal::Terminal;
+
+#[test]
+fn what_may_not_be_seen_is_told_and_who_cannot_be_seen_at_all() {
+    let server = Server::start(&[]);
+    server.run("ACL SETUSER watcher on >secret -@all +info +ping");
+    let place = format!("127.0.0.1:{}", server.port());
+    let Some((_, text)) = run(&["doctor", &place, "--user", "watcher", "-a", "secret"]) else { return };
+    assert!(text.contains("Not looked at:") && text.contains("CONFIG GET *: NOPERM"), "{text}");
+    assert!(!text.contains("secret"));
+    let (code, text) = run(&["doctor", &place, "--user", "watcher", "-a", "wrong"]).expect("our program");
+    assert!(code == 2 && text.starts_with(&format!("rubellite doctor: {place}: WRONGPASS")), "{text}");
+    drop(server);
+    for tool in ["doctor", "top"] {
+        let (code, text) = run(&[tool, &place]).expect("our program");
+        assert_eq!((code, text), (2, format!("rubellite {tool}: {place}: Connection refused\n")));
+    }
+}
+
+#[test]
+fn replicas_and_sentinels_are_found_from_any_of_them() {
+    let primary = Server::start(&[]);
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    primary.wait_for_info("connected_slaves", "1");
+    for server in [&primary, &replica] {
+        let Some((_, text)) = run(&["doctor", &server.port().to_string()]) else { return };
+        for port in [primary.port(), replica.port()] {
+            assert!(text.contains(&format!("127.0.0.1:{port}  ")), "{text}");
+        }
+        assert!(text.contains("[empty-restart]") && text.contains("[nobody-watches]"), "{text}");
+    }
+    let (code, text) = run(&["top", "--once", "-i", "0.2", &replica.port().to_string()]).expect("our program");
+    assert!(code == 0 && text.contains(&format!("127.0.0.1:{} ", primary.port())), "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+}
+
+#[test]
+fn a_server_that_goes_is_away_until_it_is_back() {
+    let mut server = Server::start(&[]);
+    let place = format!("127.0.0.1:{}", server.port());
+    let Some(command) = rubellite(&["top", &place, "-i", "0.1"]) else { return };
+    let home = tempfile::tempdir().expect("a folder for dotfiles");
+    let mut terminal = Terminal::run(&command, home.path());
+    terminal.wait_for("ops/s");
+    terminal.wait_for("primary");
+    // A key is a user's text: it stays text.
+    let mut connection = server.connect();
+    connection.expect("CONFIG SET slowlog-log-slower-than 0", "OK");
+    // Nothing is noted behind it, or the questions of `top` push it off the screen in a second.
+    let last = [vec!["SET", "\x1b[2Jkey", "1"], vec!["CONFIG", "SET", "slowlog-log-slower-than", "-1"]];
+    let replies = connection.pipeline(&last).expect("two replies");
+    assert!(replies.iter().all(|reply| reply.to_string() == "OK"), "{replies:?}");
+    terminal.press("4");
+    terminal.wait_for(r"SET \x1b[2Jkey");
+    terminal.press("1");
+    server.kill();
+    terminal.wait_for("looked for again: Connection refused");
+    server.boot();
+    terminal.wait_until("the server", |screen| screen.contains("primary") && !screen.contains("away"));
+    terminal.press("q");
+    assert_eq!(terminal.end(), Some(0));
+}

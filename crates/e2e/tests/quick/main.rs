@@ -1,0 +1,37 @@
+//! The quick tier's tests of the real binary, run by `cargo test --workspace`.
+//!
+//! A test belongs here if it takes about a second, waits for no failure timeout and needs nothing but the binary. Any other test
+//! belongs in `../slow/`.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod advisories;
+mod backup;
+mod bad_input;
+mod benchmark;
+mod busy;
+mod cli_bad_input;
+mod cli_formats;
+mod cli_modes;
+mod cli_terminal;
+mod console;
+mod dashboard;
+mod disks;
+mod doctor;
+mod durability;
+mod files;
+mod harness;
+mod long_values;
+mod memory;
+mod migrate;
+mod page;
+mod redis_8_8;
+mod replicas;
+mod saved_files;
+mod start;
+mod tls;
+mod told;
+mod topology;
+mod tutorial;
+mod vectors;

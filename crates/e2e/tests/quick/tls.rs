@@ -1,0 +1,147 @@
+//! TLS with real processes: who gets in, what each side hears when nobody does, certificates that are exchanged, and failovers
+//! together with a peer.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+use client::{Address, Client, Value};
+use e2e::wait;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::support::tls::{call, certificate, options, server, simple, text};
+
+#[test]
+fn both_sides_say_why_nobody_gets_in() {
+    let (server, port) = server(&[]);
+    assert_eq!(call(port, Some("client"), &["PING"]), simple("PONG"));
+    assert_eq!(call(port, None, &["PING"]), Err("the other side requires a certificate".to_owned()));
+    server.wait_for_log(
+        "Error accepting a client connection: no certificate was shown, and one is required (addr=127.0.0.1:",
+    );
+    let refused = call(port, Some("foreign"), &["PING"]);
+    assert_eq!(refused, Err("the other side does not trust the authority of our certificate".to_owned()));
+    server.wait_for_log("was not signed by an authority that is trusted here");
+    // Plain text on the port for TLS, and the reverse.
+    let mut plain = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    plain.write_all(b"PING\r\n").unwrap();
+    let mut answer = String::new();
+    plain.read_to_string(&mut answer).unwrap();
+    assert_eq!(answer, "-ERR I/O error: this port speaks TLS, and what has come is plain text\r\n");
+    server.wait_for_log("it does not speak TLS, and this port does");
+    let refused = call(server.port(), None, &["PING"]);
+    assert_eq!(refused, Err("the other side does not speak TLS on this connection".to_owned()));
+}
+
+#[test]
+fn certificates_are_exchanged_under_open_connections() {
+    let (server, port) = server(&["--tls-auth-clients", "optional", "--tls-auth-clients-user", "CN"]);
+    server.run("ACL SETUSER Client-only on allcommands allkeys");
+    let mut before = Client::connect(&Address::tcp("127.0.0.1", port), &options(Some("client"))).unwrap();
+    assert_eq!(before.call(&["ACL", "WHOAMI"]).unwrap(), Value::Bulk(b"Client-only".to_vec()));
+    let folder = server.folder().to_owned();
+    let put = |name: &str| {
+        for kind in ["crt", "key"] {
+            std::fs::copy(certificate(&format!("{name}.{kind}")), folder.join(format!("own.{kind}"))).unwrap();
+        }
+    };
+    put("server");
+    server.run("CONFIG SET tls-cert-file own.crt tls-key-file own.key tls-auto-reload-interval 1");
+    put("expired");
+    server.wait_for_log("TLS materials reloaded successfully");
+    server.wait_for_log("A certificate has expired: own.crt");
+    assert_eq!(call(port, None, &["PING"]), Err("the certificate of the other side has expired".to_owned()));
+    // A large value, so that more is under way than a socket takes.
+    let large = "x".repeat(5_000_000);
+    assert!(before.call(&["SET", "k", &large]).unwrap().is_ok());
+    assert_eq!(before.call(&["GET", "k"]).unwrap(), Value::Bulk(large.into_bytes()));
+    // What cannot be read changes nothing.
+    let refused = server.run("CONFIG SET tls-cert-file none.crt").to_string();
+    assert!(refused.contains("Unable to update TLS configuration. Check server logs."), "{refused}");
+    server.run("CONFIG SET tls-port 0");
+    assert!(call(port, None, &["PING"]).unwrap_err().contains("refused"));
+    assert_eq!(before.call(&["PING"]).unwrap(), Value::Simple(b"PONG".to_vec()));
+}
+
+#[test]
+fn a_replica_follows_over_tls() {
+    let (primary, port) = server(&["--tls-replication", "yes"]);
+    let (replica, _) = server(&["--tls-replication", "yes"]);
+    primary.run("SET k v");
+    replica.run(&format!("REPLICAOF 127.0.0.1 {port}"));
+    wait::until("the replica has the key", || replica.run("GET k").to_string().contains('v'));
+    // Where TLS is not spoken, the log names the cause.
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    replica.wait_for_log("the other side does not speak TLS on this connection");
+}
+
+/// As in a failover: the primary stands still, and the system takes connections for it.
+#[test]
+fn a_replica_leaves_a_handshake_that_hangs_when_it_is_given_another_primary() {
+    let (_primary, port) = server(&["--repl-diskless-sync-delay", "0"]);
+    let (replica, _) = server(&["--tls-replication", "yes", "--repl-timeout", "3600"]);
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", silent.local_addr().unwrap().port()));
+    let _hangs = silent.accept().unwrap();
+    replica.run(&format!("REPLICAOF 127.0.0.1 {port}"));
+    replica.wait_for_info("master_link_status", "up");
+}
+
+fn connect(port: u16) -> Client {
+    Client::connect(&Address::tcp("127.0.0.1", port), &options(Some("client"))).unwrap()
+}
+
+#[test]
+fn no_command_fails_while_certificates_are_exchanged() {
+    let (server, port) = server(&[]);
+    let (mut lasting, mut sent, mut serials) = (connect(port), 0, BTreeSet::new());
+    std::thread::scope(|scope| {
+        let exchanges = scope.spawn(|| {
+            let mut admin = server.connect();
+            for name in ["client", "server"].repeat(3) {
+                let [certificate, key] = ["crt", "key"].map(|kind| text(&format!("{name}.{kind}")));
+                admin.expect(&format!("CONFIG SET tls-cert-file '{certificate}' tls-key-file '{key}'"), "OK");
+                let before = admin.run("INCRBY n 0").integer();
+                wait::until("new clients", || admin.run("INCRBY n 0").integer() >= before + 4);
+            }
+        });
+        while !exchanges.is_finished() {
+            let mut new = connect(port);
+            for client in [&mut lasting, &mut new] {
+                sent += 1;
+                assert_eq!(client.call(&["INCR", "n"]).unwrap(), Value::Integer(sent));
+            }
+            serials.insert(new.stream().peer_validity().unwrap().serial);
+        }
+    });
+    assert_eq!(serials.len(), 2);
+}
+
+/// CVE-2026-56684 of Valkey, CVE-2026-81934 of Redis.
+#[test]
+fn clients_with_unread_records_may_end_each_other() {
+    let (server, port) = server(&[]);
+    let filler = "x".repeat(20_000);
+    let requests = [vec!["SET", "k", &filler], vec!["CLIENT", "KILL", "TYPE", "normal"], vec!["SET", "k", &filler]];
+    let mut clients: Vec<Client> = (0..8).map(|_| connect(port)).collect();
+    clients.iter_mut().for_each(|client| drop(client.call(&["PING"]).unwrap()));
+    std::thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| client.pipeline(&requests));
+        }
+    });
+    assert!(clients.iter_mut().filter_map(|client| client.call(&["PING"]).ok()).count() <= 1);
+    assert_eq!(server.read("STRLEN k").integer(), 20_000);
+}
+
+/// Some libraries connect, and shake hands with their first command.
+#[test]
+fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
+    let (server, port) = server(&[]);
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    let mut silent: Vec<_> = (0..1200).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    assert_eq!(call(port, Some("client"), &["PING"]), simple("PONG"));
+    silent[0].write_all(b"PING\r\n").unwrap();
+    server.wait_for_log("it does not speak TLS, and this port does");
+}

@@ -1,0 +1,3 @@
+//! Third-party client libraries.
+
+mod libraries;

@@ -1,0 +1,21 @@
+//! Clusters of the real binary: made, changed and taken over as tutorials and administrators do it, with clients at work.
+//!
+//! ```text
+//!   tutorial ── the published pages, typed; three kinds of clients from the creation to the last removal
+//!   mixed ───── real peers' nodes give way to ours
+//!   failover ── a primary dies, a replica moves, slots are lost
+//!   slots ───── slots move under load
+//!      │
+//!   scene ── nodes and the manager      checker, load ── who writes, and what may fail when
+//! ```
+
+pub mod checker;
+mod create_cluster;
+mod failover;
+mod load;
+mod manager;
+mod mixed;
+mod moves;
+pub mod scene;
+mod slots;
+mod tutorial;

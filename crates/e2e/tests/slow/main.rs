@@ -1,0 +1,21 @@
+//! The slow tier's tests of the real binary, run by `.ci/run slow [AREA...]`. Each directory is an area.
+//!
+//! These tests may wait for failure timeouts and may need Valkey, Redis, client libraries or root. A missing prerequisite fails the
+//! test.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod clients;
+mod cluster;
+mod console;
+mod manual;
+mod partitions;
+mod persistence;
+mod replication;
+mod scripts;
+mod sentinel;
+mod server;
+mod stress;
+mod tls;
+mod tools;

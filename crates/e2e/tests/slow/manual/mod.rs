@@ -1,0 +1,3 @@
+//! The commands printed in the manual.
+
+mod blocks;

@@ -1,0 +1,3 @@
+//! Network partitions between network namespaces. These tests need root.
+
+mod namespaces;

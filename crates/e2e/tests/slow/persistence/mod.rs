@@ -1,0 +1,4 @@
+//! RDB and AOF files.
+
+mod backup;
+mod files;

@@ -1,0 +1,8 @@
+//! Replication between Rubellite, Redis and Valkey.
+
+mod failover;
+mod field_expiry;
+mod newer;
+mod peers;
+mod redis_8_8;
+mod vectors;

@@ -1,0 +1,4 @@
+//! Sentinel groups and real failovers.
+
+mod groups;
+mod processes;

@@ -1,0 +1,6 @@
+//! A single server: comparisons with Redis and Valkey, and tests that need special privileges.
+
+mod commands;
+mod migrate;
+mod mounts;
+mod rewritten_config;

@@ -1,0 +1,4 @@
+//! Many clients, many threads and large data sets.
+
+mod chaos;
+mod load;

@@ -1,0 +1,3 @@
+//! TLS with other implementations.
+
+mod peers;

@@ -1,0 +1,10 @@
+//! The command line tools.
+
+mod adopt;
+mod adopt_cluster;
+mod benchmark;
+mod cli_formats;
+mod cli_modes;
+mod doctor;
+mod topology;
+mod upgrade;

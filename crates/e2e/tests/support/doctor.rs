@@ -1,0 +1,21 @@
+//! Runs `rubellite doctor` and `rubellite top`.
+
+use std::process::{Command, Stdio};
+
+use e2e::{Output, Program, absent};
+
+/// Our binary under its own name, whatever server the tests are about; `None` when there is none.
+pub fn rubellite(words: &[&str]) -> Option<Command> {
+    if !Program::ours().is_rubellite() {
+        absent("only rubellite has `doctor` and `top`");
+        return None;
+    }
+    let mut command = Program::ours().by_own_name();
+    command.args(words).env_remove("REDISCLI_AUTH").env_remove("VALKEYCLI_AUTH").stdin(Stdio::null());
+    Some(command)
+}
+
+pub fn run(words: &[&str]) -> Option<(i32, String)> {
+    let output = Output::of(rubellite(words)?);
+    Some((output.status.code().unwrap_or(-1), output.stdout + &output.stderr))
+}

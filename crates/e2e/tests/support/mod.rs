@@ -1,0 +1,15 @@
+//! Helpers that the quick and the slow test targets share.
+
+#![allow(dead_code, reason = "each test target uses only some of the helpers")]
+
+pub mod cli_formats;
+pub mod cli_modes;
+pub mod console;
+pub mod doctor;
+pub mod http;
+pub mod migrate;
+pub mod redis_8_8;
+pub mod terminal;
+pub mod tls;
+pub mod topology;
+pub mod vectors;
