@@ -52,9 +52,9 @@ impl Latest {
 /// The data plane of one server.
 pub struct Engine {
     /// Where units register before they run.
-    pub gate: Gate,
+    pub gate: Arc<Gate>,
     /// The keyspace.
-    pub shards: Shards<Shard>,
+    pub shards: Arc<Shards<Shard>>,
     /// Which shard a key is in.
     pub map: ShardMap,
     clock: Arc<dyn Clock>,
@@ -84,8 +84,8 @@ impl Engine {
             shard
         });
         Engine {
-            gate: Gate::new(executors),
-            shards: shards_of_keys,
+            gate: Arc::new(Gate::new(executors)),
+            shards: Arc::new(shards_of_keys),
             counts,
             watched,
             tracked,

@@ -12,7 +12,7 @@
 //!
 //!   enter:      running[me] = 1 ─► wanted?  no: in.  With a pass: in.  Else running[me] = 0, look, out.
 //!   leave:      running[me] = 0 ─► wanted?  look: all words 0, no passes open ─► wake the head of `world`
-//!   world ends: parked becomes passes, all of them are woken; the gate opens unless `world` has more
+//!   batch ends: parked becomes passes, all of them are woken; the gate opens unless `world` has more
 //! ```
 //!
 //! Invariants:
@@ -23,9 +23,10 @@
 //!    only between `enter` and `leave`. So a check made after `enter` holds until `leave`: no epoch is compared under the
 //!    locks. A unit that parks, at a shard or here, has left first, and checks again when it is back.**
 //! 3. Shards are held only between `enter` and `leave`; so the world unit finds all of them free.
-//! 4. Nobody starves: a world unit waits for the units that run and for the passes of one cohort; a parked unit waits for
-//!    the world units that were queued before the end of the next one. `wanted` is 0 exactly when no world unit runs or
-//!    has its turn, and then nobody is parked. All of this changes only under the mutex of the queues.
+//! 4. No unit starves. World units run in batches: those that are queued when one of them starts run back to back, then the
+//!    parked units run as one cohort. So a world unit waits for the running units and one cohort, however many are queued
+//!    before it, and a parked unit waits for one batch. `wanted` is 0 exactly when no world unit runs or has its turn, and
+//!    then no unit is parked. All of this changes only under the mutex of the queues.
 //! 5. No lost wake-up: a word is cleared before its executor takes the mutex to look; the world unit reads the words
 //!    with the mutex held. So either it sees the 0, or the executor's look comes later and wakes it.
 //!
@@ -62,6 +63,10 @@ struct Running(AtomicU32);
 struct Queues {
     world: VecDeque<Wish>,
     world_runs: bool,
+    /// The number of the first wish that is not in the present batch.
+    batch_end: u64,
+    /// A world unit has ended since the parked units were last let in.
+    cohort_due: bool,
     parked: VecDeque<Ticket>,
     passes: HashSet<u64>,
     /// Executors whose units run for long, and how many units had wanted the world when those began.
@@ -74,6 +79,23 @@ impl Queues {
         self.world_runs
             || self.world.front().is_some_and(|wish| self.long.iter().all(|(_, since)| *since > wish.number))
     }
+}
+
+/// The gate at one moment, for the watchdog.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GateState {
+    /// Executors that are between `enter` and `leave`.
+    pub entered: Vec<ExecutorId>,
+    /// Whether a unit holds the global lock.
+    pub world_runs: bool,
+    /// Tickets that wait for the global lock, in order.
+    pub wishes: Vec<u64>,
+    /// How many requests for the global lock have been granted or cancelled.
+    pub settled: u64,
+    /// Tickets that may enter before the next world unit, ascending.
+    pub passes: Vec<u64>,
+    /// How many units are parked.
+    pub parked: usize,
 }
 
 /// A queued world unit.
@@ -113,9 +135,7 @@ impl Gate {
         false
     }
 
-    /// Uses up the pass of a unit whose executor is entered already; `false` if it has none.
-    ///
-    /// The executor of an open lease calls this for every unit that was parked here, before it runs it.
+    /// Uses up the pass of a unit; `false` if it has none.
     pub fn redeem(&self, ticket: u64) -> bool {
         self.queues.lock().passes.remove(&ticket)
     }
@@ -176,7 +196,9 @@ impl Gate {
         let head = queues.world.front_mut().filter(|wish| wish.ticket.id == ticket)?;
         head.woken = false;
         self.due(&mut queues)?;
-        queues.world.pop_front();
+        if queues.world.pop_front().is_some_and(|wish| wish.number >= queues.batch_end) {
+            queues.batch_end = self.wishes();
+        }
         queues.world_runs = true;
         Some(World { gate: self })
     }
@@ -191,14 +213,14 @@ impl Gate {
     pub fn run_long(&self, me: ExecutorId, since: u64) {
         let mut queues = self.queues.lock();
         queues.long.push((me, since));
-        self.advance(queues, false);
+        self.advance(queues);
     }
 
     /// The long unit is over; its executor leaves now.
     pub fn end_long(&self, me: ExecutorId) {
         let mut queues = self.queues.lock();
         queues.long.retain(|(of, _)| *of != me);
-        self.advance(queues, false);
+        self.advance(queues);
     }
 
     /// Takes a dead unit's ticket out of every queue, and gives back its pass.
@@ -207,7 +229,23 @@ impl Gate {
         queues.passes.remove(&ticket);
         queues.parked.retain(|parked| parked.id != ticket);
         queues.world.retain(|wish| wish.ticket.id != ticket);
-        self.advance(queues, false);
+        self.advance(queues);
+    }
+
+    /// Who runs and who waits at this moment.
+    pub fn state(&self) -> GateState {
+        let queues = self.queues.lock();
+        let mut passes: Vec<u64> = queues.passes.iter().copied().collect();
+        passes.sort_unstable();
+        let is_entered = |id: &ExecutorId| self.running[id.index()].0.load(Ordering::SeqCst) != 0;
+        GateState {
+            entered: (0..self.running.len() as u16).map(ExecutorId).filter(is_entered).collect(),
+            world_runs: queues.world_runs,
+            wishes: queues.world.iter().map(|wish| wish.ticket.id).collect(),
+            settled: self.wishes() - queues.world.len() as u64,
+            passes,
+            parked: queues.parked.len(),
+        }
     }
 
     /// Wakes the head of the world queue if nothing is in its way.
@@ -232,12 +270,14 @@ impl Gate {
     }
 
     /// After a world unit has ended, a ticket has gone, or a long unit has begun or ended: opens or closes the gate, lets in the
-    /// parked units if it is open or if a world unit `ended`, and wakes the next world unit if it may start.
-    fn advance(&self, mut queues: crate::sync::MutexGuard<'_, Queues>, ended: bool) {
+    /// parked units if it is open or a batch is over, and wakes the next world unit if it may start.
+    fn advance(&self, mut queues: crate::sync::MutexGuard<'_, Queues>) {
         let open = !queues.close();
         self.wanted.store(u32::from(!open), Ordering::SeqCst);
         let mut woken = Vec::new();
-        if open || ended {
+        let in_batch = queues.world_runs || queues.world.front().is_some_and(|wish| wish.number < queues.batch_end);
+        if open || queues.cohort_due && !in_batch {
+            queues.cohort_due = false;
             woken.extend(std::mem::take(&mut queues.parked));
             queues.passes.extend(woken.iter().map(|ticket| ticket.id));
         }
@@ -259,6 +299,7 @@ impl Drop for World<'_> {
     fn drop(&mut self) {
         let mut queues = self.gate.queues.lock();
         queues.world_runs = false;
-        self.gate.advance(queues, true);
+        queues.cohort_due = true;
+        self.gate.advance(queues);
     }
 }

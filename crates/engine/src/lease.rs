@@ -15,59 +15,16 @@ use keyspace::{DbIndex, Shard, Space, UnixMillis};
 use smallvec::SmallVec;
 
 use crate::Engine;
+pub use crate::attempt::Attempt;
+use crate::attempt::Queue;
 use crate::gate::World;
 use crate::id::{ExecutorId, ShardId};
-use crate::shard::{Held, Turn};
+use crate::shard::Held;
 use crate::sync::{RUN, SPINS, spin_loop};
 use crate::ticket::{Parking, Ticket, Wake};
 
 /// After so many times in a shard's queue a unit goes through the barrier, where nobody can pass it.
 const PARKED_ENOUGH: u32 = 3;
-
-/// A unit's attempts to get what it needs; kept by the unit while it is parked.
-#[derive(Debug, Default)]
-pub struct Attempt {
-    ticket: u64,
-    turn: Option<Turn>,
-    at_gate: bool,
-    wants_world: bool,
-    parked: u32,
-    /// The client whose long unit keeps what this one needs; 0 if it waits for none.
-    keeper: u64,
-}
-
-impl Attempt {
-    /// Whether the unit stands in a queue, so that a wake will come for it.
-    #[inline]
-    pub fn is_queued(&self) -> bool {
-        self.turn.is_some() || self.at_gate || self.wants_world
-    }
-
-    /// Whether it waits until nobody runs, or for the gate, which is closed for one that does.
-    pub fn waits_for_all(&self) -> bool {
-        self.at_gate || self.wants_world
-    }
-
-    /// The unit waits for the end of a long one, of this client: no wake will come, its owner is told.
-    pub fn wait_for(&mut self, keeper: u64) {
-        self.keeper = keeper;
-    }
-
-    /// Whose long unit it waits for; 0 if it waits for none.
-    pub fn keeper(&self) -> u64 {
-        self.keeper
-    }
-
-    /// The unit has run; the next one of the same owner starts afresh.
-    pub fn succeed(&mut self) {
-        *self = Attempt::new(self.ticket);
-    }
-
-    /// The first attempt of a unit. `ticket` is unique among the units that may be parked at the same time.
-    pub fn new(ticket: u64) -> Self {
-        Attempt { ticket, ..Attempt::default() }
-    }
-}
 
 /// The answer to a unit that asks for shards.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -134,31 +91,33 @@ impl<'e> Lease<'e> {
 
     #[inline(never)]
     fn come_in(&mut self, attempt: &mut Attempt) -> Taken {
-        if self.world.is_some() {
-            return Taken::Yes;
-        }
-        if attempt.wants_world {
+        if self.world.is_some() || matches!(attempt.queue(), Some(Queue::World(_))) {
             return self.take_world(attempt);
         }
         if self.entered && self.engine.gate.world_wanted() {
             self.release();
         }
+        let gate = &self.engine.gate;
         if self.entered {
-            if attempt.at_gate {
-                self.engine.gate.redeem(attempt.ticket);
-                attempt.at_gate = false;
+            if attempt.waits_for_all() {
+                attempt.leave();
             }
             return Taken::Yes;
         }
         loop {
-            self.wishes = self.engine.gate.wishes();
-            if self.engine.gate.enter(self.me, attempt.at_gate.then_some(attempt.ticket)) {
-                attempt.at_gate = false;
+            let pass = attempt.waits_for_all().then(|| attempt.ticket());
+            self.wishes = gate.wishes();
+            if gate.enter(self.me, pass) {
+                if pass.is_some() {
+                    attempt.dequeued();
+                }
                 self.entered = true;
                 return Taken::Yes;
             }
-            attempt.at_gate = true;
-            if self.engine.gate.park(self.ticket(attempt)) == Parking::Parked {
+            if pass.is_none() {
+                attempt.move_to(Queue::Gate(gate.clone()));
+            }
+            if gate.park(self.ticket(attempt)) == Parking::Parked {
                 return Taken::Parked;
             }
         }
@@ -169,7 +128,7 @@ impl<'e> Lease<'e> {
     pub fn take(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         if let ([id], Some(held)) = (ids, &mut self.held)
             && self.entered
-            && attempt.turn.is_none()
+            && !attempt.is_queued()
             && held.move_to(*id)
         {
             self.run = self.run.map(|_| RUN);
@@ -182,9 +141,7 @@ impl<'e> Lease<'e> {
     #[inline(never)]
     fn acquire(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         if self.world.is_some() {
-            if let Some(turn) = attempt.turn.take() {
-                self.engine.shards.cancel(turn);
-            }
+            attempt.leave();
             return Taken::Yes;
         }
         debug_assert!(self.entered, "shards are taken behind the gate");
@@ -192,9 +149,7 @@ impl<'e> Lease<'e> {
             // A unit that names no shard keeps none: a pipeline of scripts that take theirs as they go would gather them all.
             if !ids.is_empty() && held.covers(ids) && (self.run.is_some_and(|left| left > 0) || !held.contended()) {
                 self.run = self.run.map(|left| left.saturating_sub(1));
-                if let Some(turn) = attempt.turn.take() {
-                    self.engine.shards.cancel(turn);
-                }
+                attempt.leave();
                 self.tick();
                 return Taken::Yes;
             }
@@ -203,9 +158,14 @@ impl<'e> Lease<'e> {
         if attempt.parked >= PARKED_ENOUGH {
             return self.take_world_after_all(attempt);
         }
-        match self.engine.shards.try_acquire(ids, attempt.turn) {
+        let turn = attempt.turn();
+        let acquired = self.engine.shards.try_acquire(ids, turn);
+        if turn.is_some() {
+            // The turn was used, given up, or is renewed below.
+            attempt.dequeued();
+        }
+        match acquired {
             Ok(held) => {
-                attempt.turn = None;
                 self.run = self.run.map(|_| RUN);
                 self.held = Some(held);
                 if self.run.is_none() {
@@ -217,7 +177,7 @@ impl<'e> Lease<'e> {
             Err(id) => {
                 self.release();
                 attempt.parked += 1;
-                attempt.turn = Some(Turn { shard: id, ticket: attempt.ticket });
+                attempt.move_to(Queue::Shard(self.engine.shards.clone(), id));
                 match self.engine.shards.park(id, self.ticket(attempt)) {
                     Parking::Parked => Taken::Parked,
                     Parking::Retry => Taken::Again,
@@ -250,11 +210,11 @@ impl<'e> Lease<'e> {
         })
     }
 
-    /// Takes these shards in place of those that the unit in progress has, if they can be had within microseconds. Without them it
-    /// has none. Its time stays as it is.
+    /// Replaces the shards of the unit in progress, if the new ones can be had within microseconds; otherwise it is left with none.
+    /// Its time stays as it is.
     pub fn exchange(&mut self, ids: &[ShardId]) -> bool {
         self.held = None;
-        self.held = self.engine.shards.try_acquire(ids, None).ok();
+        self.held = self.engine.shards.try_resume(ids);
         self.held.is_some()
     }
 
@@ -270,26 +230,26 @@ impl<'e> Lease<'e> {
     pub fn end_long(&mut self) {
         if std::mem::take(&mut self.long) {
             self.engine.gate.end_long(self.me);
+            // The next long unit of a pipeline is younger than the requests for the global lock that wait now.
+            self.wishes = self.engine.gate.wishes();
         }
     }
 
-    /// Takes the whole keyspace, alone.
+    /// Takes the global lock: the whole keyspace, alone.
     pub fn take_world(&mut self, attempt: &mut Attempt) -> Taken {
         if self.world.is_some() {
+            attempt.leave();
             return Taken::Yes;
         }
         self.release();
-        if let Some(turn) = attempt.turn.take() {
-            self.engine.shards.cancel(turn);
-        }
-        if !attempt.wants_world {
-            attempt.wants_world = true;
+        if !matches!(attempt.queue(), Some(Queue::World(_))) {
+            attempt.move_to(Queue::World(self.engine.gate.clone()));
             if self.engine.gate.want_world(self.ticket(attempt)) == Parking::Parked {
                 return Taken::Parked;
             }
         }
-        let Some(world) = self.engine.gate.try_world(attempt.ticket) else { return Taken::Parked };
-        attempt.wants_world = false;
+        let Some(world) = self.engine.gate.try_world(attempt.ticket()) else { return Taken::Parked };
+        attempt.dequeued();
         self.held = Some(self.engine.shards.acquire_all(&world));
         self.world = Some(world);
         self.now = self.engine.now();
@@ -419,20 +379,7 @@ impl<'e> Lease<'e> {
     /// Forgets the places of a unit that will not come back (its client is gone).
     #[inline]
     pub fn abandon(&mut self, attempt: &mut Attempt) {
-        if attempt.is_queued() {
-            self.leave_queues(attempt);
-        }
         attempt.succeed();
-    }
-
-    #[cold]
-    fn leave_queues(&mut self, attempt: &mut Attempt) {
-        if let Some(turn) = attempt.turn.take() {
-            self.engine.shards.cancel(turn);
-        }
-        if attempt.at_gate || attempt.wants_world {
-            self.engine.gate.cancel(attempt.ticket);
-        }
     }
 
     #[inline(always)]
@@ -445,7 +392,7 @@ impl<'e> Lease<'e> {
     }
 
     fn ticket(&self, attempt: &Attempt) -> Ticket {
-        Ticket { id: attempt.ticket, wake: self.wake.clone() }
+        Ticket { id: attempt.ticket(), wake: self.wake.clone() }
     }
 }
 

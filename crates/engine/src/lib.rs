@@ -11,6 +11,7 @@
 //! `docs/engine.md` tells the whole story; each module opens with its own part of it.
 #![forbid(unsafe_code)]
 
+mod attempt;
 pub mod background;
 pub mod control;
 mod engine;

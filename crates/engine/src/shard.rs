@@ -46,6 +46,9 @@ use std::collections::VecDeque;
 /// How many acquisitions by units without a ticket may pass the head of a shard's FIFO.
 pub const BARGE_LIMIT: u32 = 8;
 
+/// Stands for a unit that passes reservations without being in any FIFO.
+const NO_TICKET: u64 = u64::MAX;
+
 /// A power-of-two number of values, each behind a lock of its own.
 pub struct Shards<T> {
     slots: Box<[Slot<T>]>,
@@ -57,6 +60,8 @@ struct Slot<T> {
     data: Mutex<T>,
     waiting: AtomicU32,
     barges: AtomicU32,
+    /// How many tickets have left the FIFO.
+    removed: AtomicU32,
     fifo: Mutex<VecDeque<Entry>>,
 }
 
@@ -84,6 +89,7 @@ impl<T> Shards<T> {
             data: Mutex::new(make(ShardId(id))),
             waiting: AtomicU32::new(0),
             barges: AtomicU32::new(0),
+            removed: AtomicU32::new(0),
             fifo: Mutex::new(VecDeque::new()),
         });
         Shards { slots: slots.collect() }
@@ -100,13 +106,19 @@ impl<T> Shards<T> {
     /// success. On failure the shard that was taken is returned: then the place is kept if it is in that very shard, and
     /// given up otherwise; the caller parks there ([`Shards::park`]) or cancels.
     pub fn try_acquire(&self, ids: &[ShardId], turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
+        self.try_acquire_as(ids, turn.map(|turn| turn.ticket), turn)
+    }
+
+    /// A unit with a `ticket` is not bound by reservations.
+    #[inline(always)]
+    fn try_acquire_as(&self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
         debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
         let mut held = Held { shards: self, guards: SmallVec::with_capacity(ids.len()) };
         let mut spins = SPINS;
         let mut turn_taken = false;
         for &id in ids {
             let here = turn.is_some_and(|turn| turn.shard == id);
-            let Some(guard) = self.slots[id.index()].take(turn.map(|turn| turn.ticket), here, &mut spins) else {
+            let Some(guard) = self.slots[id.index()].take(ticket, here, &mut spins) else {
                 drop(held);
                 if let Some(turn) = turn
                     && !here
@@ -125,6 +137,14 @@ impl<T> Shards<T> {
             self.cancel(turn);
         }
         Ok(held)
+    }
+
+    /// Takes all of `ids` or none for a unit in progress that has let go of its shards, waiting at most a few microseconds.
+    ///
+    /// It passes reservations. Such a unit cannot leave the gate, and the unit that a shard is reserved for may be waiting at the
+    /// gate for exactly that.
+    pub fn try_resume(&self, ids: &[ShardId]) -> Option<Held<'_, T>> {
+        self.try_acquire_as(ids, Some(NO_TICKET), None).ok()
     }
 
     /// Queues a unit that found `id` taken, or renews its place there; the unit holds nothing and has left the gate.
@@ -198,6 +218,12 @@ impl<T> Shards<T> {
         true
     }
 
+    /// The ticket at the head of a shard's FIFO, and how many tickets have left that FIFO so far: for the watchdog.
+    pub fn head(&self, id: ShardId) -> Option<(u64, u32)> {
+        let slot = &self.slots[id.index()];
+        slot.fifo.lock().front().map(|entry| (entry.ticket.id, slot.removed.load(Ordering::Relaxed)))
+    }
+
     /// How many units wait for a shard.
     #[inline]
     pub fn waiting(&self, id: ShardId) -> usize {
@@ -261,6 +287,7 @@ impl<T> Slot<T> {
         let mut fifo = self.fifo.lock();
         let Some(at) = fifo.iter().position(|entry| entry.ticket.id == ticket) else { return false };
         fifo.remove(at);
+        self.removed.fetch_add(1, Ordering::Relaxed);
         self.waiting.store(fifo.len() as u32, Ordering::SeqCst);
         if at == 0 {
             self.barges.store(0, Ordering::Relaxed);

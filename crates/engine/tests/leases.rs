@@ -34,6 +34,9 @@
 #![forbid(unsafe_code)]
 
 #[allow(dead_code)]
+#[path = "../src/attempt.rs"]
+mod attempt;
+#[allow(dead_code)]
 #[path = "../src/background.rs"]
 mod background;
 #[allow(dead_code)]
@@ -70,8 +73,8 @@ const SCHEDULES: usize = 1500;
 
 /// What a lease is a hold on.
 pub struct Engine {
-    gate: Gate,
-    shards: Shards<Shard>,
+    gate: Arc<Gate>,
+    shards: Arc<Shards<Shard>>,
     map: ShardMap,
     /// Units that have begun.
     started: AtomicU32,
@@ -86,8 +89,8 @@ pub struct Engine {
 impl Engine {
     fn new(executors: usize, shards: usize) -> Arc<Self> {
         Arc::new(Engine {
-            gate: Gate::new(executors),
-            shards: Shards::new(shards, |_| Shard::new(1, ShardMap::new(1))),
+            gate: Arc::new(Gate::new(executors)),
+            shards: Arc::new(Shards::new(shards, |_| Shard::new(1, ShardMap::new(1)))),
             map: ShardMap::new(shards),
             started: AtomicU32::new(0),
             running: AtomicU32::new(0),
@@ -131,6 +134,8 @@ enum Work {
     Dies(&'static [u16]),
     /// The same of a unit that wants to be alone.
     DiesAlone,
+    /// A unit over these shards that needs the global lock once it has been parked, or the reverse.
+    Changes(&'static [u16], bool),
 }
 
 struct Client {
@@ -163,6 +168,10 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
     let (ids, world): (Vec<ShardId>, bool) = match client.work {
         Work::Shards(ids) | Work::Paused(ids) | Work::Dies(ids) => (ids.iter().map(|id| ShardId(*id)).collect(), false),
         Work::World | Work::DiesAlone => (Vec::new(), true),
+        Work::Changes(ids, world) => {
+            client.work = Work::Changes(ids, !world);
+            (ids.iter().map(|id| ShardId(*id)).collect(), world)
+        }
     };
     let judged = loop {
         let taken = if world { lease.take_world(&mut client.attempt) } else { lease.enter(&mut client.attempt) };
@@ -229,9 +238,7 @@ fn worker(engine: &Engine, me: u16, work: &[Work], ends_early: bool) {
             match unit(engine, &mut lease, &mut client) {
                 After::Done => {}
                 After::Paused => paused.push(client),
-                After::Parked if matches!(client.work, Work::Dies(_) | Work::DiesAlone) => {
-                    lease.abandon(&mut client.attempt);
-                }
+                After::Parked if matches!(client.work, Work::Dies(_) | Work::DiesAlone) => drop(client),
                 After::Parked => drop(parked.insert(client.ticket, client)),
             }
         }
@@ -244,7 +251,6 @@ fn worker(engine: &Engine, me: u16, work: &[Work], ends_early: bool) {
             }
             sleeps += 1;
             if ends_early && sleeps == 2 {
-                parked.values_mut().for_each(|client| lease.abandon(&mut client.attempt));
                 return;
             }
             inbox.sleeper.sleep();
@@ -278,7 +284,7 @@ fn explore_with(shards: usize, workers: &'static [&'static [Work]], beside: fn(&
     shuttle::check_pct(scenario, SCHEDULES, 4);
 }
 
-use Work::{Dies, DiesAlone, Paused, World};
+use Work::{Changes, Dies, DiesAlone, Paused, World};
 
 const ONE: Work = Work::Shards(&[0]);
 const OTHER: Work = Work::Shards(&[1]);
@@ -387,6 +393,55 @@ fn a_paused_unit_stands_in_nobodys_way() {
 fn who_has_gone_stands_in_nobodys_way() {
     const WORK: &[&[Work]] = &[&[Dies(&[0]), ONE, DiesAlone], &[Dies(&[0, 1]), BOTH, World], &[DiesAlone, ONE]];
     explore(2, WORK, |engine| assert!(engine.units(0) >= 3 && engine.units(1) >= 1));
+}
+
+/// A unit that needs other locks each time it is retried does not wait for its own earlier place.
+#[test]
+fn a_parked_unit_may_change_its_lock_class() {
+    const WORK: &[&[Work]] =
+        &[&[Changes(&[0], false), World], &[World, Changes(&[0, 1], false)], &[Changes(&[1], true), BOTH]];
+    explore(2, WORK, |engine| assert_eq!((engine.units(0), engine.units(1)), (3, 3)));
+}
+
+/// A long script that has let go of a shard gets it back although the shard is reserved for a unit that cannot run before the
+/// script has ended.
+#[test]
+fn a_long_unit_passes_a_reservation() {
+    let scenario = || {
+        let engine = Engine::new(2, 2);
+        let shard = [ShardId(0)];
+        let mut long = Lease::new(&engine, ExecutorId(0), Sleeper::new());
+        let mut attempt = Attempt::new(1);
+        assert_eq!((long.enter(&mut attempt), long.take(&shard, &mut attempt)), (Taken::Yes, Taken::Yes));
+        let head = ticket::Ticket { id: 2, wake: Sleeper::new() };
+        assert_eq!(engine.shards.park(shard[0], head), ticket::Parking::Parked);
+        long.drop_shards();
+        (0..BARGE_LIMIT).for_each(|_| drop(engine.shards.try_acquire(&shard, None)));
+        assert!(engine.shards.try_acquire(&shard, None).is_err(), "the shard is reserved");
+        assert!(long.exchange(&shard));
+    };
+    shuttle::check_random(scenario, 1);
+}
+
+/// Pipelines of long scripts on two threads, which overlap without end, do not keep the global lock waiting.
+#[test]
+fn overlapping_long_units_let_the_world_in() {
+    let scenario = || {
+        let engine = Engine::new(3, 2);
+        let [mut a, mut b, mut alone] = [0, 1, 2].map(|me| Lease::new(&engine, ExecutorId(me), Sleeper::new()));
+        for (lease, ticket) in [(&mut a, 1), (&mut b, 2)] {
+            assert_eq!(lease.enter(&mut Attempt::new(ticket)), Taken::Yes);
+            lease.run_long();
+        }
+        let mut wish = Attempt::new(3);
+        assert_eq!(alone.take_world(&mut wish), Taken::Parked);
+        a.end_long();
+        assert!(a.stays(), "the other script is older than the request, so the gate is open");
+        a.run_long();
+        b.end_long();
+        assert!(!b.stays(), "no script that is older than the request runs any more");
+    };
+    shuttle::check_random(scenario, 1);
 }
 
 /// A thread that sleeps where it waits (expiry, a snapshot) gets its shard among leases, and among units that are alone.

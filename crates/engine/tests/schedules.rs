@@ -413,7 +413,7 @@ fn cancelled_tickets_open_the_gate() {
     });
 }
 
-/// World units come without end: a unit that parks at the gate runs before the second of them.
+/// World units come without end from two threads: a unit that parks at the gate waits for one batch, so for one of each thread.
 #[test]
 fn parked_units_run_between_world_units() {
     explore(|| {
@@ -439,7 +439,7 @@ fn parked_units_run_between_world_units() {
                 }
             }
             if let Some(seen) = seen {
-                assert!(worlds.load(Ordering::SeqCst) - seen <= 1, "a parked unit waits for one world unit at most");
+                assert!(worlds.load(Ordering::SeqCst) - seen <= 2, "a parked unit waits for one batch at most");
             }
             node.gate.leave(me);
         });

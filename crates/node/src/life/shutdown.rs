@@ -30,6 +30,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ::cluster::NodeId;
+use engine::lease::Attempt;
 use engine::lease::Taken;
 use keyspace::UnixMillis;
 use resp::error;
@@ -39,7 +40,7 @@ use crate::control::{Change, Control, Pause, PauseReason};
 use crate::persistence::aof::Trouble;
 use crate::persistence::saving::Exit;
 use crate::replication::{Replica, Stage as Sync, primary};
-use crate::run::Executor;
+use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
 
 /// How long a replica that takes over is waited for, in ms.
@@ -185,6 +186,8 @@ pub(crate) fn forbids_rewrite(server: &Server) -> bool {
 /// The next step of an end under way. On the control thread.
 pub fn tick(executor: &mut Executor<'_>) {
     let server = executor.server;
+    // Dropped, and so out of its queue, unless the hand-over is still due.
+    let attempt = executor.shutdown_attempt.take();
     let (wish, stage) = match &*server.life.shutdown.lock() {
         None => return,
         Some(Shutdown { stage: Stage::Asked, waiters, .. }) if rests(server, !waiters.is_empty()) => return,
@@ -217,7 +220,7 @@ pub fn tick(executor: &mut Executor<'_>) {
             server.persistence.saving.lock().then_exit = Some(Exit { force: wish.force, asks });
             server.host.wake_control();
         }
-        Stage::HandOver => hand_over(executor),
+        Stage::HandOver => hand_over(executor, attempt),
         Stage::HandedOver { until, heir, offset } => {
             let replicas = server.replication.replicas.lock();
             let waits =
@@ -302,9 +305,9 @@ fn leave(server: &Server) {
 }
 
 /// Tells the [`heir`] to take over, while nobody can write. Without one this server ends all the same.
-fn hand_over(executor: &mut Executor<'_>) {
+fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) {
     let server = executor.server;
-    let mut attempt = std::mem::take(&mut executor.failover_attempt);
+    let mut attempt = attempt.unwrap_or_else(|| executor.new_attempt(OwnTask::Shutdown));
     if executor.lease.take_world(&mut attempt) == Taken::Yes {
         // What is acknowledged after the last look at the replicas would be lost.
         executor.publish_control(|control| {
@@ -321,10 +324,9 @@ fn hand_over(executor: &mut Executor<'_>) {
             None => leave(server),
         }
         executor.lease.release();
-        attempt.succeed();
         server.host.wake_control();
     }
-    executor.failover_attempt = attempt;
+    executor.shutdown_attempt = Some(attempt);
 }
 
 /// Who takes over: the client and the name of the foremost replica, if that has acknowledged all from before the wish to end.

@@ -373,6 +373,10 @@ impl<'s> Applier<'s> {
         // The next command begins when it comes, however long the primary is silent.
         self.executor.begin_run();
         self.executor.make_changes();
+        // This thread reads its socket next, and would not notice its turn at the global lock.
+        while self.executor.waits_for_world() {
+            self.sleep();
+        }
         self.complain();
     }
 

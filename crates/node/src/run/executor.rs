@@ -71,6 +71,7 @@ pub struct Executor<'s> {
     change_attempt: Attempt,
     pub(crate) save_attempt: Attempt,
     pub(crate) failover_attempt: Attempt,
+    pub(crate) shutdown_attempt: Option<Attempt>,
     /// Migrations that clients of this executor have begun, and its attempts to end them.
     pub(crate) migrations: Vec<Arc<Migration>>,
     pub(crate) migrate_attempt: Attempt,
@@ -141,6 +142,8 @@ pub enum OwnTask {
     EndMigrations,
     /// A step of FAILOVER.
     Failover,
+    /// The hand-over to a replica at shutdown.
+    Shutdown,
     /// What is given up at once when it cannot be had.
     InPassing,
 }
@@ -196,6 +199,7 @@ impl<'s> Executor<'s> {
             change_attempt: own_attempt(OwnTask::Change, me),
             save_attempt: own_attempt(OwnTask::Save, me),
             failover_attempt: own_attempt(OwnTask::Failover, me),
+            shutdown_attempt: None,
             migrations: Vec::new(),
             migrate_attempt: own_attempt(OwnTask::EndMigrations, me),
             feeds: Feeds::default(),
@@ -291,10 +295,10 @@ impl<'s> Executor<'s> {
         self.change_attempt = attempt;
     }
 
-    /// Whether this executor stands in the queue for the world on its own account. Its thread must not sleep then: the wake
-    /// would not be heard, and nobody could pass.
+    /// Whether changes wait in the queue for the global lock. Its thread must not block on anything else then: all other requests
+    /// for that lock are behind them.
     pub fn waits_for_world(&self) -> bool {
-        self.change_attempt.is_queued() || self.save_attempt.is_queued() || self.failover_attempt.is_queued()
+        self.change_attempt.is_queued()
     }
 
     /// What leaves with this turn tells of the journal up to `offset`.
@@ -361,16 +365,6 @@ impl<'s> Executor<'s> {
         let reason: Option<Arc<str>> = result.err().map(Arc::from);
         if self.control().aof_unsynced != reason {
             self.later(Change::new(move |control| control.aof_unsynced = reason));
-        }
-    }
-}
-
-/// Nobody comes back for what is queued: it must not stand in the way of others who still have to end.
-impl Drop for Executor<'_> {
-    fn drop(&mut self) {
-        let Executor { change_attempt, save_attempt, failover_attempt, migrate_attempt, .. } = self;
-        for attempt in [change_attempt, save_attempt, failover_attempt, migrate_attempt] {
-            self.lease.abandon(attempt);
         }
     }
 }
