@@ -226,6 +226,11 @@ struct Machine {
     clock: Arc<TestClock>,
 }
 
+/// The configuration that this text of a file gives.
+pub fn config(text: &str) -> Config {
+    config::load(text.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration").config
+}
+
 fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let clock = Arc::new(TestClock(AtomicI64::new(START_MS), AtomicI64::new(0)));
     let (notes, disk) = (Arc::new(Notes::default()), MemoryDisk::default());
@@ -233,8 +238,7 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let facts = [ProcessFacts::default(), with_file];
     let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });
     let world = World { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
-    let loaded = config::load(config.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration");
-    let config: Arc<Config> = Arc::new(loaded.config);
+    let config = Arc::new(self::config(config));
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world).expect("a new node"));
     let mut control = Control::new(config, Arc::new(users));
@@ -398,9 +402,14 @@ impl<'s> Node<'s> {
         self.client(who).is_none_or(|client| client.close_asap || client.close_after_reply)
     }
 
+    /// Moves the clock; no thread runs.
+    pub fn pass_idle(&self, millis: i64) {
+        self.clock.0.fetch_add(millis, Ordering::Relaxed);
+    }
+
     /// Moves the clock and lets happen what is due.
     pub fn pass(&mut self, millis: i64) {
-        self.clock.0.fetch_add(millis, Ordering::Relaxed);
+        self.pass_idle(millis);
         let now = UnixMillis(self.clock.0.load(Ordering::Relaxed));
         for worker in self.workers.iter_mut().flatten() {
             worker.timeout(&mut NoTurn);

@@ -25,6 +25,8 @@ pub struct Multi {
     pub flags: Flags,
     /// The flags that every one of them has.
     pub common: Flags,
+    /// Whether one of them can change data.
+    pub may_write: bool,
     /// The commands so far.
     pub queue: Vec<Queued>,
     /// Whether a command could not be queued: EXEC will answer EXECABORT.
@@ -39,7 +41,7 @@ impl Multi {
     /// A transaction that is opened while `db` is selected.
     pub fn begin(db: DbIndex) -> Self {
         let all = Flags::ALL.iter().fold(Flags::NONE, |all, (flag, _)| all.union(*flag));
-        Multi { flags: Flags::NONE, common: all, queue: Vec::new(), aborted: false, db, bytes: 0 }
+        Multi { flags: Flags::NONE, common: all, may_write: false, queue: Vec::new(), aborted: false, db, bytes: 0 }
     }
 }
 

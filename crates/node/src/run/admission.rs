@@ -12,8 +12,10 @@ use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag};
 
+use super::write_check::{Refusal, check_disk, check_write};
 use crate::cluster::route;
-use crate::control::{Control, Guard, Pause, PauseReason, Role};
+use crate::control::{Control, Pause, PauseReason, Role};
+use crate::server::Server;
 
 /// The name that clients look for in LOADING and MISCONF texts.
 pub(crate) const PRODUCT: &str = "Redis";
@@ -38,8 +40,6 @@ pub enum Admission {
 pub struct Circumstances {
     /// Memory in use is above `maxmemory`.
     pub out_of_memory: bool,
-    /// Fewer replicas than `min-replicas-to-write` asks for are close enough.
-    pub too_few_replicas: bool,
     /// The bus has not been looked at for so long that the others may have replaced this node.
     pub bus_is_deaf: bool,
     /// The command comes from EXEC: the pause was asked for the transaction as a whole.
@@ -101,6 +101,7 @@ pub fn goes_by_row(control: &Control, client: &Client) -> bool {
 /// Judges a command. Arity has been checked.
 #[inline]
 pub fn judge(
+    server: &Server,
     control: &Control,
     client: &Client,
     id: RowId,
@@ -153,28 +154,17 @@ pub fn judge(
     if how.out_of_memory && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM)) {
         return Refuse(error::common::OOM);
     }
-    if !control.is_replica() && (writes || exec_writes || row.is(Traits::TELLS_HEALTH)) {
-        if control.refuses_unsaved() {
-            return Refuse(error::common::misconf_rdb(PRODUCT));
-        }
-        if let Some(reason) = control.aof_fault() {
-            return Refuse(error::common::misconf_aof(reason));
-        }
-    }
-    if !control.is_replica() && (writes || exec_writes) && how.too_few_replicas {
-        return Refuse(error::common::NOREPLICAS);
-    }
-    if matches!(control.guard, Some(Guard::Refuses(_))) && !control.is_replica() && (writes || exec_writes) {
-        return Refuse(error::replication::GUARDED);
-    }
-    // A write that was on its way when this server has handed its place over waits, as those do that came before: it is to be
-    // sent away, or to run after all. (The peers take a second to hand over, in which it would have come.)
-    if control.is_replica()
-        && control.config.replication.replica_read_only
-        && (writes || exec_writes)
-        && !is_held(control, client)
-    {
-        return Refuse(error::common::READONLY);
+    let verdict = match () {
+        () if writes || exec_writes => check_write(server, control),
+        () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_disk(control),
+        () => Ok(()),
+    };
+    match verdict {
+        Ok(()) | Err(Refusal::RoleUnconfirmed) => {}
+        // A write that arrives while a coordinated failover is paused waits like the earlier ones: it will be redirected, or run
+        // if the failover is aborted.
+        Err(Refusal::ReadOnlyReplica) if is_held(control, client) => {}
+        Err(refusal) => return Refuse(refusal.for_command()),
     }
     if client.is_subscribed() && client.out.proto == Proto::Resp2 && !row.is(Traits::WHILE_SUBSCRIBED) {
         return Refuse(error::common::not_in_pubsub(row.fullname));
@@ -203,10 +193,23 @@ pub fn judge(
             return Admission::Pause;
         }
     }
-    if control.waits_for_its_role() && (exec_writes || writes && client.multi.is_none()) {
+    if control.waits_for_its_role() && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }
     Admission::Run
+}
+
+/// Whether a command with these flags can change data. A script without a shebang can, although it is not flagged as a write.
+pub(crate) fn may_write(row: &Row, flags: Flags) -> bool {
+    flags.contains(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT) && flags.contains(Flags::MAY_REPLICATE)
+}
+
+/// Whether this request can change data now, as opposed to being queued in a transaction.
+fn starts_to_write(client: &Client, row: &Row, flags: Flags) -> bool {
+    match &client.multi {
+        Some(multi) => is_exec(row) && multi.may_write,
+        None => may_write(row, flags),
+    }
 }
 
 /// Whether the writes of a client wait for the end of a pause.

@@ -331,7 +331,7 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
     }
     let control = executor.control();
     let how = Circumstances::default();
-    let refused = match judge(&control, client, id, row, args, &how) {
+    let refused = match judge(server, &control, client, id, row, args, &how) {
         Admission::Refuse(e) | Admission::Redirect(e) => Some(e),
         Admission::Deny(denied) => Some(crate::client::denials::note(executor, client, row, &args, denied)),
         Admission::Run | Admission::Pause => None,

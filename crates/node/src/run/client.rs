@@ -16,7 +16,7 @@ use resp::args::{Args, OwnedArgs};
 use resp::error::{self, Error};
 use session::{Client, Flag, Queued, Waiting};
 
-use super::admission::{Admission, Circumstances, judge, may_enter};
+use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
 use super::busy::Meanwhile;
 use super::{Executor, Outcome, Purpose, Ready, transaction};
 use crate::client::{denials, limits};
@@ -207,7 +207,6 @@ impl Executor<'_> {
         let Ready { id, row, args, .. } = *ready;
         let how = Circumstances {
             out_of_memory: self.is_out_of_memory(control),
-            too_few_replicas: self.server.too_few_replicas(control),
             bus_is_deaf: (row.has(Flags::WRITE) || client.multi.is_some())
                 && self.server.cluster.as_ref().is_some_and(|node| node.is_deaf(self.server.engine.now())),
             in_exec: false,
@@ -218,7 +217,7 @@ impl Executor<'_> {
             // That a key was evicted is told before the reply to whatever comes for it now.
             crate::client::subscriptions::hear_last(self, client);
         }
-        match judge(control, client, id, row, args, &how) {
+        match judge(self.server, control, client, id, row, args, &how) {
             Admission::Run => Ok(()),
             // A command that was parked before may have a place in a queue, which it gives up.
             Admission::Pause => {
@@ -326,6 +325,7 @@ impl Executor<'_> {
         let args = args.to_owned_args();
         multi.bytes += args.heap_bytes();
         multi.flags = multi.flags.union(flags);
+        multi.may_write |= may_write(row, flags);
         multi.common = multi.common.intersection(flags);
         if row.databases == Databases::Select
             && let Some(db) = row.databases.among(&args.as_args(), databases).first()

@@ -15,6 +15,7 @@
 //! | ordinary requests in a row, for which much is asked only once | `streak.rs` |
 //! | what serves a command | `handlers.rs` |
 //! | whether a command may run | `admission.rs` |
+//! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
 //! | what others get while a unit runs for long | `busy.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
@@ -60,12 +61,15 @@ pub mod hooks;
 pub mod hotkeys;
 mod locks;
 mod lookup;
+#[cfg(test)]
+mod parking_tests;
 pub mod replay;
 mod scan;
 pub(crate) mod script;
 mod streak;
 pub mod transaction;
 mod unpack;
+mod write_check;
 
 pub(crate) use self::executor::EXECUTOR_TICKETS;
 pub use self::executor::{Duties, Executor, OwnTask};

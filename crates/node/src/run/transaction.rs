@@ -170,7 +170,7 @@ impl Executor<'_> {
     fn run_queued(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>, meanwhile: &mut dyn Meanwhile) {
         let Ready { id, row, args, .. } = *ready;
         let how = Circumstances { in_exec: true, ..Circumstances::default() };
-        let refused = match judge(control, client, id, row, args, &how) {
+        let refused = match judge(self.server, control, client, id, row, args, &how) {
             Admission::Refuse(e) | Admission::Redirect(e) => Some(e),
             Admission::Deny(denied) => {
                 denials::note(self, client, row, &args, denied);

@@ -11,7 +11,8 @@ use super::Calls;
 use crate::client::denials;
 use crate::cluster::route;
 use crate::control::{Control, Role};
-use crate::run::admission::{PRODUCT, asked};
+use crate::run::admission::asked;
+use crate::run::write_check::check_write;
 
 impl Calls<'_, '_> {
     /// Why a command may not run.
@@ -41,19 +42,12 @@ impl Calls<'_, '_> {
         if self.rules.reads_only && (writes || row.has(Flags::MAY_REPLICATE)) {
             return Some(text::CALL_WRITE);
         }
-        if writes && !self.has_written && !obeys {
-            if self.executor.server.too_few_replicas(control) {
-                return Some(error::common::NOREPLICAS);
-            }
-            if control.refuses_unsaved() {
-                return Some(error::common::misconf_rdb(PRODUCT));
-            }
-            if let Some(reason) = control.aof_fault() {
-                return Some(error::common::misconf_aof(reason));
-            }
-            if control.is_replica() && control.config.replication.replica_read_only {
-                return Some(error::common::READONLY);
-            }
+        if writes
+            && !self.has_written
+            && !obeys
+            && let Err(refusal) = check_write(self.executor.server, control)
+        {
+            return Some(refusal.for_command());
         }
         let is_stale = matches!(control.role, Role::Replica { online: false, .. });
         if is_stale && !control.config.replication.replica_serve_stale_data && !row.has(Flags::STALE) {

@@ -9,8 +9,8 @@ use script::Flags;
 use super::Rules;
 use crate::control::Role;
 use crate::run::Executor;
-use crate::run::admission::PRODUCT;
 use crate::run::call::Call;
+use crate::run::write_check::check_write;
 
 /// What a script is called with, so many keys first, and its limits. One that is obeyed has run elsewhere within the limits there.
 #[inline]
@@ -47,21 +47,10 @@ pub(crate) fn rules(call: &mut Call<'_, '_>, flags: Flags) -> Result<Rules, Erro
     }
     if flags.may_write() {
         if !obeys {
-            if control.is_replica() && config.replica_read_only {
-                return Err(text::READONLY);
-            }
-            if control.refuses_unsaved() {
-                return Err(text::misconf_rdb(PRODUCT));
-            }
-            if let Some(reason) = control.aof_fault() {
-                return Err(text::misconf_aof(PRODUCT, reason));
-            }
+            check_write(executor.server, &control).map_err(|refusal| refusal.for_script())?;
         }
         if only_reads {
             return Err(text::RO_COMMAND);
-        }
-        if !obeys && executor.server.too_few_replicas(&control) {
-            return Err(error::common::NOREPLICAS);
         }
     }
     if executor.lacks_memory && !obeys && !flags.may_begin_when_full() {
