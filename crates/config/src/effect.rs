@@ -26,6 +26,8 @@ pub enum Effect {
     Log,
     /// Whether a crash is reported.
     CrashReports,
+    /// The watchdog starts, stops or changes its period.
+    Watchdog,
     /// What the list of processes shows.
     Title,
     /// The append-only file begins or ends.

@@ -146,7 +146,7 @@ impl Server {
             scripts: Scripts::new(scripting),
             busy: Busy::default(),
             frozen: Frozen::default(),
-            life: Life::new(started, run_id),
+            life: Life::new(started, run_id, executors),
             complaints: Complaints::default(),
             engine,
             disk,

@@ -43,6 +43,7 @@ pub mod stand_in;
 pub mod stream;
 pub mod text;
 pub mod title;
+pub mod trace;
 pub mod usage;
 
 pub use reactor::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict, Waker};

@@ -55,8 +55,8 @@ section! {
     /// Check costly assertions.
     enable_debug_assert: bool = false => "enable-debug-assert", YES_NO, [immutable, hidden],
         accepted "Costly assertions belong to debug builds.";
-    /// Milliseconds of standstill after which the software watchdog reports; 0 is off.
-    watchdog_period: u32 = 0 => "watchdog-period", int(0, INT_MAX), [hidden], accepted "There is no watchdog.";
+    /// Milliseconds without progress after which the state of every thread and lock queue is logged; 0 is off.
+    watchdog_period: u32 = 0 => "watchdog-period", int(0, INT_MAX), [hidden], takes Watchdog;
     /// Text that a crash report repeats.
     debug_context: Vec<u8> = Vec::new() => "debug-context", text(anything), [hidden],
         accepted "A crash report repeats no context.";

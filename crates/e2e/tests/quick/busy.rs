@@ -152,3 +152,14 @@ fn nobody_is_told_before_the_threshold_or_without_one() {
         assert_eq!(spinner.receive().unwrap().to_string(), "OK");
     }
 }
+
+#[test]
+fn the_watchdog_logs_a_stuck_thread_with_its_command_and_stack() {
+    let server = Server::start(&["--threads", "2", "--busy-reply-threshold", "0"]);
+    let mut spinner = server.connect();
+    spinner.expect("CONFIG SET watchdog-period 100", "OK");
+    spinner.send(&["DEBUG", "SPIN", "600000"]).unwrap();
+    for line in ["WATCHDOG TIMER EXPIRED", "cmd=debug for ", "global lock: ", "STACK TRACE DONE"] {
+        server.wait_for_log(line);
+    }
+}

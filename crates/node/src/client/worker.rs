@@ -295,6 +295,7 @@ impl<'s> Worker<'s> {
 
     /// The turn is over: nothing is held until the next.
     pub fn end_of_turn(&mut self) {
+        let _working = self.executor.server.life.activity[self.executor.me].begin(0);
         crate::replication::primary::ask_for_acks(&mut self.executor);
         self.executor.account_turn();
         self.executor.lease.release();
@@ -567,6 +568,7 @@ impl<'s> Worker<'s> {
 
     fn with(&mut self, token: usize, f: impl FnOnce(&mut Self, &mut Client)) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
+            let _working = self.executor.server.life.activity[self.executor.me].begin(client.id());
             self.at_work.push(token);
             let waited = matches!(client.waiting, Waiting::Keys(_));
             if client.rests {
@@ -579,6 +581,10 @@ impl<'s> Worker<'s> {
                 self.resumed.push_back(token);
             }
             self.at_work.pop();
+            if !matches!(client.waiting, Waiting::Parked(_)) {
+                // Only a parked command is retried when its turn comes.
+                client.attempt.succeed();
+            }
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
                 self.tokens.remove(&client.id());
@@ -611,13 +617,10 @@ impl<'s> Worker<'s> {
     }
 }
 
-/// When the server ends, parked commands give up their places: a thread that has not ended yet may stand behind them.
+/// Other threads must not write to the sockets of a thread that has ended.
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
-        for client in self.clients.iter_mut().flatten() {
-            client.card.line.close();
-            self.executor.lease.abandon(&mut client.attempt);
-        }
+        self.clients.iter().flatten().for_each(|client| client.card.line.close());
     }
 }
 

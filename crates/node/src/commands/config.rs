@@ -126,6 +126,7 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
         | Effect::Directory
         | Effect::Log
         | Effect::CrashReports
+        | Effect::Watchdog
         | Effect::Title
         | Effect::AofGarbage => {}
     }

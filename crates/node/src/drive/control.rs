@@ -81,6 +81,7 @@ impl<'s> ServerCron<'s> {
 
     /// What is done ten times a second.
     pub fn tick(&mut self) {
+        let _working = self.server.life.activity[self.executor.me].begin(0);
         self.next_tick = self.millis() + TICK_MS;
         let clock = self.server.engine.clock();
         let began = clock.nanos();
@@ -118,6 +119,7 @@ impl<'s> ServerCron<'s> {
 
     /// Somebody has woken the thread: something may be due at once.
     pub fn woken(&mut self) {
+        let _working = self.server.life.activity[self.executor.me].begin(0);
         failover::tick(&mut self.executor);
         shutdown::tick(&mut self.executor);
         saving::tick(&mut self.executor);
@@ -138,12 +140,6 @@ impl<'s> ServerCron<'s> {
         };
         shutdown::request(self.server, wish, None, None);
     }
-
-    /// The thread ends. It leaves no place in a queue behind: threads that have yet to end may sleep behind it.
-    pub fn end(mut self) {
-        self.replicas.give_up(&mut self.executor);
-        self.executor.lease.abandon(&mut self.cluster_attempt);
-    }
 }
 
 #[cfg(test)]
@@ -163,7 +159,7 @@ mod tests {
         assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
         assert_eq!(cron.executor.lease.take_world(&mut cron.cluster_attempt), Taken::Parked);
         other.lease.release();
-        cron.end();
+        drop(cron);
         assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
     }
 }

@@ -4,6 +4,7 @@ pub mod debug_sleep;
 pub mod failover;
 pub mod shutdown;
 pub mod switches;
+pub mod watchdog;
 pub mod watched;
 
 use std::sync::atomic::{AtomicBool, AtomicI32};
@@ -14,6 +15,7 @@ use self::debug_sleep::DebugSleep;
 use self::failover::Failover;
 use self::shutdown::Shutdown;
 use self::switches::Switches;
+use self::watchdog::Activity;
 use self::watched::Watched;
 
 /// Where a server is in the course of its life.
@@ -28,6 +30,8 @@ pub struct Life {
     pub failover: Mutex<Option<Failover>>,
     /// Whether everything stands still.
     pub sleep: DebugSleep,
+    /// What each executor does, for the watchdog.
+    pub activity: Box<[Activity]>,
     /// What DEBUG has turned on and off.
     pub switches: Switches,
     /// The end, when it is under way.
@@ -42,13 +46,14 @@ pub struct Life {
 
 impl Life {
     /// It begins.
-    pub fn new(started: i64, run_id: String) -> Self {
+    pub fn new(started: i64, run_id: String, executors: usize) -> Self {
         Life {
             started,
             run_id,
             watched: Watched::default(),
             failover: Mutex::default(),
             sleep: DebugSleep::default(),
+            activity: (0..executors).map(|_| Activity::default()).collect(),
             switches: Switches::default(),
             shutdown: Mutex::default(),
             over: AtomicBool::new(false),

@@ -530,13 +530,6 @@ impl ReplicationCron {
         }
     }
 
-    /// The server ends: a place in the queue is given up.
-    pub fn give_up(&mut self, executor: &mut Executor<'_>) {
-        if let Some(mut attempt) = self.attempt.take() {
-            executor.lease.abandon(&mut attempt);
-        }
-    }
-
     /// A cut for whoever waits; the end of a backlog that nobody has come back for.
     fn world_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
         let server = executor.server;

@@ -51,9 +51,8 @@ pub fn run(server: &Server, first: usize, reactor: &mut Reactor, inboxes: Vec<Ar
     };
     // What the machine has asked for at its birth is done in the first turn.
     reactor.inbox().waker().notify();
-    let result = reactor.run(&mut handler);
-    handler.cron.end();
-    result
+    let _traceable = runtime::trace::register(first);
+    reactor.run(&mut handler)
 }
 
 impl ControlThread<'_> {

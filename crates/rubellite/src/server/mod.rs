@@ -25,5 +25,6 @@ mod start;
 mod thread;
 mod tls;
 mod traces;
+mod watchdog;
 
 pub use start::{main, sentinel_main};

@@ -29,6 +29,8 @@ pub struct Outside {
     pub title: Title,
     /// Who supervises the process.
     pub supervisor: Option<Supervisor>,
+    /// `watchdog-period`, for the watchdog's thread.
+    pub watchdog: std::sync::Arc<super::watchdog::Period>,
 }
 
 impl Outside {
@@ -96,6 +98,10 @@ impl Outside {
                 if let Some(acceptor) = self.acceptor.get() {
                     acceptor.set_keepalive(new.network.tcp_keepalive);
                 }
+                Ok(())
+            }
+            Effect::Watchdog => {
+                self.watchdog.set(new.process.watchdog_period);
                 Ok(())
             }
             Effect::Descriptors => {

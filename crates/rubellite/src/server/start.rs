@@ -244,6 +244,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     if let Err(why) = page::begin(server, &config)
         .and_then(|()| console::begin(&config))
         .and_then(|()| traces::begin(server, &config))
+        .and_then(|()| super::watchdog::begin(server, outside.watchdog.clone()))
     {
         log::warning(why);
         return Ok(1);

@@ -234,6 +234,7 @@ impl<'s> Handler for IoThread<'s, Worker<'s>> {
 
 /// Runs thread `index` until the server is over.
 pub fn run(server: &Server, index: usize, reactor: &mut Reactor) -> io::Result<()> {
+    let _traceable = runtime::trace::register(index);
     let mut handler = IoThread::new(server, index);
     reactor.run(&mut handler)
 }

@@ -465,9 +465,8 @@ impl<'s> ServerProgram<'s> {
     pub fn end(self) {
         if self.has_crashed {
             // It holds what it held, like a process that is gone.
-            return std::mem::forget(self);
+            std::mem::forget(self);
         }
-        self.cron.end();
     }
 
     /// Runs a command as an administrator on the machine itself does, and answers what it says.
