@@ -2,3 +2,4 @@
 
 mod chaos;
 mod load;
+mod mixed_load;
