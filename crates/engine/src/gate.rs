@@ -232,6 +232,12 @@ impl Gate {
         self.advance(queues);
     }
 
+    /// Whether no unit holds the global lock, waits for it, or has a pass.
+    pub fn is_idle(&self) -> bool {
+        let queues = self.queues.lock();
+        !queues.world_runs && queues.world.is_empty() && queues.passes.is_empty()
+    }
+
     /// Who runs and who waits at this moment.
     pub fn state(&self) -> GateState {
         let queues = self.queues.lock();

@@ -35,6 +35,7 @@ scenarios! {
     replication: "replication.txt",
     sentinel: "sentinel.txt",
     sentinel_durable: "sentinel-durable.txt",
+    threads: "threads.txt",
 }
 
 fn scenario(file: &str) -> Scenario {

@@ -33,17 +33,19 @@ pub struct Parts {
     pub registry: Registry,
     /// How many threads serve clients.
     pub threads: usize,
+    /// Into how many shards the keyspace is divided: a power of two, normally [`shards_for`] the threads.
+    pub shards: usize,
 }
 
 /// One shard for one thread, so that a turn takes one lock; else many for each thread, so that they seldom meet, even in
 /// commands of ten keys. A shard without keys takes about a kilobyte.
-fn shards_for(threads: usize) -> usize {
+pub fn shards_for(threads: usize) -> usize {
     if threads == 1 { 1 } else { (threads * 64).next_power_of_two().min(keyspace::ShardMap::MOST) }
 }
 
 /// Puts a server together. It has no data yet. The error is for the log.
 pub fn assemble(parts: Parts, world: World) -> Result<Server, String> {
-    let Parts { config, declared, registry, threads } = parts;
+    let Parts { config, declared, registry, threads, shards } = parts;
     let has_data = registry.mode() == Mode::Server;
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &world)?;
@@ -54,8 +56,7 @@ pub fn assemble(parts: Parts, world: World) -> Result<Server, String> {
         control.role = Role::Replica { host, port: primary.port, online: false };
     }
     control.cluster = member.as_ref().map(ClusterNode::view);
-    let mut server =
-        Server::new(control, threads, threads + EXECUTORS, shards_for(threads), world, registry, &commands::ALL);
+    let mut server = Server::new(control, threads, threads + EXECUTORS, shards, world, registry, &commands::ALL);
     server.cluster = member;
     Ok(server)
 }

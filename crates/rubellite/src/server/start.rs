@@ -225,7 +225,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     let mut control_reactor = Reactor::new().map_err(during(EVENT_LOOP))?;
     let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file);
     let world = World { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
-    let parts = Parts { config: config.clone(), declared, registry, threads };
+    let parts = Parts { config: config.clone(), declared, registry, threads, shards: assemble::shards_for(threads) };
     let server = match assemble::assemble(parts, world) {
         Ok(server) => server,
         Err(why) => {

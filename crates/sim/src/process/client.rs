@@ -23,6 +23,8 @@ use crate::world::{Micros, Pid, Universe};
 const PATIENCE: Micros = 1_500_000;
 /// How long after a failure it tries again.
 const PAUSE: Micros = 50_000;
+/// How long one version of the scripts is in use.
+const SCRIPT_VERSION: Micros = 5_000;
 /// How long WAIT waits, in ms.
 const WAIT_MS: u64 = 300;
 
@@ -95,6 +97,8 @@ pub struct ClientProgram {
 enum Awaited {
     /// A write to a shared key: its outcome says nothing.
     Any,
+    /// The sum of all accounts, which transfers keep at zero.
+    Balance,
     Write(String),
     Wait(String),
 }
@@ -221,7 +225,11 @@ impl ClientProgram {
         }
         let mut bytes = Vec::new();
         for _ in 0..self.random.below(3) {
-            self.any(&mut bytes);
+            if self.random.chance(300) {
+                self.script(u.now, &mut bytes);
+            } else {
+                self.any(&mut bytes);
+            }
         }
         let key = format!("p:{}:{}", self.number, self.written);
         self.written += 1;
@@ -234,6 +242,26 @@ impl ClientProgram {
         }
         u.send(conn, CALLER, bytes);
         self.state = State::Talks { conn, to, until: u.now + PATIENCE };
+    }
+
+    /// A script that moves an amount between accounts or adds them up, with each way of getting its locks. All clients change to
+    /// a new version of the scripts at the same time, so the server meets it in several requests at once.
+    fn script(&mut self, now: Micros, out: &mut Vec<u8>) {
+        const TRANSFER: &str = "redis.call('DECR', ARGV[1]) redis.call('INCR', ARGV[2])";
+        const AUDIT: &str = "local n = 0 for i = 0, 3 do n = n + (redis.call('GET', 'a:' .. i) or 0) end return n";
+        const AUDIT_BY_PATTERN: &str =
+            "local n = 0 for _, k in ipairs(redis.call('KEYS', KEYS[1])) do n = n + redis.call('GET', k) end return n";
+        let [from, to] = [(); 2].map(|()| format!("a:{}", self.random.below(4)));
+        let (source, arguments, awaited): (_, &[&str], _) = match self.random.below(6) {
+            0 => (TRANSFER, &["2", &from, &to, &from, &to], Awaited::Any),
+            1 => (TRANSFER, &["1", &from, &from, &to], Awaited::Any),
+            2 => (TRANSFER, &["0", &from, &to], Awaited::Any),
+            3 => (AUDIT, &["1", &from], Awaited::Balance),
+            _ => (AUDIT_BY_PATTERN, &["1", "a:*"], Awaited::Balance),
+        };
+        let source = format!("-- version {}\n{source}", now / SCRIPT_VERSION);
+        encode::command(out, &[&["EVAL", &source], arguments].concat());
+        self.awaited.push(awaited);
     }
 
     /// A command on keys that all clients share.
@@ -311,6 +339,10 @@ impl ClientProgram {
             (Awaited::Write(_), Value::Error(_)) => true,
             (Awaited::Write(key), _) => {
                 self.promises.push(promise(key, 0));
+                false
+            }
+            (Awaited::Balance, Value::Integer(sum)) => {
+                assert_eq!(sum, 0, "a script saw half of a transfer");
                 false
             }
             (Awaited::Wait(_), Value::Error(_)) => true,

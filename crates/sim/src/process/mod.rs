@@ -21,6 +21,7 @@ pub mod roamer;
 pub mod script;
 pub mod sentinel;
 pub mod server;
+mod threads;
 mod wire;
 
 use crate::disk::SimDisk;

@@ -98,7 +98,7 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let machine = machine.map_err(refused)?;
     let registry = template.sentinels.clone();
     let declared = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
-    let parts = Parts { config: Arc::new(loaded.config.clone()), declared, registry, threads: 1 };
+    let parts = Parts { config: Arc::new(loaded.config.clone()), declared, registry, threads: 1, shards: 1 };
     let server = assemble(parts, host::world(desk, disk, clock))?;
     let _ = server.sentinel.set(SentinelHost::new(machine, loaded.config, Box::new(Process)));
     Ok(server)

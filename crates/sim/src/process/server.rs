@@ -1,14 +1,15 @@
 //! A server in the simulation: everything that is a thread in the real one takes its turns on one.
 //!
 //! ```text
-//!   packets ─► Worker ──────┐
-//!   timer   ─► ServerCron, what is done by the clock       each ends with nothing held,
-//!   timer   ─► Follower, the link to the primary           so no lock is ever waited for
+//!   packets ─► Threads, one to three workers, whose requests may park behind a slow command
+//!   timer   ─► ServerCron, what is done by the clock
+//!   timer   ─► Follower, the link to the primary
 //!   timer   ─► snapshots, each at a moment of its own, after the cut
 //!   packets ─► Watcher, if it is a Sentinel
 //! ```
 //!
-//! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and no lease is held.
+//! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and only a slow command
+//! (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -19,8 +20,6 @@ use std::sync::atomic::Ordering;
 use config::directives::aof::AppendFsync;
 use config::{Endpoint, Mode};
 use journal::{ReplId, ReplOffset};
-use keyspace::DbIndex;
-use node::client::worker::Worker;
 use node::control::Role;
 use node::drive::assemble::{self, Parts, assemble};
 use node::drive::control::ServerCron;
@@ -31,7 +30,6 @@ use node::persistence::users;
 use node::replication::LinkStage;
 use node::replication::follower::Follower;
 use node::replication::replica::Target;
-use node::run::OwnTask;
 use node::run::busy::NoTurn;
 use node::server::Server;
 use session::ClientCard;
@@ -41,13 +39,12 @@ use super::bus::{BUS_PORT, BusSide};
 use super::host::{self, Desk, Ended};
 use super::migrator::Migrator;
 use super::sentinel::Watcher;
+use super::threads::{self, Threads};
 use super::wire::Wire;
 use crate::disk::SimDisk;
 use crate::net::{CALLED, CALLER, ConnId};
 use crate::world::{Clock, Micros, Pid, Universe};
 
-/// The executor of snapshots, and of the start; one thread serves clients.
-const SNAPSHOTS: usize = 1 + assemble::SNAPSHOTS;
 /// How often the link looks at its clock.
 const LOOK: Micros = 250_000;
 /// How long a connection to a primary may take to stand.
@@ -91,7 +88,7 @@ pub struct ServerProgram<'s> {
     pub server: &'s Server,
     desk: Arc<Desk>,
     clock: Arc<Clock>,
-    worker: Worker<'s>,
+    threads: Threads<'s>,
     cron: ServerCron<'s>,
     follower: Follower<'s>,
     link: Link,
@@ -131,7 +128,15 @@ pub fn build(
         let endpoint = Endpoint { host: address(primary).to_string().into_bytes(), port: PORT };
         Arc::make_mut(&mut config).replication.replicaof = Some(endpoint);
     }
-    assemble(Parts { config, declared, registry, threads: 1 }, host::world(desk, disk, clock))
+    let world = host::world(desk, disk, clock);
+    let threads = config.threads.count((1 + world.host.entropy() % threads::MOST) as u32) as usize;
+    let shards = if threads == 1 { 1 } else { threads::SHARDS };
+    assemble(Parts { config, declared, registry, threads, shards }, world)
+}
+
+/// The number of a background executor: they come after the I/O threads.
+fn background(server: &Server, which: usize) -> usize {
+    server.clients.mailboxes.len() + which
 }
 
 impl<'s> ServerProgram<'s> {
@@ -144,7 +149,7 @@ impl<'s> ServerProgram<'s> {
         disk: &SimDisk,
     ) -> Result<Self, String> {
         if !server.is_sentinel() {
-            assemble::recover(server, SNAPSHOTS).map_err(Failure::text)?;
+            assemble::recover(server, background(server, assemble::SNAPSHOTS)).map_err(Failure::text)?;
         }
         let mut program = ServerProgram {
             bus: server.cluster.as_ref().map(|_| BusSide::new(pid, server, disk.clone())),
@@ -154,10 +159,10 @@ impl<'s> ServerProgram<'s> {
             pid,
             server,
             clock,
-            worker: Worker::new(server, 0),
-            cron: ServerCron::new(server, 1, desk.clone()),
+            threads: Threads::new(server),
+            cron: ServerCron::new(server, background(server, 0), desk.clone()),
             desk,
-            follower: Follower::new(server, 1 + assemble::LINK),
+            follower: Follower::new(server, background(server, assemble::LINK)),
             link: Link::Idle,
             tokens: Vec::new(),
             conns: BTreeMap::new(),
@@ -174,10 +179,10 @@ impl<'s> ServerProgram<'s> {
 
     fn accept(&mut self, token: usize, from: Pid) {
         let id = self.server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-        let mut card = ClientCard::new(id, 0, 8 + token as i32, self.server.engine.now().0);
+        let mut card = ClientCard::new(id, self.threads.index(token), 8 + token as i32, self.server.engine.now().0);
         card.addr = Some(SocketAddr::new(address(from), 40_000));
         card.laddr = Some(SocketAddr::new(address(self.pid), PORT));
-        self.worker.accepted(token, card);
+        self.threads.of(token).accepted(token, card);
     }
 
     /// Somebody has connected.
@@ -204,6 +209,7 @@ impl<'s> ServerProgram<'s> {
 
     /// A connection that this process wanted stands.
     pub fn connected(&mut self, conn: ConnId, u: &mut Universe) {
+        self.calm_down(u);
         if let Link::Connecting { conn: mine, target, .. } = &self.link
             && *mine == conn
         {
@@ -232,8 +238,14 @@ impl<'s> ServerProgram<'s> {
     /// Bytes have come.
     pub fn received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
         match self.conns.get(&conn) {
-            Some(&token) => self.feed(token, bytes),
+            Some(&token) => {
+                self.threads.contend(u.now, &mut u.random);
+                self.feed(token, bytes);
+            }
             None => {
+                if self.is_link(conn) {
+                    self.calm_down(u);
+                }
                 if matches!(&self.link, Link::Stands { conn: mine, .. } if *mine == conn) {
                     self.heard = u.now;
                     let went = self.follower.received(bytes, &mut Wire { u, conn, file: &mut self.file });
@@ -248,21 +260,35 @@ impl<'s> ServerProgram<'s> {
         self.settle(u);
     }
 
+    fn is_link(&self, conn: ConnId) -> bool {
+        matches!(&self.link, Link::Connecting { conn: mine, .. } | Link::Stands { conn: mine, .. } if *mine == conn)
+    }
+
+    /// Ends the slow command and runs all that was parked, before something that would sleep for a lock.
+    fn calm_down(&mut self, u: &mut Universe) {
+        if self.threads.end_slow() {
+            self.settle(u);
+        }
+    }
+
     fn feed(&mut self, token: usize, bytes: &[u8]) {
-        if let Some(client) = self.worker.client(token) {
+        if let Some(client) = self.threads.of(token).client(token) {
             client.input.extend_from_slice(bytes);
-            self.worker.received(token, &mut NoTurn);
+            self.threads.of(token).received(token, &mut NoTurn);
         }
     }
 
     /// A connection is gone, or could not be made.
     pub fn closed(&mut self, conn: ConnId, reset: bool, u: &mut Universe) {
+        if self.is_link(conn) {
+            self.calm_down(u);
+        }
         if let Some(watcher) = &mut self.watcher {
             watcher.closed(conn, reset);
         }
         if let Some(token) = self.conns.remove(&conn) {
             self.tokens[token] = None;
-            self.worker.closed(token);
+            self.threads.of(token).closed(token);
         }
         match &self.link {
             Link::Connecting { conn: mine, .. } if *mine == conn => {
@@ -282,7 +308,8 @@ impl<'s> ServerProgram<'s> {
 
     /// When this process has to look at its clock.
     pub fn deadline(&self) -> Micros {
-        let worker = self.worker.deadline().map_or(Micros::MAX, |at| self.clock.at_wall(at.0));
+        let worker = self.threads.deadline().map_or(Micros::MAX, |at| self.clock.at_wall(at));
+        let worker = worker.min(self.threads.slow_until().unwrap_or(Micros::MAX));
         let link = match &self.link {
             Link::Idle => Micros::MAX,
             Link::Pause { until, .. } | Link::Connecting { until, .. } => *until,
@@ -298,13 +325,17 @@ impl<'s> ServerProgram<'s> {
 
     /// It does.
     pub fn timeout(&mut self, u: &mut Universe) {
-        if self.worker.deadline().is_some_and(|at| at <= self.server.engine.now()) {
-            self.worker.timeout(&mut NoTurn);
+        self.calm_down(u);
+        for worker in self.threads.all() {
+            if worker.deadline().is_some_and(|at| at <= self.server.engine.now()) {
+                worker.timeout(&mut NoTurn);
+                worker.executor.lease.release();
+            }
         }
         if self.job.as_ref().is_some_and(|(at, _)| *at <= u.now)
             && let Some((_, job)) = self.job.take()
         {
-            snapshot::work(self.server, SNAPSHOTS, job);
+            snapshot::work(self.server, background(self.server, assemble::SNAPSHOTS), job);
         }
         if self.cron.is_due() {
             self.cron.tick();
@@ -336,10 +367,7 @@ impl<'s> ServerProgram<'s> {
     /// Lets everything come to rest.
     fn settle(&mut self, u: &mut Universe) {
         for _ in 0..10_000 {
-            if !self.server.clients.mailboxes[0].is_empty() {
-                self.worker.read_letters(&mut NoTurn);
-            }
-            self.worker.end_of_turn();
+            self.threads.turn(&mut u.random);
             self.flush(u);
             if self.desk.woken.swap(false, Ordering::Relaxed) {
                 self.cron.woken();
@@ -353,13 +381,17 @@ impl<'s> ServerProgram<'s> {
             for (order, done) in std::mem::take(&mut *self.desk.migrations.lock()) {
                 self.migrator.submit(self.pid, order, done, u);
             }
-            self.look_after_link(u);
+            if self.threads.is_calm() {
+                self.look_after_link(u);
+            }
             if self.job.is_none()
                 && let Some(job) = self.server.persistence.snapshots.take()
             {
                 self.job = Some((u.now + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }
-            if self.server.clients.mailboxes[0].is_empty() && !self.desk.woken.load(Ordering::Relaxed) {
+            if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
+                let is_live = self.threads.slow_until().is_some() || self.threads.is_calm();
+                assert!(is_live, "deadlock: requests are parked although no lock is held");
                 for line in std::mem::take(&mut *self.desk.log.lock()) {
                     u.trace.say(u.now, || format!("server {}: {line}", self.pid.0));
                 }
@@ -372,35 +404,35 @@ impl<'s> ServerProgram<'s> {
     /// Sends what may leave, and closes whom the server wants closed.
     fn flush(&mut self, u: &mut Universe) {
         let mut touched = std::mem::take(&mut self.touched);
-        self.worker.take_touched(&mut touched);
+        self.threads.all().iter_mut().for_each(|worker| worker.take_touched(&mut touched));
         if self.disk.is_dark() {
             touched.clear();
         }
         for token in touched.drain(..) {
             if token == LOCAL {
                 // CLIENT KILL has met it, too.
-                if self.worker.peek(LOCAL).is_none_or(|client| client.close_asap) {
-                    self.worker.closed(LOCAL);
+                if self.threads.of(LOCAL).peek(LOCAL).is_none_or(|client| client.close_asap) {
+                    self.threads.of(LOCAL).closed(LOCAL);
                     self.accept(LOCAL, self.pid);
                 }
                 continue;
             }
             let Some(conn) = self.tokens[token] else { continue };
             let mut bytes = Vec::new();
-            while let Some(client) = self.worker.client(token) {
+            while let Some(client) = self.threads.of(token).client(token) {
                 let ready = client.out.len();
                 client.out.bytes.pieces().for_each(|piece| bytes.extend_from_slice(piece));
-                self.worker.sent(token, ready);
-                if !self.worker.refill(token) {
+                self.threads.of(token).sent(token, ready);
+                if !self.threads.of(token).refill(token) {
                     break;
                 }
             }
             u.send(conn, CALLED, bytes);
-            let Some(client) = self.worker.peek(token) else { continue };
+            let Some(client) = self.threads.of(token).peek(token) else { continue };
             if client.close_asap || client.close_after_reply {
                 self.tokens[token] = None;
                 self.conns.remove(&conn);
-                self.worker.closed(token);
+                self.threads.of(token).closed(token);
                 u.close(conn, CALLED);
             }
         }
@@ -473,9 +505,10 @@ impl<'s> ServerProgram<'s> {
     pub fn ask(&mut self, line: &[&str], u: &mut Universe) -> String {
         let mut bytes = Vec::new();
         resp::encode::command(&mut bytes, line);
+        self.calm_down(u);
         self.feed(LOCAL, &bytes);
         self.settle(u);
-        let Some(client) = self.worker.client(LOCAL) else { return String::new() };
+        let Some(client) = self.threads.of(LOCAL).client(LOCAL) else { return String::new() };
         let text = String::from_utf8_lossy(&client.out.bytes.copy_from(0)).into_owned();
         client.out.bytes.clear();
         text
@@ -483,14 +516,7 @@ impl<'s> ServerProgram<'s> {
 
     /// The value of a string key, without a trace in the server.
     pub fn glance(&mut self, key: &[u8]) -> bool {
-        let mut attempt = self.cron.executor.new_attempt(OwnTask::InPassing);
-        if self.cron.executor.lease.take_world(&mut attempt) != engine::lease::Taken::Yes {
-            panic!("nothing is held between events");
-        }
-        attempt.succeed();
-        let found = self.cron.executor.lease.space(DbIndex(0)).glance(&self.server.engine.map.key(key)).is_some();
-        self.cron.executor.lease.release();
-        found
+        self.threads.has_key(key)
     }
 
     /// Whether it takes writes.
