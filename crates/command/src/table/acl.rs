@@ -5,11 +5,11 @@ use crate::row::{Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("acl", Group::Server, "6.0.0", -2)
-        .summary("Commands about users and what they may do")
-        .complexity("As the subcommand.")
+        .summary("Manage ACL users and permissions")
+        .complexity("Depends on the subcommand.")
         .flags(&[F::SENTINEL]),
     Row::new("acl|cat", Group::Server, "6.0.0", -2)
-        .summary("List the categories, or the commands of one")
+        .summary("List ACL categories, or the commands in one")
         .complexity("O(1), as categories and commands are fixed.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[string("category").optional()]),
@@ -20,12 +20,12 @@ pub static ROWS: &[Row] = &[
         .args(&[string("username").multiple()])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     Row::new("acl|dryrun", Group::Server, "7.0.0", -4)
-        .summary("Tell whether a user could run a command")
+        .summary("Check whether a user could run a command")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[string("username"), string("command"), string("arg").optional().multiple()]),
     Row::new("acl|genpass", Group::Server, "6.0.0", -2)
-        .summary("Make up a strong password")
+        .summary("Generate a random password")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[integer("bits").optional()]),
@@ -39,21 +39,20 @@ pub static ROWS: &[Row] = &[
             ("7.0.0", "Shows selectors; key and channel patterns are shown as rules."),
             ("9.1.0", "New: database permission rules."),
         ]),
-    Row::new("acl|help", Group::Server, "6.0.0", 2).summary("Explain the subcommands").complexity("O(1)").flags(&[
-        F::LOADING,
-        F::STALE,
-        F::SENTINEL,
-    ]),
+    Row::new("acl|help", Group::Server, "6.0.0", 2)
+        .summary("List the subcommands and their syntax")
+        .complexity("O(1)")
+        .flags(&[F::LOADING, F::STALE, F::SENTINEL]),
     Row::new("acl|list", Group::Server, "6.0.0", 2)
         .summary("Show all users as lines of an ACL file")
         .complexity("O(N), N = configured users.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
     Row::new("acl|load", Group::Server, "6.0.0", 2)
-        .summary("Read the ACL file again")
+        .summary("Reload the ACL file")
         .complexity("O(N), N = configured users.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
     Row::new("acl|log", Group::Server, "6.0.0", -2)
-        .summary("Show what was denied recently")
+        .summary("Show recent ACL denials and failed logins")
         .complexity("O(N), N = entries shown.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[oneof("operation", &[integer("count"), word("reset", "RESET")]).optional()])
@@ -64,7 +63,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     Row::new("acl|setuser", Group::Server, "6.0.0", -3)
-        .summary("Create a user or change what it may do")
+        .summary("Create a user or change its ACL rules")
         .complexity("O(N), N = rules provided.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .args(&[string("username"), string("rule").optional().multiple()])
@@ -75,11 +74,11 @@ pub static ROWS: &[Row] = &[
             ("9.1.0", "New: database permission rules."),
         ]),
     Row::new("acl|users", Group::Server, "6.0.0", 2)
-        .summary("List the names of users")
+        .summary("List user names")
         .complexity("O(N), N = configured users.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
     Row::new("acl|whoami", Group::Server, "6.0.0", 2)
-        .summary("Tell this connection's user")
+        .summary("Return this connection's user name")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL]),
 ];

@@ -29,13 +29,13 @@ pub static ROWS: &[Row] = &[
         .keys(READ)
         .args(&[key("key", 0)]),
     row("ardel", -3)
-        .summary("Empty some indexes of an array")
+        .summary("Delete the elements at the given indexes of an array")
         .complexity(BY_INDEX)
         .flags(&[F::WRITE, F::FAST])
         .keys(DELETE)
         .args(&[key("key", 0), INDEX.multiple()]),
     row("ardelrange", -4)
-        .summary("Empty ranges of an array")
+        .summary("Delete the elements in ranges of an array")
         .complexity(BY_RANGE)
         .flags(&[F::WRITE])
         .keys(DELETE)
@@ -47,13 +47,13 @@ pub static ROWS: &[Row] = &[
         .keys(READ)
         .args(&[key("key", 0), INDEX]),
     row("argetrange", 4)
-        .summary("Read a range of an array, with its empty indexes")
+        .summary("Read a range of an array, including empty indexes")
         .complexity("O(N), N = indexes of the range.")
         .flags(&[F::READONLY])
         .keys(READ)
         .args(&[key("key", 0), START, END]),
     row("argrep", -6)
-        .summary("Find the elements of an array that match texts or patterns")
+        .summary("Find the array elements that match strings or patterns")
         .complexity("O(N*P), N = bytes in the range, P = size of the patterns.")
         .flags(&[F::READONLY])
         .keys(READ)
@@ -91,7 +91,7 @@ pub static ROWS: &[Row] = &[
         .keys(READ)
         .args(&[key("key", 0), word("full", "FULL").optional()]),
     row("arinsert", -3)
-        .summary("Put elements at the cursor of an array")
+        .summary("Insert elements at the cursor of an array")
         .complexity(BY_INDEX)
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .keys(UPDATE)
@@ -103,31 +103,31 @@ pub static ROWS: &[Row] = &[
         .keys(READ)
         .args(&[key("key", 0), integer("count"), word("rev", "REV").optional()]),
     row("arlen", 2)
-        .summary("Tell the index behind the last element of an array")
+        .summary("Return the length of an array: its highest index plus one")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .keys(READ)
         .args(&[key("key", 0)]),
     row("armget", -3)
-        .summary("Read the elements at some indexes of an array")
+        .summary("Read the elements at the given indexes of an array")
         .complexity(BY_INDEX)
         .flags(&[F::READONLY, F::FAST])
         .keys(READ)
         .args(&[key("key", 0), INDEX.multiple()]),
     row("armset", -4)
-        .summary("Put elements into an array, each at its index")
+        .summary("Set several array elements, each at its own index")
         .complexity(BY_INDEX)
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .keys(UPDATE)
         .args(&[key("key", 0), block("data", &[INDEX, string("value")]).multiple()]),
     row("arnext", 2)
-        .summary("Tell where the cursor of an array is")
+        .summary("Return the cursor position of an array")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .keys(READ)
         .args(&[key("key", 0)]),
     row("arop", -5)
-        .summary("Compute one figure of a range of an array")
+        .summary("Compute an aggregate over a range of an array")
         .complexity(BY_RANGE)
         .flags(&[F::READONLY])
         .keys(READ)
@@ -150,7 +150,7 @@ pub static ROWS: &[Row] = &[
             ),
         ]),
     row("arring", -4)
-        .summary("Put elements into an array that keeps only the latest")
+        .summary("Insert elements into an array used as a ring buffer")
         .complexity("O(log(N)) for each element that is added or, when the size changes, kept.")
         .flags(&[F::WRITE, F::DENYOOM])
         .keys(UPDATE)
@@ -168,7 +168,7 @@ pub static ROWS: &[Row] = &[
         .keys(UPDATE)
         .args(&[key("key", 0), INDEX]),
     row("arset", -4)
-        .summary("Put elements into an array from an index on")
+        .summary("Set consecutive array elements, starting at an index")
         .complexity(BY_INDEX)
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .keys(UPDATE)

@@ -31,7 +31,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `BYTE|BIT` option."), ("8.0.0", "`end` may be left out.")]),
     Row::new("bitfield", Group::Bitmap, "3.2.0", -2)
-        .summary("Read, write and count with integers of any width packed in a string")
+        .summary("Read, write and increment integer bit fields in a string")
         .complexity("O(N), N = operations given.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::BITMAP])
@@ -71,7 +71,7 @@ pub static ROWS: &[Row] = &[
             .multiple(),
         ]),
     Row::new("bitfield_ro", Group::Bitmap, "6.0.0", -2)
-        .summary("Read integers of any width packed in a string")
+        .summary("Read integer bit fields from a string")
         .complexity("O(N), N = operations given.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::BITMAP])
@@ -81,7 +81,7 @@ pub static ROWS: &[Row] = &[
             block("get-block", &[string("encoding"), integer("offset")]).token("GET").optional().multiple_token(),
         ]),
     Row::new("bitop", Group::Bitmap, "2.6.0", -4)
-        .summary("Combine strings bit by bit and keep the result under a key")
+        .summary("Apply a bitwise operation to strings and store the result")
         .complexity("O(N)")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::BITMAP])
@@ -138,7 +138,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), integer("offset")]),
     Row::new("setbit", Group::Bitmap, "2.2.0", 4)
-        .summary("Write one bit of a string and return what it was")
+        .summary("Set one bit of a string and return its previous value")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::BITMAP])

@@ -5,38 +5,38 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("client", Group::Connection, "2.4.0", -2)
-        .summary("Commands about connections")
-        .complexity("As the subcommand.")
+        .summary("Inspect and manage client connections")
+        .complexity("Depends on the subcommand.")
         .flags(&[F::SENTINEL]),
     Row::new("client|caching", Group::Connection, "6.0.0", 3)
-        .summary("Say whether the keys of the next command are tracked")
+        .summary("Choose whether the next command's keys are tracked for client-side caching")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION])
         .args(&[oneof("mode", &[word("yes", "YES"), word("no", "NO")])]),
     Row::new("client|capa", Group::Connection, "8.0.0", -3)
-        .summary("Tell the server what this client can handle")
+        .summary("Declare this client's capabilities")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE])
         .categories(&[C::CONNECTION])
         .args(&[string("capability").multiple()]),
     Row::new("client|getname", Group::Connection, "2.6.9", 2)
-        .summary("Tell this connection's name")
+        .summary("Return this connection's name")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION]),
     Row::new("client|getredir", Group::Connection, "6.0.0", 2)
-        .summary("Tell which client gets this connection's invalidations")
+        .summary("Return the ID of the client that receives this connection's invalidations")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION]),
     Row::new("client|help", Group::Connection, "5.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION]),
     Row::new("client|id", Group::Connection, "5.0.0", 2)
-        .summary("Tell this connection's id")
+        .summary("Return this connection's ID")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION]),
@@ -214,13 +214,13 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::CONNECTION])
         .args(&[oneof("enabled", &[word("on", "ON"), word("off", "OFF")])]),
     Row::new("client|no-touch", Group::Connection, "7.2.0", 3)
-        .summary("Let reads of this connection leave access times alone")
+        .summary("Stop this connection's commands from updating LRU and LFU data")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE])
         .categories(&[C::CONNECTION])
         .args(&[oneof("enabled", &[word("on", "ON"), word("off", "OFF")])]),
     Row::new("client|pause", Group::Connection, "3.0.0", -3)
-        .summary("Hold back the commands of all clients for a while")
+        .summary("Pause all commands, or all writes, for a given time")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION])
@@ -243,7 +243,7 @@ pub static ROWS: &[Row] = &[
         .args(&[oneof("attr", &[string("libname").token("LIB-NAME"), string("libver").token("LIB-VER")])])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     Row::new("client|setname", Group::Connection, "2.6.9", 3)
-        .summary("Name this connection")
+        .summary("Set this connection's name")
         .complexity("O(1)")
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION])
@@ -264,12 +264,12 @@ pub static ROWS: &[Row] = &[
             word("noloop", "NOLOOP").optional(),
         ]),
     Row::new("client|trackinginfo", Group::Connection, "6.2.0", 2)
-        .summary("Tell how this connection tracks keys")
+        .summary("Return this connection's client-side caching settings")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION]),
     Row::new("client|unblock", Group::Connection, "5.0.0", -3)
-        .summary("Wake up a client that waits in a blocking command")
+        .summary("Unblock a client that is in a blocking command")
         .complexity("O(log N), N = client connections.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::CONNECTION])

@@ -6,11 +6,13 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("asking", Group::Cluster, "3.0.0", 1)
-        .summary("Let the next command in although its slot is still being imported")
+        .summary("Allow the next command on a slot that is being imported")
         .complexity("O(1)")
         .flags(&[F::FAST])
         .categories(&[C::CONNECTION]),
-    Row::new("cluster", Group::Cluster, "3.0.0", -2).summary("Cluster commands").complexity("As the subcommand."),
+    Row::new("cluster", Group::Cluster, "3.0.0", -2)
+        .summary("Cluster commands")
+        .complexity("Depends on the subcommand."),
     Row::new("cluster|bumpepoch", Group::Cluster, "3.0.0", 2)
         .summary("Raise this node's configuration epoch above all others")
         .complexity("O(1)")
@@ -24,7 +26,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("9.0.0", "Reports about a node already marked as failed are no longer counted.")]),
     Row::new("cluster|failover", Group::Cluster, "3.0.0", -2)
-        .summary("Let this replica take its primary's place")
+        .summary("Start a manual failover that promotes this replica")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[oneof("options", &[word("force", "FORCE"), word("takeover", "TAKEOVER")]).optional()]),
@@ -34,7 +36,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[string("node-id")]),
     Row::new("cluster|help", Group::Cluster, "5.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("cluster|info", Group::Cluster, "3.0.0", 2)
@@ -48,22 +50,22 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::STALE])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|meet", Group::Cluster, "3.0.0", -4)
-        .summary("Introduce this node to another")
+        .summary("Connect this node to another, joining their clusters")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[string("ip"), integer("port"), integer("cluster-bus-port").optional().since("4.0.0")])
         .history(&[("4.0.0", "New: optional `cluster_bus_port` argument.")]),
     Row::new("cluster|myid", Group::Cluster, "3.0.0", 2)
-        .summary("Tell this node's id")
+        .summary("Return this node's ID")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("cluster|myshardid", Group::Cluster, "7.2.0", 2)
-        .summary("Tell the id of this node's shard")
+        .summary("Return the ID of this node's shard")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|nodes", Group::Cluster, "3.0.0", 2)
-        .summary("List all known nodes in the format of the nodes file")
+        .summary("List all known nodes in nodes.conf format")
         .complexity("O(N), N = Cluster nodes.")
         .flags(&[F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
@@ -74,7 +76,7 @@ pub static ROWS: &[Row] = &[
         .args(&[string("node-id")])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|replicate", Group::Cluster, "3.0.0", -3)
-        .summary("Make this node a replica of another, or of none")
+        .summary("Make this node a replica of another, or detach it")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[oneof(
@@ -83,12 +85,12 @@ pub static ROWS: &[Row] = &[
         )])
         .history(&[("9.0.0", "New: NO ONE, which detaches a replica.")]),
     Row::new("cluster|reset", Group::Cluster, "3.0.0", -2)
-        .summary("Make this node forget the cluster")
+        .summary("Reset this node's cluster state")
         .complexity("O(N), N = nodes known; may also delete all keys.")
         .flags(&[F::ADMIN, F::STALE, F::NOSCRIPT])
         .args(&[oneof("reset-type", &[word("hard", "HARD"), word("soft", "SOFT")]).optional()]),
     Row::new("cluster|saveconfig", Group::Cluster, "3.0.0", 2)
-        .summary("Write the nodes file now")
+        .summary("Write nodes.conf now")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE]),
     Row::new("cluster|set-config-epoch", Group::Cluster, "3.0.0", 3)
@@ -103,7 +105,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("9.1.0", "New: shard level `id` field and node level `availability-zone` field.")]),
     Row::new("cluster|slaves", Group::Cluster, "3.0.0", 3)
-        .summary("List the replicas of a primary, under the command's former name")
+        .summary("List the replicas of a primary (legacy name)")
         .complexity("O(N), N = replicas.")
         .flags(&[F::ADMIN, F::STALE])
         .args(&[string("node-id")])
@@ -120,7 +122,7 @@ pub static ROWS: &[Row] = &[
             ("9.1.0", "New: `availability-zone` field inside the networking metadata."),
         ]),
     Row::new("clusterscan", Group::Cluster, "9.1.0", -2)
-        .summary("Walk over the keys of the whole cluster, slot by slot")
+        .summary("Iterate over the keys of the whole cluster, slot by slot")
         .complexity("O(N), N = elements returned.")
         .flags(&[F::READONLY, F::TOUCHES_ARBITRARY_KEYS])
         .categories(&[C::KEYSPACE])
@@ -139,7 +141,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::FAST, F::LOADING, F::STALE])
         .categories(&[C::CONNECTION]),
     Row::new("readwrite", Group::Cluster, "3.0.0", 1)
-        .summary("Take back READONLY")
+        .summary("Turn off READONLY mode for this connection")
         .complexity("O(1)")
         .flags(&[F::FAST, F::LOADING, F::STALE])
         .categories(&[C::CONNECTION]),

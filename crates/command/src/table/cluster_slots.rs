@@ -5,23 +5,23 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("cluster|addslots", Group::Cluster, "3.0.0", -3)
-        .summary("Give this node slots that nobody serves")
+        .summary("Assign unassigned slots to this node")
         .complexity("O(N), N = hash slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[integer("slot").multiple()]),
     Row::new("cluster|addslotsrange", Group::Cluster, "7.0.0", -4)
-        .summary("Give this node ranges of slots that nobody serves")
+        .summary("Assign ranges of unassigned slots to this node")
         .complexity("O(N), N = slots between the start slot and end slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[block("range", &[integer("start-slot"), integer("end-slot")]).multiple()]),
     Row::new("cluster|aside", Group::Cluster, "9.1.0", -2)
-        .summary("List or drop keys whose slots another node has claimed by gossip alone")
+        .summary("List or drop keys kept from slots that were lost without a migration")
         .complexity("O(N), N = keys that are set aside.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[oneof("what", &[word("all", "ALL"), integer("slot").multiple()]).token("DROP").optional()])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|cancelslotmigrations", Group::Cluster, "9.0.0", 2)
-        .summary("Stop the slot migrations this node is the source of")
+        .summary("Cancel atomic slot migrations (not supported)")
         .complexity("O(N), N = slot migration operations being cancelled.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::ALL_DBS]),
     Row::new("cluster|countkeysinslot", Group::Cluster, "3.0.0", 3)
@@ -30,12 +30,12 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::STALE])
         .args(&[integer("slot")]),
     Row::new("cluster|delslots", Group::Cluster, "3.0.0", -3)
-        .summary("Forget who serves some slots")
+        .summary("Mark slots as unassigned on this node")
         .complexity("O(N), N = hash slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[integer("slot").multiple()]),
     Row::new("cluster|delslotsrange", Group::Cluster, "7.0.0", -4)
-        .summary("Forget who serves ranges of slots")
+        .summary("Mark ranges of slots as unassigned on this node")
         .complexity("O(N), N = slots between the start slot and end slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE])
         .args(&[block("range", &[integer("start-slot"), integer("end-slot")]).multiple()]),
@@ -46,7 +46,7 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::KEYSPACE])
         .args(&[integer("slot"), oneof("flush-type", &[word("async", "ASYNC"), word("sync", "SYNC")]).optional()]),
     Row::new("cluster|flushslots", Group::Cluster, "3.0.0", 2)
-        .summary("Forget who serves any slot")
+        .summary("Unassign all of this node's slots")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE]),
     Row::new("cluster|getkeysinslot", Group::Cluster, "3.0.0", 4)
@@ -56,7 +56,7 @@ pub static ROWS: &[Row] = &[
         .args(&[integer("slot"), integer("count")])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|getslotmigrations", Group::Cluster, "9.0.0", 2)
-        .summary("Report on slot migrations under way and recently ended")
+        .summary("List running and recent atomic slot migrations")
         .complexity("O(N), N = active slot import and export jobs.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE]),
     Row::new("cluster|keyslot", Group::Cluster, "3.0.0", 3)
@@ -65,7 +65,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::STALE])
         .args(&[string("key")]),
     Row::new("cluster|migrateslots", Group::Cluster, "9.0.0", -4)
-        .summary("Move ranges of slots, with their keys, to other nodes")
+        .summary("Migrate ranges of slots atomically (not supported)")
         .complexity("O(N), N = slots between all start slot and end slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::ALL_DBS])
         .args(&[block(
@@ -97,7 +97,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("8.0.0", "New: `TIMEOUT` option.")]),
     Row::new("cluster|slot-stats", Group::Cluster, "8.0.0", -4)
-        .summary("Report what the slots served here cost")
+        .summary("Return usage statistics for this node's slots")
         .complexity("O(N), N = slots asked for; O(N*log(N)) with ORDERBY.")
         .flags(&[F::STALE, F::LOADING])
         .args(&[oneof(
@@ -117,8 +117,8 @@ pub static ROWS: &[Row] = &[
         )])
         .tips(&["nondeterministic_output", "request_policy:all_shards"]),
     Row::new("cluster|syncslots", Group::Cluster, "9.0.0", -3)
-        .summary("Conversation between two nodes that migrate slots")
-        .complexity("As the subcommand.")
+        .summary("Internal command of atomic slot migration (not supported)")
+        .complexity("Depends on the subcommand.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::MAY_REPLICATE])
         .syscmd(),
 ];

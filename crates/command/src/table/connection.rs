@@ -7,7 +7,7 @@ use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("auth", Group::Connection, "1.0.0", -2)
-        .summary("Prove who is on this connection")
+        .summary("Authenticate this connection")
         .complexity("O(N), N = passwords defined for the user.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::NO_AUTH, F::SENTINEL, F::ALLOW_BUSY])
         .categories(&[C::CONNECTION])
@@ -20,7 +20,7 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::CONNECTION])
         .args(&[string("message")]),
     Row::new("hello", Group::Connection, "6.0.0", -1)
-        .summary("Choose the protocol version, and log in on the way")
+        .summary("Choose the protocol version and optionally authenticate")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::NO_AUTH, F::SENTINEL, F::ALLOW_BUSY])
         .categories(&[C::CONNECTION])
@@ -38,7 +38,7 @@ pub static ROWS: &[Row] = &[
             ("6.2.0", "`protover` may be left out."),
         ]),
     Row::new("ping", Group::Connection, "1.0.0", -1)
-        .summary("Show that the server is there")
+        .summary("Check that the server responds")
         .complexity("O(1)")
         .flags(&[F::FAST, F::SENTINEL])
         .traits(Traits::WHILE_SUBSCRIBED.union(Traits::TELLS_HEALTH))
@@ -52,7 +52,7 @@ pub static ROWS: &[Row] = &[
         .traits(Traits::WHILE_SUBSCRIBED)
         .categories(&[C::CONNECTION]),
     Row::new("reset", Group::Connection, "6.2.0", 1)
-        .summary("Bring this connection back to its first state")
+        .summary("Reset this connection to its initial state")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::NO_AUTH, F::ALLOW_BUSY])
         .traits(Traits::WHILE_SUBSCRIBED)

@@ -6,7 +6,7 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("expire", Group::Generic, "1.0.0", -3)
-        .summary("Let a key expire after some seconds")
+        .summary("Set a key's TTL in seconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -20,7 +20,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("expireat", Group::Generic, "1.2.0", -3)
-        .summary("Let a key expire at a time given in seconds")
+        .summary("Set a key's expiration as a Unix time in seconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -34,21 +34,21 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("expiretime", Group::Generic, "7.0.0", 2)
-        .summary("Tell when a key will expire, in seconds of Unix time")
+        .summary("Return a key's expiration as a Unix time in seconds")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0)]),
     Row::new("persist", Group::Generic, "2.2.0", 2)
-        .summary("Take a key's expiration away")
+        .summary("Remove a key's TTL")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
         .args(&[key("key", 0)]),
     Row::new("pexpire", Group::Generic, "2.6.0", -3)
-        .summary("Let a key expire after some milliseconds")
+        .summary("Set a key's TTL in milliseconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -62,7 +62,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("pexpireat", Group::Generic, "2.6.0", -3)
-        .summary("Let a key expire at a time given in milliseconds")
+        .summary("Set a key's expiration as a Unix time in milliseconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -76,14 +76,14 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `NX`, `XX`, `GT` and `LT`.")]),
     Row::new("pexpiretime", Group::Generic, "7.0.0", 2)
-        .summary("Tell when a key will expire, in milliseconds of Unix time")
+        .summary("Return a key's expiration as a Unix time in milliseconds")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0)]),
     Row::new("pttl", Group::Generic, "2.6.0", 2)
-        .summary("Tell how many milliseconds a key has left")
+        .summary("Return a key's remaining TTL in milliseconds")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -92,7 +92,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("2.8.0", "New: -2 reply.")]),
     Row::new("ttl", Group::Generic, "1.0.0", 2)
-        .summary("Tell how many seconds a key has left")
+        .summary("Return a key's remaining TTL in seconds")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::KEYSPACE])

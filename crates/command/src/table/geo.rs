@@ -6,7 +6,7 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("geoadd", Group::Geo, "3.2.0", -5)
-        .summary("Add places to a geospatial index or move them")
+        .summary("Add members to a geospatial index or update their coordinates")
         .complexity("O(M*log(N)), M = members added, N = members of the sorted set.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::GEO])
@@ -19,7 +19,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("6.2.0", "New: `CH`, `NX` and `XX` options.")]),
     Row::new("geodist", Group::Geo, "3.2.0", -4)
-        .summary("Measure how far two members are apart")
+        .summary("Return the distance between two members")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .categories(&[C::GEO])
@@ -31,21 +31,21 @@ pub static ROWS: &[Row] = &[
             oneof("unit", &[word("m", "M"), word("km", "KM"), word("ft", "FT"), word("mi", "MI")]).optional(),
         ]),
     Row::new("geohash", Group::Geo, "3.2.0", -2)
-        .summary("Tell the geohash strings of members")
+        .summary("Return the geohash strings of members")
         .complexity("O(N), N = members asked for.")
         .flags(&[F::READONLY])
         .categories(&[C::GEO])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), string("member").optional().multiple()]),
     Row::new("geopos", Group::Geo, "3.2.0", -2)
-        .summary("Tell the coordinates of members")
+        .summary("Return the coordinates of members")
         .complexity("O(N), N = members asked for.")
         .flags(&[F::READONLY])
         .categories(&[C::GEO])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), string("member").optional().multiple()]),
     Row::new("georadius", Group::Geo, "3.2.0", -6)
-        .summary("Find members within a radius around a point, and perhaps store them")
+        .summary("Find members within a radius of a point, optionally storing them")
         .complexity("O(N+log(M)), N = members in the box around the circle, M = members of the index.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::GEO])
@@ -98,7 +98,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("6.2.0", "New: `ANY` option for `COUNT`."), ("7.0.0", "New: uppercase unit names.")]),
     Row::new("georadiusbymember", Group::Geo, "3.2.0", -5)
-        .summary("Find members within a radius around a member, and perhaps store them")
+        .summary("Find members within a radius of a member, optionally storing them")
         .complexity("O(N+log(M)), N = members in the box around the circle, M = members of the index.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::GEO])

@@ -14,14 +14,14 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("field").multiple()])
         .history(&[("2.4.0", "Takes several fields.")]),
     Row::new("hexists", Group::Hash, "2.0.0", 3)
-        .summary("Tell whether a hash has a field")
+        .summary("Check whether a hash has a field")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0), string("field")]),
     Row::new("hexpire", Group::Hash, "9.0.0", -6)
-        .summary("Let fields of a hash expire after some seconds")
+        .summary("Set the TTL of hash fields in seconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::HASH])
@@ -33,7 +33,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields"), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hexpireat", Group::Hash, "9.0.0", -6)
-        .summary("Let fields of a hash expire at a time given in seconds")
+        .summary("Set the expiration of hash fields as a Unix time in seconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::HASH])
@@ -47,7 +47,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hexpiretime", Group::Hash, "9.0.0", -5)
-        .summary("Tell when fields of a hash will expire, in seconds of Unix time")
+        .summary("Return the expiration of hash fields as a Unix time in seconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])
@@ -103,43 +103,43 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("himport", Group::Hash, "8.10.0", -2)
-        .summary("Commands that make many hashes with the same fields")
-        .complexity("As the subcommand.")
+        .summary("Bulk-create hashes that share their field names")
+        .complexity("Depends on the subcommand.")
         .categories(&[C::HASH]),
     Row::new("himport|discard", Group::Hash, "8.10.0", 3)
-        .summary("Forget names of fields")
+        .summary("Discard a prepared set of field names")
         .complexity("O(log N), N = fieldsets of the connection.")
         .categories(&[C::HASH])
         .args(&[string("fieldset-name")])
         .tips(&["request_policy:all_shards"]),
     Row::new("himport|discardall", Group::Hash, "8.10.0", 2)
-        .summary("Forget all names of fields")
+        .summary("Discard all prepared sets of field names")
         .complexity("O(N), N = fieldsets of the connection.")
         .categories(&[C::HASH])
         .tips(&["request_policy:all_shards"]),
     Row::new("himport|prepare", Group::Hash, "8.10.0", -4)
-        .summary("Say the names of fields once for many hashes")
+        .summary("Prepare a set of field names for HIMPORT SET")
         .complexity("O(N*log(N)), N = fields.")
         .flags(&[F::DENYOOM])
         .categories(&[C::HASH])
         .args(&[string("fieldset-name"), string("field").multiple()])
         .tips(&["request_policy:all_shards"]),
     Row::new("himport|set", Group::Hash, "8.10.0", -5)
-        .summary("Make a hash of values whose fields were named before")
+        .summary("Create a hash from values and a prepared set of field names")
         .complexity("O(N), N = fields.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(2).flags(&[K::OW, K::UPDATE])])
         .args(&[key("key", 0), string("fieldset-name"), string("value").multiple()]),
     Row::new("hincrby", Group::Hash, "2.0.0", 4)
-        .summary("Add an integer to a field of a hash")
+        .summary("Increment the integer in a hash field")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), string("field"), integer("increment")]),
     Row::new("hincrbyfloat", Group::Hash, "2.6.0", 4)
-        .summary("Add a floating point number to a field of a hash")
+        .summary("Increment the floating point number in a hash field")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::HASH])
@@ -175,7 +175,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
         .args(&[key("key", 0), block("data", &[string("field"), string("value")]).multiple()]),
     Row::new("hpersist", Group::Hash, "9.0.0", -5)
-        .summary("Take the expiration of fields away")
+        .summary("Remove the TTL of hash fields")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::HASH])
@@ -185,7 +185,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpexpire", Group::Hash, "9.0.0", -6)
-        .summary("Let fields of a hash expire after some milliseconds")
+        .summary("Set the TTL of hash fields in milliseconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::HASH])
@@ -199,7 +199,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpexpireat", Group::Hash, "9.0.0", -6)
-        .summary("Let fields of a hash expire at a time given in milliseconds")
+        .summary("Set the expiration of hash fields as a Unix time in milliseconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::HASH])
@@ -213,7 +213,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpexpiretime", Group::Hash, "9.0.0", -5)
-        .summary("Tell when fields of a hash will expire, in milliseconds of Unix time")
+        .summary("Return the expiration of hash fields as a Unix time in milliseconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])
@@ -223,7 +223,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hpttl", Group::Hash, "9.0.0", -5)
-        .summary("Tell how many milliseconds fields of a hash have left")
+        .summary("Return the remaining TTL of hash fields in milliseconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])
@@ -233,7 +233,7 @@ pub static ROWS: &[Row] = &[
             block("fields", &[integer("numfields").key_spec(0), string("field").multiple()]).token("FIELDS"),
         ]),
     Row::new("hrandfield", Group::Hash, "6.2.0", -2)
-        .summary("Pick fields of a hash at random")
+        .summary("Return fields of a hash at random")
         .complexity("O(N), N = fields returned.")
         .flags(&[F::READONLY])
         .categories(&[C::HASH])
@@ -244,8 +244,8 @@ pub static ROWS: &[Row] = &[
         ])
         .tips(&["nondeterministic_output"]),
     Row::new("hscan", Group::Hash, "2.8.0", -3)
-        .summary("Walk over the fields of a hash")
-        .complexity("O(1) per call, O(N) for a whole walk, N = elements of the collection.")
+        .summary("Iterate over the fields of a hash")
+        .complexity("O(1) per call, O(N) for a full iteration, N = elements of the collection.")
         .flags(&[F::READONLY])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
@@ -300,14 +300,14 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::INSERT])])
         .args(&[key("key", 0), string("field"), string("value")]),
     Row::new("hstrlen", Group::Hash, "3.2.0", 3)
-        .summary("Measure the value of a field")
+        .summary("Return the length of a hash field's value")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0), string("field")]),
     Row::new("httl", Group::Hash, "9.0.0", -5)
-        .summary("Tell how many seconds fields of a hash have left")
+        .summary("Return the remaining TTL of hash fields in seconds")
         .complexity("O(N), N = specified fields.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::HASH])

@@ -6,14 +6,14 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("pfadd", Group::Hyperloglog, "2.8.9", -2)
-        .summary("Let a HyperLogLog see some elements")
+        .summary("Add elements to a HyperLogLog")
         .complexity("O(N), N = elements added.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::HYPERLOGLOG])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::INSERT])])
         .args(&[key("key", 0), string("element").optional().multiple()]),
     Row::new("pfcount", Group::Hyperloglog, "2.8.9", -2)
-        .summary("Estimate how many different elements HyperLogLogs have seen")
+        .summary("Estimate the cardinality of one or more HyperLogLogs")
         .complexity("O(1) for one key, O(N) for N keys with a much larger constant.")
         .flags(&[F::READONLY, F::MAY_REPLICATE])
         .categories(&[C::HYPERLOGLOG])
@@ -23,7 +23,7 @@ pub static ROWS: &[Row] = &[
             .notes("May cache the result in the value and propagate that, hence RW")])
         .args(&[key("key", 0).multiple()]),
     Row::new("pfdebug", Group::Hyperloglog, "2.8.9", 3)
-        .summary("Look inside a HyperLogLog")
+        .summary("Inspect the internals of a HyperLogLog")
         .complexity("Not applicable.")
         .flags(&[F::WRITE, F::DENYOOM, F::ADMIN])
         .categories(&[C::HYPERLOGLOG])

@@ -95,10 +95,10 @@ pub static ROWS: &[Row] = &[
         .databases(Databases::Move)
         .args(&[key("key", 0), integer("db")]),
     Row::new("object", Group::Generic, "2.2.3", -2)
-        .summary("Commands that look inside values")
-        .complexity("As the subcommand."),
+        .summary("Inspect the internals of a key's value")
+        .complexity("Depends on the subcommand."),
     Row::new("object|encoding", Group::Generic, "2.2.3", 3)
-        .summary("Tell how a value is stored")
+        .summary("Return the encoding of a value")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .categories(&[C::KEYSPACE])
@@ -106,7 +106,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .tips(&["nondeterministic_output"]),
     Row::new("object|freq", Group::Generic, "4.0.0", 3)
-        .summary("Tell the access frequency counter of a key")
+        .summary("Return the access frequency counter of a key")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .categories(&[C::KEYSPACE])
@@ -114,12 +114,12 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .tips(&["nondeterministic_output"]),
     Row::new("object|help", Group::Generic, "6.2.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .categories(&[C::KEYSPACE]),
     Row::new("object|idletime", Group::Generic, "2.2.3", 3)
-        .summary("Tell for how long a key was not used")
+        .summary("Return a key's idle time in seconds")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .categories(&[C::KEYSPACE])
@@ -127,7 +127,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .tips(&["nondeterministic_output"]),
     Row::new("object|refcount", Group::Generic, "2.2.3", 3)
-        .summary("Tell how many references a value has")
+        .summary("Return the reference count of a value")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .categories(&[C::KEYSPACE])
@@ -135,20 +135,20 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .tips(&["nondeterministic_output"]),
     Row::new("randomkey", Group::Generic, "1.0.0", 1)
-        .summary("Pick a key at random")
+        .summary("Return a key at random")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::TOUCHES_ARBITRARY_KEYS])
         .categories(&[C::KEYSPACE])
         .tips(&["request_policy:all_shards", "response_policy:special", "nondeterministic_output"]),
     Row::new("rename", Group::Generic, "1.0.0", 3)
-        .summary("Give a key another name, replacing what was there")
+        .summary("Rename a key, overwriting the destination")
         .complexity("O(1)")
         .flags(&[F::WRITE])
         .categories(&[C::KEYSPACE])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::OW, K::UPDATE])])
         .args(&[key("key", 0), key("newkey", 1)]),
     Row::new("renamenx", Group::Generic, "1.0.0", 3)
-        .summary("Give a key another name unless that name is taken")
+        .summary("Rename a key unless the destination exists")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -156,7 +156,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), key("newkey", 1)])
         .history(&[("3.2.0", "Source and destination may be the same.")]),
     Row::new("restore", Group::Generic, "2.6.0", -4)
-        .summary("Create a key from what DUMP made")
+        .summary("Create a key from a DUMP payload")
         .complexity("O(N*M) to rebuild the value, N = elements, M = their average size; O(N*M*log(N)) for sorted sets.")
         .flags(&[F::WRITE, F::DENYOOM])
         .traits(Traits::UNPACKS)
@@ -177,8 +177,8 @@ pub static ROWS: &[Row] = &[
             ("5.0.0", "New: `IDLETIME` and `FREQ` options."),
         ]),
     Row::new("scan", Group::Generic, "2.8.0", -2)
-        .summary("Walk over the keys of a database")
-        .complexity("O(1) per call, O(N) for a whole walk, N = elements of the collection.")
+        .summary("Iterate over the keys of a database")
+        .complexity("O(1) per call, O(N) for a full iteration, N = elements of the collection.")
         .flags(&[F::READONLY, F::TOUCHES_ARBITRARY_KEYS])
         .categories(&[C::KEYSPACE])
         .args(&[
@@ -242,7 +242,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0).multiple()])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"]),
     Row::new("type", Group::Generic, "1.0.0", 2)
-        .summary("Tell the type of a value")
+        .summary("Return the type of a value")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::KEYSPACE])
@@ -257,14 +257,14 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0).multiple()])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"]),
     Row::new("wait", Group::Generic, "3.0.0", 3)
-        .summary("Wait until replicas have this connection's writes")
+        .summary("Wait until replicas have acknowledged this connection's writes")
         .complexity("O(1)")
         .flags(&[F::BLOCKING])
         .categories(&[C::CONNECTION])
         .args(&[integer("numreplicas"), integer("timeout")])
         .tips(&["request_policy:all_shards", "response_policy:agg_min"]),
     Row::new("waitaof", Group::Generic, "7.2.0", 4)
-        .summary("Wait until this connection's writes are on disk here and on replicas")
+        .summary("Wait until this connection's writes are fsynced to the AOF, locally or on replicas")
         .complexity("O(1)")
         .flags(&[F::BLOCKING])
         .categories(&[C::CONNECTION])

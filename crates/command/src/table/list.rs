@@ -16,7 +16,7 @@ const HOW_MANY: Arg = block(
 
 pub static ROWS: &[Row] = &[
     Row::new("blmove", Group::List, "6.2.0", 6)
-        .summary("Move an element between the ends of two lists, waiting for one if need be")
+        .summary("Move an element between the ends of two lists, blocking if the source is empty")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::BLOCKING])
         .categories(&[C::LIST])
@@ -29,7 +29,7 @@ pub static ROWS: &[Row] = &[
             double("timeout"),
         ]),
     Row::new("blmovem", Group::List, "8.10.0", -6)
-        .summary("Move several elements between lists, waiting for them if need be")
+        .summary("Move several elements between lists, blocking if the source is empty")
         .complexity("O(N), N = elements moved.")
         .flags(&[F::WRITE, F::DENYOOM, F::BLOCKING])
         .categories(&[C::LIST])
@@ -43,7 +43,7 @@ pub static ROWS: &[Row] = &[
             HOW_MANY,
         ]),
     Row::new("blmpop", Group::List, "7.0.0", -5)
-        .summary("Take elements from the first list that has any, waiting if none has")
+        .summary("Pop elements from the first non-empty list, blocking if all are empty")
         .complexity("O(N+M), N = provided keys, M = elements returned.")
         .flags(&[F::WRITE, F::BLOCKING])
         .categories(&[C::LIST])
@@ -56,7 +56,7 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ]),
     Row::new("blpop", Group::List, "2.0.0", -3)
-        .summary("Take the first element of the first list that has any, waiting if none has")
+        .summary("Pop the first element of the first non-empty list, blocking if all are empty")
         .complexity("O(N), N = provided keys.")
         .flags(&[F::WRITE, F::BLOCKING])
         .categories(&[C::LIST])
@@ -64,7 +64,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0).multiple(), double("timeout")])
         .history(&[("6.0.0", "`timeout` may have a fraction.")]),
     Row::new("brpop", Group::List, "2.0.0", -3)
-        .summary("Take the last element of the first list that has any, waiting if none has")
+        .summary("Pop the last element of the first non-empty list, blocking if all are empty")
         .complexity("O(N), N = provided keys.")
         .flags(&[F::WRITE, F::BLOCKING])
         .categories(&[C::LIST])
@@ -72,7 +72,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0).multiple(), double("timeout")])
         .history(&[("6.0.0", "`timeout` may have a fraction.")]),
     Row::new("brpoplpush", Group::List, "2.2.0", 4)
-        .summary("Move the last element of a list to the front of another, waiting for one if need be")
+        .summary("Move the last element of a list to the front of another, blocking if the source is empty")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::BLOCKING])
         .categories(&[C::LIST])
@@ -131,7 +131,7 @@ pub static ROWS: &[Row] = &[
             HOW_MANY,
         ]),
     Row::new("lmpop", Group::List, "7.0.0", -4)
-        .summary("Take elements from the first list that has any")
+        .summary("Pop elements from the first non-empty list")
         .complexity("O(N+M), N = provided keys, M = elements returned.")
         .flags(&[F::WRITE])
         .categories(&[C::LIST])
@@ -143,7 +143,7 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ]),
     Row::new("lpop", Group::List, "1.0.0", -2)
-        .summary("Take elements from the front of a list")
+        .summary("Pop elements from the head of a list")
         .complexity("O(N), N = elements returned.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::LIST])
@@ -151,7 +151,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), integer("count").optional().since("6.2.0")])
         .history(&[("6.2.0", "New: `count` argument.")]),
     Row::new("lpos", Group::List, "6.0.6", -3)
-        .summary("Find at which indexes an element stands")
+        .summary("Find the indexes of an element in a list")
         .complexity("O(N), N = elements of the list; less near the ends or with MAXLEN.")
         .flags(&[F::READONLY])
         .categories(&[C::LIST])
@@ -164,7 +164,7 @@ pub static ROWS: &[Row] = &[
             integer("len").token("MAXLEN").optional(),
         ]),
     Row::new("lpush", Group::List, "1.0.0", -3)
-        .summary("Put elements in front of a list")
+        .summary("Push elements onto the head of a list")
         .complexity("O(N), N = elements added.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::LIST])
@@ -172,7 +172,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("element").multiple()])
         .history(&[("2.4.0", "Takes several elements.")]),
     Row::new("lpushx", Group::List, "2.2.0", -3)
-        .summary("Put elements in front of a list that exists")
+        .summary("Push elements onto the head of a list, if it exists")
         .complexity("O(N), N = elements added.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::LIST])
@@ -208,7 +208,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::DELETE])])
         .args(&[key("key", 0), integer("start"), integer("stop")]),
     Row::new("rpop", Group::List, "1.0.0", -2)
-        .summary("Take elements from the end of a list")
+        .summary("Pop elements from the tail of a list")
         .complexity("O(N), N = elements returned.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::LIST])
@@ -223,7 +223,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::RW, K::INSERT])])
         .args(&[key("source", 0), key("destination", 1)]),
     Row::new("rpush", Group::List, "1.0.0", -3)
-        .summary("Put elements at the end of a list")
+        .summary("Push elements onto the tail of a list")
         .complexity("O(N), N = elements added.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::LIST])
@@ -231,7 +231,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("element").multiple()])
         .history(&[("2.4.0", "Takes several elements.")]),
     Row::new("rpushx", Group::List, "2.2.0", -3)
-        .summary("Put elements at the end of a list that exists")
+        .summary("Push elements onto the tail of a list, if it exists")
         .complexity("O(N), N = elements added.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::LIST])

@@ -7,13 +7,13 @@ use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("discard", Group::Transactions, "2.0.0", 1)
-        .summary("Give up a transaction")
+        .summary("Discard a transaction")
         .complexity("O(N), N = queued commands.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::ALLOW_BUSY])
         .categories(&[C::TRANSACTION]),
     Row::new("exec", Group::Transactions, "1.2.0", 1)
         .summary("Run a transaction")
-        .complexity("As the queued commands.")
+        .complexity("Depends on the queued commands.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::SKIP_COMMANDLOG])
         .traits(Traits::RUNS_QUEUE)
         .categories(&[C::TRANSACTION]),
@@ -28,7 +28,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::ALLOW_BUSY])
         .categories(&[C::TRANSACTION]),
     Row::new("watch", Group::Transactions, "2.2.0", -2)
-        .summary("Let the next transaction fail if one of the keys changes before")
+        .summary("Watch keys: abort the next transaction if one of them changes")
         .complexity("O(N), N = keys given.")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::NO_MULTI, F::ALLOW_BUSY])
         .categories(&[C::TRANSACTION])

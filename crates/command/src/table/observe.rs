@@ -6,8 +6,8 @@ use crate::row::{Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("commandlog", Group::Server, "8.1.0", -2)
-        .summary("Commands about logged commands")
-        .complexity("As the subcommand."),
+        .summary("Logs of slow commands, large requests and large replies")
+        .complexity("Depends on the subcommand."),
     Row::new("commandlog|get", Group::Server, "8.1.0", 4)
         .summary("Show entries of a command log")
         .complexity("O(N), N = entries returned.")
@@ -21,7 +21,7 @@ pub static ROWS: &[Row] = &[
         ])
         .tips(&["request_policy:all_nodes", "nondeterministic_output"]),
     Row::new("commandlog|help", Group::Server, "8.1.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("commandlog|len", Group::Server, "8.1.0", 3)
@@ -43,24 +43,24 @@ pub static ROWS: &[Row] = &[
         )])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     Row::new("hotkeys", Group::Server, "8.6.0", -2)
-        .summary("Commands about the keys that cost most")
-        .complexity("As the subcommand."),
+        .summary("Track hot keys by CPU time and network traffic")
+        .complexity("Depends on the subcommand."),
     Row::new("hotkeys|get", Group::Server, "8.6.0", 2)
-        .summary("Show which keys have cost most")
+        .summary("Return the hot keys found")
         .complexity("O(K), K = keys returned.")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"]),
     Row::new("hotkeys|help", Group::Server, "8.6.1", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("hotkeys|reset", Group::Server, "8.6.0", 2)
-        .summary("Forget which keys have cost most")
+        .summary("Discard the hot key statistics")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .tips(&["request_policy:special"]),
     Row::new("hotkeys|start", Group::Server, "8.6.0", -2)
-        .summary("Begin to watch which keys cost most")
+        .summary("Start tracking hot keys")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .args(&[
@@ -73,28 +73,30 @@ pub static ROWS: &[Row] = &[
         ])
         .tips(&["request_policy:special"]),
     Row::new("hotkeys|stop", Group::Server, "8.6.0", 2)
-        .summary("End to watch which keys cost most")
+        .summary("Stop tracking hot keys")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .tips(&["request_policy:special"]),
-    Row::new("latency", Group::Server, "2.8.13", -2).summary("Commands about latency").complexity("As the subcommand."),
+    Row::new("latency", Group::Server, "2.8.13", -2)
+        .summary("Latency monitoring")
+        .complexity("Depends on the subcommand."),
     Row::new("latency|doctor", Group::Server, "2.8.13", 2)
-        .summary("Explain the latency seen, in words")
+        .summary("Return a readable latency analysis")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     Row::new("latency|graph", Group::Server, "2.8.13", 3)
-        .summary("Draw the latency of an event")
+        .summary("Return an ASCII graph of an event's latency")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .args(&[string("event")])
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     Row::new("latency|help", Group::Server, "2.8.13", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("latency|histogram", Group::Server, "7.0.0", -2)
-        .summary("Show how long commands took, as a distribution")
+        .summary("Return latency histograms of commands")
         .complexity("O(N), N = commands with latency information being retrieved.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .args(&[string("command").optional().multiple()])
@@ -111,18 +113,20 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
     Row::new("latency|reset", Group::Server, "2.8.13", -2)
-        .summary("Forget the samples of events")
+        .summary("Reset the latency samples of events")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .args(&[string("event").optional().multiple()])
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum"]),
-    Row::new("memory", Group::Server, "4.0.0", -2).summary("Commands about memory").complexity("As the subcommand."),
+    Row::new("memory", Group::Server, "4.0.0", -2)
+        .summary("Memory diagnostics")
+        .complexity("Depends on the subcommand."),
     Row::new("memory|doctor", Group::Server, "4.0.0", 2)
-        .summary("Explain the memory use, in words")
+        .summary("Return a readable memory analysis")
         .complexity("O(1)")
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     Row::new("memory|help", Group::Server, "4.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("memory|malloc-stats", Group::Server, "4.0.0", 2)
@@ -131,7 +135,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::LOADING])
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     Row::new("memory|purge", Group::Server, "4.0.0", 2)
-        .summary("Ask the allocator to give memory back")
+        .summary("Ask the allocator to release free memory")
         .complexity("O(N), N = memory allocated; may be slow.")
         .flags(&[F::LOADING])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
@@ -140,14 +144,14 @@ pub static ROWS: &[Row] = &[
         .complexity("O(1)")
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     Row::new("memory|usage", Group::Server, "4.0.0", -3)
-        .summary("Estimate the bytes that a key takes")
+        .summary("Estimate a key's memory usage in bytes")
         .complexity("O(N), N = samples.")
         .flags(&[F::READONLY])
         .keys(&[KeySpec::at(2).flags(&[K::RO])])
         .args(&[key("key", 0), integer("count").token("SAMPLES").optional()]),
     Row::new("slowlog", Group::Server, "2.2.12", -2)
-        .summary("Commands about the log of slow commands")
-        .complexity("As the subcommand."),
+        .summary("Read and reset the slow log")
+        .complexity("Depends on the subcommand."),
     Row::new("slowlog|get", Group::Server, "2.2.12", -2)
         .summary("Show entries of the slow log")
         .complexity("O(N), N = entries returned.")
@@ -156,7 +160,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["request_policy:all_nodes", "nondeterministic_output"])
         .history(&[("4.0.0", "New: client IP address, port and name to the reply.")]),
     Row::new("slowlog|help", Group::Server, "6.2.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("slowlog|len", Group::Server, "2.2.12", 2)

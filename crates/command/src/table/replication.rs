@@ -19,7 +19,7 @@ pub static ROWS: &[Row] = &[
         .optional()])
         .history(&[("3.2.2", "New: `SCHEDULE` option."), ("8.1.0", "New: `CANCEL` option.")]),
     Row::new("failover", Group::Server, "6.2.0", -1)
-        .summary("Let a replica take this server's place, losing nothing")
+        .summary("Fail over to a replica without losing writes")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::STALE])
         .args(&[
@@ -30,22 +30,22 @@ pub static ROWS: &[Row] = &[
             integer("milliseconds").token("TIMEOUT").optional(),
         ]),
     Row::new("lastsave", Group::Server, "1.0.0", 1)
-        .summary("Tell when the last snapshot succeeded")
+        .summary("Return the Unix time of the last successful snapshot")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE, F::FAST])
         .categories(&[C::ADMIN, C::DANGEROUS])
         .tips(&["nondeterministic_output"]),
     Row::new("psync", Group::Server, "2.8.0", -3)
-        .summary("Begin or go on with a replication stream")
+        .summary("Start or resume a replication stream (internal)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NO_MULTI, F::NOSCRIPT])
         .args(&[string("replicationid"), integer("offset")]),
     Row::new("replconf", Group::Server, "3.0.0", -1)
-        .summary("Conversation between a primary and a replica")
+        .summary("Configure a replication link (internal)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::ALLOW_BUSY])
         .syscmd(),
     Row::new("replicaof", Group::Server, "5.0.0", 3)
-        .summary("Make this server a replica of another, or of none")
+        .summary("Make this server a replica of another, or promote it")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE])
         .args(&[oneof(
@@ -56,12 +56,12 @@ pub static ROWS: &[Row] = &[
             ],
         )]),
     Row::new("role", Group::Server, "2.8.12", 1)
-        .summary("Tell the part this server plays in replication")
+        .summary("Return this server's replication role")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::FAST, F::SENTINEL])
         .categories(&[C::ADMIN, C::DANGEROUS]),
     Row::new("save", Group::Server, "1.0.0", 1)
-        .summary("Write a snapshot while everybody waits")
+        .summary("Write a snapshot and reply when it is complete")
         .complexity("O(N), N = keys in all databases.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI]),
     Row::new("shutdown", Group::Server, "1.0.0", -1)
@@ -90,7 +90,7 @@ pub static ROWS: &[Row] = &[
             ("9.0.0", "New: `SAFE` and `FAILOVER` modifiers."),
         ]),
     Row::new("slaveof", Group::Server, "1.0.0", 3)
-        .summary("Make this server a replica of another, under the command's former name")
+        .summary("Make this server a replica of another (legacy name)")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE])
         .args(&[oneof(

@@ -8,7 +8,7 @@ use crate::traits::Traits;
 pub static ROWS: &[Row] = &[
     Row::new("eval", Group::Scripting, "2.6.0", -3)
         .summary("Run a script")
-        .complexity("As the script.")
+        .complexity("Depends on the script.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::MAY_REPLICATE, F::NO_MANDATORY_KEYS, F::STALE])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -24,7 +24,7 @@ pub static ROWS: &[Row] = &[
         ]),
     Row::new("eval_ro", Group::Scripting, "7.0.0", -3)
         .summary("Run a script that only reads")
-        .complexity("As the script.")
+        .complexity("Depends on the script.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::NO_MANDATORY_KEYS, F::STALE, F::READONLY])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -40,7 +40,7 @@ pub static ROWS: &[Row] = &[
         ]),
     Row::new("evalsha", Group::Scripting, "2.6.0", -3)
         .summary("Run a cached script, named by its SHA1")
-        .complexity("As the script.")
+        .complexity("Depends on the script.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::MAY_REPLICATE, F::NO_MANDATORY_KEYS, F::STALE])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -53,7 +53,7 @@ pub static ROWS: &[Row] = &[
         ]),
     Row::new("evalsha_ro", Group::Scripting, "7.0.0", -3)
         .summary("Run a cached script that only reads, named by its SHA1")
-        .complexity("As the script.")
+        .complexity("Depends on the script.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::NO_MANDATORY_KEYS, F::STALE, F::READONLY])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -66,7 +66,7 @@ pub static ROWS: &[Row] = &[
         ]),
     Row::new("fcall", Group::Scripting, "7.0.0", -3)
         .summary("Call a function")
-        .complexity("As the function.")
+        .complexity("Depends on the function.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::MAY_REPLICATE, F::NO_MANDATORY_KEYS, F::STALE])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -82,7 +82,7 @@ pub static ROWS: &[Row] = &[
         ]),
     Row::new("fcall_ro", Group::Scripting, "7.0.0", -3)
         .summary("Call a function that only reads")
-        .complexity("As the function.")
+        .complexity("Depends on the function.")
         .flags(&[F::NOSCRIPT, F::SKIP_MONITOR, F::NO_MANDATORY_KEYS, F::STALE, F::READONLY])
         .categories(&[C::SCRIPTING])
         .traits(Traits::RUNS_SCRIPT)
@@ -97,8 +97,8 @@ pub static ROWS: &[Row] = &[
             string("arg").optional().multiple(),
         ]),
     Row::new("function", Group::Scripting, "7.0.0", -2)
-        .summary("Commands about libraries of functions")
-        .complexity("As the subcommand."),
+        .summary("Manage function libraries")
+        .complexity("Depends on the subcommand."),
     Row::new("function|delete", Group::Scripting, "7.0.0", 3)
         .summary("Delete a library")
         .complexity("O(1)")
@@ -119,7 +119,7 @@ pub static ROWS: &[Row] = &[
         .args(&[oneof("flush-type", &[word("async", "ASYNC"), word("sync", "SYNC")]).optional()])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     Row::new("function|help", Group::Scripting, "7.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .categories(&[C::SCRIPTING]),
@@ -147,7 +147,7 @@ pub static ROWS: &[Row] = &[
         .args(&[word("replace", "REPLACE").optional(), string("function-code")])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
     Row::new("function|restore", Group::Scripting, "7.0.0", -3)
-        .summary("Load the libraries that FUNCTION DUMP made")
+        .summary("Restore libraries from a FUNCTION DUMP payload")
         .complexity("O(N), N = functions on the payload.")
         .flags(&[F::NOSCRIPT, F::WRITE, F::DENYOOM])
         .categories(&[C::SCRIPTING])
@@ -163,8 +163,8 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SCRIPTING])
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     Row::new("script", Group::Scripting, "2.6.0", -2)
-        .summary("Commands about cached scripts")
-        .complexity("As the subcommand."),
+        .summary("Manage the script cache")
+        .complexity("Depends on the subcommand."),
     Row::new("script|debug", Group::Scripting, "3.2.0", -3)
         .summary("Choose the debug mode of the scripts that follow")
         .complexity("O(1)")
@@ -175,14 +175,14 @@ pub static ROWS: &[Row] = &[
             string("engine").optional().since("9.1.0"),
         ]),
     Row::new("script|exists", Group::Scripting, "2.6.0", -3)
-        .summary("Tell which scripts are cached")
+        .summary("Check which scripts are cached")
         .complexity("O(N), N = scripts asked for.")
         .flags(&[F::NOSCRIPT, F::STALE])
         .categories(&[C::SCRIPTING])
         .args(&[string("sha1").multiple()])
         .tips(&["request_policy:all_shards", "response_policy:agg_logical_and"]),
     Row::new("script|flush", Group::Scripting, "2.6.0", -2)
-        .summary("Empty the cache of scripts")
+        .summary("Flush the script cache")
         .complexity("O(N), N = scripts in cache.")
         .flags(&[F::NOSCRIPT, F::STALE])
         .categories(&[C::SCRIPTING])
@@ -190,7 +190,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .history(&[("6.2.0", "New: `ASYNC` and `SYNC` flushing mode modifiers.")]),
     Row::new("script|help", Group::Scripting, "5.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .categories(&[C::SCRIPTING]),
@@ -201,14 +201,14 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::SCRIPTING])
         .tips(&["request_policy:all_shards", "response_policy:one_succeeded"]),
     Row::new("script|load", Group::Scripting, "2.6.0", 3)
-        .summary("Put a script into the cache")
+        .summary("Load a script into the cache")
         .complexity("O(N), N = length in bytes of the script body.")
         .flags(&[F::NOSCRIPT, F::STALE])
         .categories(&[C::SCRIPTING])
         .args(&[string("script")])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     Row::new("script|show", Group::Scripting, "8.0.0", 3)
-        .summary("Show the text of a cached script")
+        .summary("Return the source of a cached script")
         .complexity("O(1)")
         .flags(&[F::NOSCRIPT, F::STALE])
         .categories(&[C::SCRIPTING])

@@ -6,10 +6,10 @@ use crate::row::{Arg, ArgKind, Flags as F, Group, Row};
 pub static ROWS: &[Row] = &[
     Row::new("sentinel", Group::Sentinel, "2.8.4", -2)
         .summary("Sentinel commands")
-        .complexity("As the subcommand.")
+        .complexity("Depends on the subcommand.")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL]),
     Row::new("sentinel|ckquorum", Group::Sentinel, "2.8.4", 3)
-        .summary("Tell whether enough Sentinels are there for a failover")
+        .summary("Check whether enough Sentinels are reachable for a failover")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
     Row::new("sentinel|config", Group::Sentinel, "6.2.0", -4)
@@ -30,7 +30,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[block("data", &[string("parameter"), string("value")]).optional().multiple()]),
     Row::new("sentinel|failover", Group::Sentinel, "2.8.4", -3)
-        .summary("Let the primary hand over to a replica without asking other Sentinels")
+        .summary("Start a manual failover")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[
             string("primary-name"),
@@ -42,18 +42,18 @@ pub static ROWS: &[Row] = &[
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL]),
     Row::new("sentinel|get-master-addr-by-name", Group::Sentinel, "2.8.4", 3)
-        .summary("Tell where a primary is, under the command's former name")
+        .summary("Return the address of a primary (legacy name)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")])
         .deprecated("8.0.0", "`SENTINEL GET-PRIMARY-ADDR-BY-NAME`"),
     Row::new("sentinel|get-primary-addr-by-name", Group::Sentinel, "8.0.0", 3)
-        .summary("Tell where a primary is")
+        .summary("Return the address of a primary")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
     Row::new("sentinel|help", Group::Sentinel, "6.2.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE, F::SENTINEL, F::ONLY_SENTINEL]),
     Row::new("sentinel|info-cache", Group::Sentinel, "3.2.0", -3)
@@ -62,38 +62,38 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("nodename").multiple()]),
     Row::new("sentinel|is-master-down-by-addr", Group::Sentinel, "2.8.4", 6)
-        .summary("Ask for an opinion and a vote, under the command's former name")
+        .summary("Ask whether a primary is down, and request a vote (legacy name)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("ip"), integer("port"), integer("current-epoch"), string("runid")])
         .deprecated("8.0.0", "`SENTINEL IS-PRIMARY-DOWN-BY-ADDR`"),
     Row::new("sentinel|is-primary-down-by-addr", Group::Sentinel, "8.0.0", 6)
-        .summary("Ask for an opinion on a primary, and for a vote")
+        .summary("Ask whether a primary is down, and request a vote")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("ip"), integer("port"), integer("current-epoch"), string("runid")]),
     Row::new("sentinel|master", Group::Sentinel, "2.8.4", 3)
-        .summary("Describe a primary, under the command's former name")
+        .summary("Describe a primary (legacy name)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")])
         .deprecated("8.0.0", "`SENTINEL PRIMARY`"),
     Row::new("sentinel|masters", Group::Sentinel, "2.8.4", 2)
-        .summary("Describe all primaries, under the command's former name")
+        .summary("Describe all primaries (legacy name)")
         .complexity("O(N), N = primaries.")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .deprecated("8.0.0", "`SENTINEL PRIMARIES`"),
     Row::new("sentinel|monitor", Group::Sentinel, "2.8.4", 6)
-        .summary("Begin to watch a primary")
+        .summary("Start monitoring a primary")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("name"), string("ip"), integer("port"), integer("quorum")]),
     Row::new("sentinel|myid", Group::Sentinel, "6.2.0", 2)
-        .summary("Tell this Sentinel's id")
+        .summary("Return this Sentinel's ID")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL]),
     Row::new("sentinel|pending-scripts", Group::Sentinel, "2.8.4", 2)
-        .summary("List scripts that run or wait to run")
+        .summary("List running and queued notification scripts")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL]),
     Row::new("sentinel|primaries", Group::Sentinel, "8.0.0", 2)
         .summary("Describe all primaries")
@@ -105,7 +105,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
     Row::new("sentinel|remove", Group::Sentinel, "2.8.4", 3)
-        .summary("Stop watching a primary")
+        .summary("Stop monitoring a primary")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
@@ -115,7 +115,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
     Row::new("sentinel|reset", Group::Sentinel, "2.8.4", 3)
-        .summary("Forget what is known about primaries that match a pattern")
+        .summary("Reset the state of the primaries that match a pattern")
         .complexity("O(N), N = monitored primaries.")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[pattern("pattern")]),
@@ -125,7 +125,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")]),
     Row::new("sentinel|set", Group::Sentinel, "2.8.4", -5)
-        .summary("Change settings of a watched primary")
+        .summary("Change the settings of a monitored primary")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name"), block("data", &[string("option"), string("value")]).multiple()]),
@@ -143,7 +143,7 @@ pub static ROWS: &[Row] = &[
         .optional()
         .multiple()]),
     Row::new("sentinel|slaves", Group::Sentinel, "2.8.0", 3)
-        .summary("Describe the replicas of a primary, under the command's former name")
+        .summary("Describe the replicas of a primary (legacy name)")
         .complexity("O(N), N = replicas.")
         .flags(&[F::ADMIN, F::SENTINEL, F::ONLY_SENTINEL])
         .args(&[string("primary-name")])

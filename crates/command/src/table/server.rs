@@ -37,7 +37,7 @@ pub static ROWS: &[Row] = &[
             ("6.2.0", "New: `SYNC` flushing mode modifier."),
         ]),
     Row::new("info", Group::Server, "1.0.0", -1)
-        .summary("Report on the server")
+        .summary("Return server status and statistics")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE, F::SENTINEL])
         .categories(&[C::DANGEROUS])
@@ -45,7 +45,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"])
         .history(&[("7.0.0", "Takes several sections.")]),
     Row::new("lolwut", Group::Server, "5.0.0", -1)
-        .summary("Draw something and tell the version")
+        .summary("Show generated art and the version")
         .flags(&[F::READONLY, F::FAST])
         .args(&[integer("version").token("VERSION").optional()]),
     Row::new("monitor", Group::Server, "1.0.0", 1).summary("Show every command as it is processed").flags(&[
@@ -84,7 +84,7 @@ pub static ROWS: &[Row] = &[
         .databases(Databases::Swapdb)
         .args(&[integer("index1"), integer("index2")]),
     Row::new("time", Group::Server, "2.6.0", 1)
-        .summary("Tell the time")
+        .summary("Return the server time")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE, F::FAST])
         .tips(&["nondeterministic_output"]),

@@ -21,7 +21,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0)]),
     Row::new("sdiff", Group::Set, "1.0.0", -2)
-        .summary("Subtract sets from the first")
+        .summary("Return the difference between the first set and the others")
         .complexity("O(N), N = members of all sets.")
         .flags(&[F::READONLY])
         .categories(&[C::SET])
@@ -36,7 +36,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).keynum(0, 1, 1).flags(&[K::RO, K::ACCESS])])
         .args(&[integer("numkeys"), key("key", 0).multiple(), integer("limit").token("LIMIT").optional()]),
     Row::new("sdiffstore", Group::Set, "1.0.0", -3)
-        .summary("Subtract sets from the first and store what is left")
+        .summary("Store the difference between the first set and the others")
         .complexity("O(N), N = members of all sets.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::SET])
@@ -65,7 +65,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::OW, K::UPDATE]), KeySpec::at(2).range(-1, 1, 0).flags(&[K::RO, K::ACCESS])])
         .args(&[key("destination", 0), key("key", 1).multiple()]),
     Row::new("sismember", Group::Set, "1.0.0", 3)
-        .summary("Tell whether a member is in a set")
+        .summary("Check whether a member is in a set")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SET])
@@ -80,7 +80,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .tips(&["nondeterministic_output_order"]),
     Row::new("smismember", Group::Set, "6.2.0", -3)
-        .summary("Tell which members are in a set")
+        .summary("Check which of the given members are in a set")
         .complexity("O(N), N = elements being checked for membership.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SET])
@@ -94,7 +94,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::RW, K::INSERT])])
         .args(&[key("source", 0), key("destination", 1), string("member")]),
     Row::new("spop", Group::Set, "1.0.0", -2)
-        .summary("Take members out of a set at random")
+        .summary("Pop random members from a set")
         .complexity("O(1), or O(N) with a count of N.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::SET])
@@ -103,7 +103,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("3.2.0", "New: `count` argument.")]),
     Row::new("srandmember", Group::Set, "1.0.0", -2)
-        .summary("Pick members of a set at random")
+        .summary("Return members of a set at random")
         .complexity("O(1), or O(N) with a count of N or -N.")
         .flags(&[F::READONLY])
         .categories(&[C::SET])
@@ -120,8 +120,8 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("member").multiple()])
         .history(&[("2.4.0", "Takes several members.")]),
     Row::new("sscan", Group::Set, "2.8.0", -3)
-        .summary("Walk over the members of a set")
-        .complexity("O(1) per call, O(N) for a whole walk, N = elements of the collection.")
+        .summary("Iterate over the members of a set")
+        .complexity("O(1) per call, O(N) for a full iteration, N = elements of the collection.")
         .flags(&[F::READONLY])
         .categories(&[C::SET])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
@@ -133,7 +133,7 @@ pub static ROWS: &[Row] = &[
         ])
         .tips(&["nondeterministic_output"]),
     Row::new("sunion", Group::Set, "1.0.0", -2)
-        .summary("Unite sets")
+        .summary("Return the union of sets")
         .complexity("O(N), N = members of all sets.")
         .flags(&[F::READONLY])
         .categories(&[C::SET])
@@ -153,7 +153,7 @@ pub static ROWS: &[Row] = &[
             integer("limit").token("LIMIT").optional(),
         ]),
     Row::new("sunionstore", Group::Set, "1.0.0", -3)
-        .summary("Unite sets and store the result")
+        .summary("Store the union of sets")
         .complexity("O(N), N = members of all sets.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::SET])

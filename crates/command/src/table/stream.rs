@@ -56,7 +56,7 @@ pub static ROWS: &[Row] = &[
             ("8.6.0", "New: `IDMP` and `IDMPAUTO` options."),
         ]),
     Row::new("xcfgset", Group::Stream, "8.6.0", -2)
-        .summary("Say how much a stream remembers of its producers")
+        .summary("Configure a stream's idempotent producer tracking")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
@@ -74,14 +74,14 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::DELETE])])
         .args(&[key("key", 0), string("id").multiple()]),
     Row::new("xdelex", Group::Stream, "8.2.0", -5)
-        .summary("Delete entries of a stream and say what becomes of their deliveries")
+        .summary("Delete stream entries, choosing how pending references are handled")
         .complexity("O(N), N = IDs given, whatever the length of the stream.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::DELETE])])
         .args(&[key("key", 0), REFERENCES, IDS]),
     Row::new("xidmprecord", Group::Stream, "8.6.2", 5)
-        .summary("Tell under which name a producer has sent an entry, as replication does")
+        .summary("Record an entry's producer and idempotent ID (internal)")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STREAM])
@@ -103,7 +103,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("start"), string("end"), integer("count").token("COUNT").optional()])
         .history(&[("6.2.0", "New: exclusive ranges.")]),
     Row::new("xread", Group::Stream, "5.0.0", -4)
-        .summary("Read what streams have beyond given IDs, waiting for more if asked to")
+        .summary("Read entries after the given IDs from streams, optionally blocking")
         .flags(&[F::BLOCKING, F::READONLY])
         .categories(&[C::STREAM])
         .keys(&[KeySpec::behind("STREAMS", 1).range(-1, 1, 2).flags(&[K::RO, K::ACCESS])])
@@ -116,7 +116,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("8.10.0", "New: `MAXCOUNT` and `MAXSIZE` options.")]),
     Row::new("xrevrange", Group::Stream, "5.0.0", -4)
-        .summary("Read the entries between two IDs, last first")
+        .summary("Read the entries between two IDs, in reverse order")
         .complexity("O(N), N = entries returned.")
         .flags(&[F::READONLY])
         .categories(&[C::STREAM])
@@ -124,7 +124,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("end"), string("start"), integer("count").token("COUNT").optional()])
         .history(&[("6.2.0", "New: exclusive ranges.")]),
     Row::new("xsetid", Group::Stream, "5.0.0", -3)
-        .summary("Set a stream's last ID, as replication does")
+        .summary("Set a stream's last ID")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STREAM])
@@ -137,7 +137,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: `entries_added` and `max_deleted_entry_id` arguments.")]),
     Row::new("xtrim", Group::Stream, "5.0.0", -4)
-        .summary("Drop the oldest entries of a stream")
+        .summary("Trim the oldest entries of a stream")
         .complexity("O(N), N = entries dropped, with a small constant: they go in whole blocks.")
         .flags(&[F::WRITE])
         .categories(&[C::STREAM])

@@ -7,7 +7,7 @@ use crate::table::stream::{IDS, MAXCOUNT, MAXSIZE, REFERENCES};
 
 pub static ROWS: &[Row] = &[
     Row::new("xack", Group::Stream, "5.0.0", -4)
-        .summary("Mark entries as processed by a consumer group")
+        .summary("Acknowledge pending entries of a consumer group")
         .complexity("O(N), N = IDs given.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
@@ -21,7 +21,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE, K::DELETE])])
         .args(&[key("key", 0), string("group"), REFERENCES, IDS]),
     Row::new("xautoclaim", Group::Stream, "6.2.0", -6)
-        .summary("Take over entries that other consumers left pending for too long")
+        .summary("Claim entries that have been pending for too long")
         .complexity("O(1) for a small COUNT.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
@@ -38,7 +38,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("7.0.0", "Returns the deleted entries that it dropped from the PEL, too.")]),
     Row::new("xclaim", Group::Stream, "5.0.0", -6)
-        .summary("Take over pending entries of other consumers")
+        .summary("Claim pending entries from other consumers")
         .complexity("O(log N), N = messages in the PEL of the consumer group.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
@@ -58,8 +58,8 @@ pub static ROWS: &[Row] = &[
         ])
         .tips(&["nondeterministic_output"]),
     Row::new("xgroup", Group::Stream, "5.0.0", -2)
-        .summary("Commands about consumer groups")
-        .complexity("As the subcommand."),
+        .summary("Manage consumer groups")
+        .complexity("Depends on the subcommand."),
     Row::new("xgroup|create", Group::Stream, "5.0.0", -5)
         .summary("Create a consumer group")
         .complexity("O(1)")
@@ -96,12 +96,12 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(2).flags(&[K::RW, K::DELETE])])
         .args(&[key("key", 0), string("group")]),
     Row::new("xgroup|help", Group::Stream, "5.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .categories(&[C::STREAM]),
     Row::new("xgroup|setid", Group::Stream, "5.0.0", -5)
-        .summary("Choose from where a group goes on reading")
+        .summary("Set a consumer group's last delivered ID")
         .complexity("O(1)")
         .flags(&[F::WRITE])
         .categories(&[C::STREAM])
@@ -114,8 +114,8 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("7.0.0", "New: optional `entries_read` argument.")]),
     Row::new("xinfo", Group::Stream, "5.0.0", -2)
-        .summary("Commands that describe streams")
-        .complexity("As the subcommand."),
+        .summary("Inspect streams, groups and consumers")
+        .complexity("Depends on the subcommand."),
     Row::new("xinfo|consumers", Group::Stream, "5.0.0", 4)
         .summary("Describe the consumers of a group")
         .complexity("O(1)")
@@ -134,7 +134,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0)])
         .history(&[("7.0.0", "New: `entries-read` and `lag` fields.")]),
     Row::new("xinfo|help", Group::Stream, "5.0.0", 2)
-        .summary("Explain the subcommands")
+        .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE])
         .categories(&[C::STREAM]),
@@ -157,7 +157,7 @@ pub static ROWS: &[Row] = &[
             ("7.2.0", "New: `active-time`; `seen-time` means something else now."),
         ]),
     Row::new("xnack", Group::Stream, "8.8.0", -7)
-        .summary("Give entries back that were delivered, for others to claim")
+        .summary("Release pending entries so that other consumers can claim them")
         .complexity("O(N), N = IDs given.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STREAM])
@@ -171,7 +171,7 @@ pub static ROWS: &[Row] = &[
             word("force", "FORCE").optional(),
         ]),
     Row::new("xpending", Group::Stream, "5.0.0", -3)
-        .summary("Show what a group has delivered but not seen acknowledged")
+        .summary("Show a consumer group's pending entries")
         .complexity("O(N), N = entries returned, or looked at with IDLE; O(C) for the summary, C = consumers.")
         .flags(&[F::READONLY])
         .categories(&[C::STREAM])
@@ -194,7 +194,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("6.2.0", "New: `IDLE` option and exclusive range intervals.")]),
     Row::new("xreadgroup", Group::Stream, "5.0.0", -7)
-        .summary("Read streams as a consumer of a group, waiting for more if asked to")
+        .summary("Read from streams as a consumer of a group, optionally blocking")
         .complexity("O(N), N = entries returned; the XADD that serves M waiting clients pays O(M).")
         .flags(&[F::BLOCKING, F::WRITE])
         .categories(&[C::STREAM])

@@ -6,28 +6,28 @@ use crate::row::{Categories as C, Flags as F, Group, Row};
 
 pub static ROWS: &[Row] = &[
     Row::new("append", Group::String, "2.0.0", 3)
-        .summary("Append to a string, creating it if need be")
+        .summary("Append to a string, creating the key if needed")
         .complexity("O(1) amortized, as spare room doubles with each growth.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::INSERT])])
         .args(&[key("key", 0), string("value")]),
     Row::new("decr", Group::String, "1.0.0", 2)
-        .summary("Subtract one from an integer")
+        .summary("Decrement an integer by one")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0)]),
     Row::new("decrby", Group::String, "1.0.0", 3)
-        .summary("Subtract from an integer")
+        .summary("Decrement an integer by a given amount")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), integer("decrement")]),
     Row::new("delex", Group::String, "8.4.0", -2)
-        .summary("Delete a key, if asked to only under a condition on its string")
+        .summary("Delete a key, optionally only if its value or digest matches")
         .complexity("O(1), and O(N) to digest a string of N bytes.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::STRING])
@@ -56,7 +56,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RM, K::DELETE])])
         .args(&[key("key", 0), string("value")]),
     Row::new("digest", Group::String, "8.4.0", 2)
-        .summary("Tell the XXH3 hash of a string")
+        .summary("Return the XXH3 hash of a string")
         .complexity("O(N), N = length of the string.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::STRING])
@@ -106,35 +106,35 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), integer("start"), integer("end")]),
     Row::new("getset", Group::String, "1.0.0", 3)
-        .summary("Replace a string and return what it was")
+        .summary("Set a string and return its previous value")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), string("value")]),
     Row::new("incr", Group::String, "1.0.0", 2)
-        .summary("Add one to an integer")
+        .summary("Increment an integer by one")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0)]),
     Row::new("incrby", Group::String, "1.0.0", 3)
-        .summary("Add to an integer")
+        .summary("Increment an integer by a given amount")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), integer("increment")]),
     Row::new("incrbyfloat", Group::String, "2.6.0", 3)
-        .summary("Add to a floating point number")
+        .summary("Increment a floating point number")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[key("key", 0), double("increment")]),
     Row::new("increx", Group::String, "8.8.0", -2)
-        .summary("Count within bounds and set the end of the count's window")
+        .summary("Increment a number within bounds and set its expiration")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::STRING])
@@ -159,7 +159,7 @@ pub static ROWS: &[Row] = &[
             word("enx", "ENX").optional().summary("Leave an expiration that is there alone."),
         ]),
     Row::new("lcs", Group::String, "7.0.0", -3)
-        .summary("Find what two strings have in common")
+        .summary("Find the longest common subsequence of two strings")
         .complexity("O(N*M), N and M = lengths of the strings.")
         .flags(&[F::READONLY])
         .categories(&[C::STRING])
@@ -219,7 +219,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).range(-1, 2, 0).flags(&[K::OW, K::INSERT])])
         .args(&[block("data", &[key("key", 0), string("value")]).multiple()]),
     Row::new("psetex", Group::String, "2.6.0", 4)
-        .summary("Write a string that expires after some milliseconds")
+        .summary("Write a string with a TTL in milliseconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::STRING])
@@ -273,7 +273,7 @@ pub static ROWS: &[Row] = &[
             ("8.4.0", "New: `IFNE`, `IFDEQ` and `IFDNE` options."),
         ]),
     Row::new("setex", Group::String, "2.0.0", 4)
-        .summary("Write a string that expires after some seconds")
+        .summary("Write a string with a TTL in seconds")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::STRING])
@@ -294,14 +294,14 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
         .args(&[key("key", 0), integer("offset"), string("value")]),
     Row::new("strlen", Group::String, "2.2.0", 2)
-        .summary("Measure a string")
+        .summary("Return the length of a string")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::STRING])
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0)]),
     Row::new("substr", Group::String, "1.0.0", 4)
-        .summary("Read a part of a string, under the command's former name")
+        .summary("Read a part of a string (legacy name)")
         .complexity("O(N), N = length of the part returned.")
         .flags(&[F::READONLY])
         .categories(&[C::STRING])

@@ -19,7 +19,7 @@ const READ: &[KeySpec] = &[KeySpec::at(1).flags(&[K::RO, K::ACCESS])];
 
 pub static ROWS: &[Row] = &[
     Row::new("vadd", Group::VectorSet, "8.0.0", -1)
-        .summary("Add an element to a vector set, or give it another vector")
+        .summary("Add an element to a vector set, or update its vector")
         .complexity("O(log(N)), N = elements of the set.")
         .flags(&[F::WRITE, F::DENYOOM])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::UPDATE])])
@@ -41,7 +41,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0)]),
     Row::new("vdim", Group::VectorSet, "8.0.0", -1)
-        .summary("Tell how many components the vectors of a set have")
+        .summary("Return the dimension of a vector set")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
@@ -65,7 +65,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0)]),
     Row::new("vismember", Group::VectorSet, "8.0.0", -1)
-        .summary("Tell whether a vector set has an element")
+        .summary("Check whether a vector set has an element")
         .complexity("O(1)")
         .flags(&[F::READONLY])
         .keys(READ)
@@ -84,7 +84,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), integer("count").optional()])
         .tips(&["nondeterministic_output"]),
     Row::new("vrange", Group::VectorSet, "8.4.0", -4)
-        .summary("Read the elements of a vector set between two others, in the order of their bytes")
+        .summary("List the elements of a vector set in a lexicographical range")
         .complexity("O(log(N)+M), N = elements of the set, M = elements returned.")
         .flags(&[F::READONLY])
         .keys(READ)

@@ -10,7 +10,7 @@ const FROM_AND_TO: &[KeySpec] =
 
 pub static ROWS: &[Row] = &[
     Row::new("bzmove", Group::SortedSet, "8.12.0", -5)
-        .summary("Move members by score to another sorted set, waiting if there are none")
+        .summary("Move members by score to another sorted set, blocking if the source is empty")
         .complexity("O(K*(log(N)+log(M))), K = members moved, N and M = members of the sorted sets.")
         .flags(&[F::WRITE, F::DENYOOM, F::BLOCKING])
         .categories(&[C::SORTEDSET])
@@ -23,7 +23,7 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ]),
     Row::new("bzmpop", Group::SortedSet, "7.0.0", -5)
-        .summary("Take members by score from the first sorted set that has any, waiting if none has")
+        .summary("Pop members by score from the first non-empty sorted set, blocking if all are empty")
         .complexity("O(K+M*log(N)), K = keys given, N = members of the sorted set, M = members taken.")
         .flags(&[F::WRITE, F::BLOCKING])
         .categories(&[C::SORTEDSET])
@@ -36,7 +36,7 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ]),
     Row::new("bzpopmax", Group::SortedSet, "5.0.0", -3)
-        .summary("Take the highest score from the first sorted set that has any, waiting if none has")
+        .summary("Pop the highest-scored member of the first non-empty sorted set, blocking if all are empty")
         .complexity("O(log(N)), N = elements in the sorted set.")
         .flags(&[F::WRITE, F::FAST, F::BLOCKING])
         .categories(&[C::SORTEDSET])
@@ -44,7 +44,7 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0).multiple(), double("timeout")])
         .history(&[("6.0.0", "`timeout` may have a fraction.")]),
     Row::new("bzpopmin", Group::SortedSet, "5.0.0", -3)
-        .summary("Take the lowest score from the first sorted set that has any, waiting if none has")
+        .summary("Pop the lowest-scored member of the first non-empty sorted set, blocking if all are empty")
         .complexity("O(log(N)), N = elements in the sorted set.")
         .flags(&[F::WRITE, F::FAST, F::BLOCKING])
         .categories(&[C::SORTEDSET])
@@ -78,7 +78,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO])])
         .args(&[key("key", 0)]),
     Row::new("zincrby", Group::SortedSet, "1.2.0", 4)
-        .summary("Add to the score of a member")
+        .summary("Increment the score of a member")
         .complexity("O(log(N)), N = elements in the sorted set.")
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[C::SORTEDSET])
@@ -116,7 +116,7 @@ pub static ROWS: &[Row] = &[
             block("members", &[integer("num-members"), string("member").multiple()]).token("MEMBERS"),
         ]),
     Row::new("zmpop", Group::SortedSet, "7.0.0", -4)
-        .summary("Take members by score from the first sorted set that has any")
+        .summary("Pop members by score from the first non-empty sorted set")
         .complexity("O(K+M*log(N)), K = keys given, N = members of the sorted set, M = members taken.")
         .flags(&[F::WRITE])
         .categories(&[C::SORTEDSET])
@@ -128,28 +128,28 @@ pub static ROWS: &[Row] = &[
             integer("count").token("COUNT").optional(),
         ]),
     Row::new("zmscore", Group::SortedSet, "6.2.0", -3)
-        .summary("Tell the scores of members")
+        .summary("Return the scores of members")
         .complexity("O(N), N = members being requested.")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), string("member").multiple()]),
     Row::new("zpopmax", Group::SortedSet, "5.0.0", -2)
-        .summary("Take the members with the highest scores")
+        .summary("Pop the members with the highest scores")
         .complexity("O(log(N)*M), N = elements in the sorted set, M = elements popped.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE])])
         .args(&[key("key", 0), integer("count").optional()]),
     Row::new("zpopmin", Group::SortedSet, "5.0.0", -2)
-        .summary("Take the members with the lowest scores")
+        .summary("Pop the members with the lowest scores")
         .complexity("O(log(N)*M), N = elements in the sorted set, M = elements popped.")
         .flags(&[F::WRITE, F::FAST])
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE])])
         .args(&[key("key", 0), integer("count").optional()]),
     Row::new("zrandmember", Group::SortedSet, "6.2.0", -2)
-        .summary("Pick members of a sorted set at random")
+        .summary("Return members of a sorted set at random")
         .complexity("O(N), N = members returned.")
         .flags(&[F::READONLY])
         .categories(&[C::SORTEDSET])
@@ -168,8 +168,8 @@ pub static ROWS: &[Row] = &[
         .args(&[key("key", 0), string("member").multiple()])
         .history(&[("2.4.0", "Takes several elements.")]),
     Row::new("zscan", Group::SortedSet, "2.8.0", -3)
-        .summary("Walk over the members of a sorted set")
-        .complexity("O(1) per call, O(N) for a whole walk, N = elements of the collection.")
+        .summary("Iterate over the members of a sorted set")
+        .complexity("O(1) per call, O(N) for a full iteration, N = elements of the collection.")
         .flags(&[F::READONLY])
         .categories(&[C::SORTEDSET])
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
@@ -183,7 +183,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output"])
         .history(&[("8.0.0", "New: noscores option.")]),
     Row::new("zscore", Group::SortedSet, "1.2.0", 3)
-        .summary("Tell the score of a member")
+        .summary("Return the score of a member")
         .complexity("O(1)")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SORTEDSET])

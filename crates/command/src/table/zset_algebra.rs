@@ -9,7 +9,7 @@ const AGGREGATES: &[Arg] =
 
 pub static ROWS: &[Row] = &[
     Row::new("zdiff", Group::SortedSet, "6.2.0", -3)
-        .summary("Subtract sorted sets from the first")
+        .summary("Return the difference between the first sorted set and the others")
         .complexity(
             "At worst O(L+(N-K)*log(N)), L = members of all sets, N = members of the first, K = members of the result.",
         )
@@ -18,7 +18,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).keynum(0, 1, 1).flags(&[K::RO, K::ACCESS])])
         .args(&[integer("numkeys"), key("key", 0).multiple(), word("withscores", "WITHSCORES").optional()]),
     Row::new("zdiffstore", Group::SortedSet, "6.2.0", -4)
-        .summary("Subtract sorted sets from the first and store what is left")
+        .summary("Store the difference between the first sorted set and the others")
         .complexity(
             "At worst O(L+(N-K)*log(N)), L = members of all sets, N = members of the first, K = members of the result.",
         )
@@ -64,7 +64,7 @@ pub static ROWS: &[Row] = &[
             oneof("aggregate", AGGREGATES).token("AGGREGATE").optional(),
         ]),
     Row::new("zunion", Group::SortedSet, "6.2.0", -3)
-        .summary("Unite sorted sets")
+        .summary("Return the union of sorted sets")
         .complexity("O(N+M*log(M)), N = members of all sets, M = members of the result.")
         .flags(&[F::READONLY])
         .categories(&[C::SORTEDSET])
@@ -77,7 +77,7 @@ pub static ROWS: &[Row] = &[
             word("withscores", "WITHSCORES").optional(),
         ]),
     Row::new("zunionstore", Group::SortedSet, "2.0.0", -4)
-        .summary("Unite sorted sets and store the result")
+        .summary("Store the union of sorted sets")
         .complexity("O(N+M*log(M)), N = members of all sets, M = members of the result.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[C::SORTEDSET])

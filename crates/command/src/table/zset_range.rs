@@ -77,7 +77,7 @@ pub static ROWS: &[Row] = &[
             block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
         ]),
     Row::new("zrank", Group::SortedSet, "2.0.0", -3)
-        .summary("Tell the rank of a member, counted from the lowest score")
+        .summary("Return the rank of a member, counted from the lowest score")
         .complexity("O(log(N))")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SORTEDSET])
@@ -113,7 +113,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RO, K::ACCESS])])
         .args(&[key("key", 0), integer("start"), integer("stop"), word("withscores", "WITHSCORES").optional()]),
     Row::new("zrevrangebylex", Group::SortedSet, "2.8.9", -4)
-        .summary("List the members in a lexicographical range, last first")
+        .summary("List the members in a lexicographical range, in reverse order")
         .complexity("O(log(N)+M), N = members of the sorted set, M = members returned.")
         .flags(&[F::READONLY])
         .categories(&[C::SORTEDSET])
@@ -139,7 +139,7 @@ pub static ROWS: &[Row] = &[
         ])
         .history(&[("2.1.6", "`min` and `max` may be exclusive.")]),
     Row::new("zrevrank", Group::SortedSet, "2.0.0", -3)
-        .summary("Tell the rank of a member, counted from the highest score")
+        .summary("Return the rank of a member, counted from the highest score")
         .complexity("O(log(N))")
         .flags(&[F::READONLY, F::FAST])
         .categories(&[C::SORTEDSET])

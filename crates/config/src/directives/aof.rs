@@ -21,33 +21,33 @@ section! {
     /// The append-only file.
     Aof in aof;
 
-    /// Keep one.
+    /// Log every write to the append-only file (AOF).
     appendonly: bool = false => "appendonly", YES_NO, [denied_while_loading], takes AppendOnly;
-    /// First part of the names of its files.
+    /// Base name of the AOF files.
     appendfilename: Vec<u8> = b"appendonly.aof".to_vec() => "appendfilename", text(file_name), [immutable];
-    /// Directory of its files, in `dir`.
+    /// Directory that holds the AOF files, inside `dir`.
     appenddirname: Vec<u8> = b"appendonlydir".to_vec() => "appenddirname", text(directory_name), [immutable];
-    /// When what was appended is forced to disk.
+    /// When the AOF is fsynced: every second, before each reply, or when the operating system chooses.
     appendfsync: AppendFsync = AppendFsync::Everysec => "appendfsync", choice();
-    /// Leave out the syncs of every second while a save or a rewrite runs.
+    /// Skip the fsync of `appendfsync everysec` while a save or an AOF rewrite runs.
     no_appendfsync_on_rewrite: bool = false => "no-appendfsync-on-rewrite", YES_NO;
-    /// Percent of growth after which it is rewritten; 0 never.
+    /// Rewrite the AOF when it has grown by this percentage since the last rewrite; 0 disables automatic rewrites.
     auto_aof_rewrite_percentage: u32 = 100 => "auto-aof-rewrite-percentage", int(0, INT_MAX);
-    /// Bytes below which it is not rewritten by itself.
+    /// Minimum AOF size for an automatic rewrite.
     auto_aof_rewrite_min_size: u64 = 64 * MB => "auto-aof-rewrite-min-size", memory(0, SIZE_MAX);
-    /// Start although the last record is cut off.
+    /// Start even if the last command in the AOF is truncated.
     aof_load_truncated: bool = true => "aof-load-truncated", YES_NO;
-    /// Bytes at the end of the last file that a load may cut off when they are damaged.
+    /// Maximum bytes of corrupt data to discard from the end of the last AOF file at startup.
     aof_load_corrupt_tail_max_size: u64 = 0 => "aof-load-corrupt-tail-max-size", int(0, super::LONG_MAX);
-    /// Write the base as an RDB file.
+    /// Write the AOF base file in RDB format.
     aof_use_rdb_preamble: bool = true => "aof-use-rdb-preamble", YES_NO;
-    /// Note the time between records.
+    /// Write timestamp annotations to the AOF, for point-in-time recovery.
     aof_timestamp_enabled: bool = false => "aof-timestamp-enabled", YES_NO;
-    /// Flush to disk every few megabytes while rewriting.
+    /// Fsync every few megabytes during an AOF rewrite.
     aof_rewrite_incremental_fsync: bool = true => "aof-rewrite-incremental-fsync", YES_NO;
-    /// Keep files that a rewrite has made superfluous. For tests.
+    /// Keep obsolete AOF files after a rewrite. For tests.
     aof_disable_auto_gc: bool = false => "aof-disable-auto-gc", YES_NO, [hidden], takes AofGarbage;
-    /// Cores of the process that rewrites.
+    /// CPU affinity of the AOF rewrite process.
     aof_rewrite_cpulist: Option<Vec<u8>> = None => "aof-rewrite-cpulist" | "aof_rewrite_cpulist",
         crate::kind::optional_text(crate::kind::anything), [immutable], accepted NO_FORK;
 }

@@ -28,88 +28,89 @@ section! {
     /// The cluster.
     Cluster in cluster;
 
-    /// Be a node.
+    /// Run as a cluster node.
     enabled: bool = false => "cluster-enabled", YES_NO, [immutable];
-    /// File in which a node keeps what it knows.
+    /// File in which the node stores its cluster state.
     config_file: Vec<u8> = b"nodes.conf".to_vec() => "cluster-config-file", text(not_empty), [immutable];
-    /// Whether a node may go on when it cannot write that file.
+    /// Whether the node keeps running (`best-effort`) when it cannot write `cluster-config-file`.
     config_save_behavior: ConfigSaveBehavior = ConfigSaveBehavior::Sync => "cluster-config-save-behavior", choice();
-    /// Databases of a node.
+    /// Number of databases in cluster mode.
     databases: u32 = 1 => "cluster-databases", int(1, INT_MAX), [immutable];
-    /// Milliseconds of silence after which a node is suspected.
+    /// Milliseconds a node may be unreachable before it is marked PFAIL.
     node_timeout: u64 = 15000 => "cluster-node-timeout", int(0, LONG_MAX);
-    /// Milliseconds between pings; 0 derives them from the timeout.
+    /// Milliseconds between cluster bus pings; 0 derives it from `cluster-node-timeout`.
     ping_interval: u64 = 0 => "cluster-ping-interval", int(0, LONG_MAX), [hidden];
-    /// Port of the bus; 0 takes the data port plus 10000.
+    /// Cluster bus port; 0 means the client port plus 10000.
     port: u16 = 0 => "cluster-port", int(0, 65535), [immutable];
-    /// Do not fail over by itself.
+    /// Never promote this replica automatically.
     replica_no_failover: bool = false => "cluster-replica-no-failover" | "cluster-slave-no-failover", YES_NO;
-    /// How many timeouts of lag disqualify a replica; 0 none.
+    /// A replica disconnected from its primary for more than this many node timeouts is not promoted; 0 disables the check.
     replica_validity_factor: u32 = 10 => "cluster-replica-validity-factor" | "cluster-slave-validity-factor",
         int(0, INT_MAX);
-    /// Replicas that a primary must keep for one to move elsewhere.
+    /// Replicas a primary must keep before one may migrate to a primary that has none.
     migration_barrier: u32 = 1 => "cluster-migration-barrier", int(0, INT_MAX);
-    /// Let replicas move to primaries without one.
+    /// Let replicas migrate to primaries that have none.
     allow_replica_migration: bool = true => "cluster-allow-replica-migration", YES_NO;
-    /// Refuse commands while a slot has no node.
+    /// Reject commands while any slot is not served.
     require_full_coverage: bool = true => "cluster-require-full-coverage", YES_NO;
-    /// Answer reads while the cluster is down.
+    /// Serve reads while the cluster is down.
     allow_reads_when_down: bool = false => "cluster-allow-reads-when-down", YES_NO;
-    /// Publish to shard channels while the cluster is down.
+    /// Serve sharded Pub/Sub while the cluster is down.
     allow_pubsubshard_when_down: bool = true => "cluster-allow-pubsubshard-when-down", YES_NO;
-    /// Bytes waiting on a bus link beyond which it is closed; 0 no limit.
+    /// Send buffer size at which a cluster bus link is closed; 0 means no limit.
     link_sendbuf_limit: u64 = 0 => "cluster-link-sendbuf-limit", memory(0, u64::MAX);
-    /// Milliseconds for a manual failover.
+    /// Timeout of a manual failover, in milliseconds.
     manual_failover_timeout: u32 = 5000 => "cluster-manual-failover-timeout", int(1, INT_MAX);
-    /// Seconds for which a forgotten node stays forgotten.
+    /// Seconds for which a node cannot rejoin through gossip after `CLUSTER FORGET`.
     blacklist_ttl: u64 = 60 => "cluster-blacklist-ttl", int(0, LONG_MAX);
-    /// Percent of nodes told of in a ping.
+    /// Percentage of known nodes included in each gossip message.
     message_gossip_perc: u32 = 10 => "cluster-message-gossip-perc", int(1, 100), [hidden];
-    /// How nodes are named to clients.
+    /// Kind of endpoint given to clients in redirections and `CLUSTER SLOTS`.
     preferred_endpoint_type: EndpointType = EndpointType::Ip => "cluster-preferred-endpoint-type", choice();
-    /// Address that other nodes use for us.
+    /// IP address announced to other nodes.
     announce_ip: Option<Vec<u8>> = None => "cluster-announce-ip", optional_text(announced_address);
-    /// IPv4 address that clients use for us.
+    /// IPv4 address announced to clients.
     announce_client_ipv4: Option<Vec<u8>> = None => "cluster-announce-client-ipv4", optional_text(ipv4);
-    /// IPv6 address that clients use for us.
+    /// IPv6 address announced to clients.
     announce_client_ipv6: Option<Vec<u8>> = None => "cluster-announce-client-ipv6", optional_text(ipv6);
-    /// Host name that clients use for us.
+    /// Hostname announced to clients.
     announce_hostname: Option<Vec<u8>> = None => "cluster-announce-hostname", optional_text(hostname);
-    /// Name of this node for people.
+    /// Readable node name, for logs.
     announce_human_nodename: Option<Vec<u8>> = None => "cluster-announce-human-nodename", optional_text(node_name);
-    /// Data port that other nodes use for us; 0 the real one.
+    /// Client port announced to other nodes; 0 announces `port`.
     announce_port: u16 = 0 => "cluster-announce-port", int(0, 65535);
-    /// The same for TLS.
+    /// TLS port announced to other nodes; 0 announces `tls-port`.
     announce_tls_port: u16 = 0 => "cluster-announce-tls-port", int(0, 65535);
-    /// Bus port that other nodes use for us; 0 the real one.
+    /// Cluster bus port announced to other nodes; 0 announces the real one.
     announce_bus_port: u16 = 0 => "cluster-announce-bus-port", int(0, 65535);
-    /// Port that clients use for us; 0 the real one.
+    /// Port announced to clients; 0 announces the real one.
     announce_client_port: u16 = 0 => "cluster-announce-client-port", int(0, 65535);
-    /// The same for TLS.
+    /// TLS port announced to clients; 0 announces the real one.
     announce_client_tls_port: u16 = 0 => "cluster-announce-client-tls-port", int(0, 65535);
-    /// Nodes that are asked when the known ones cannot be reached, as host:port; who answers is known by its name.
+    /// Addresses (`host:port[@busport]`) to contact while a known node is unreachable, so that nodes find each other after
+    /// their addresses change.
     seeds: Vec<Seed> = Vec::new() => "cluster-seeds", seeds();
-    /// Seconds for which keys are kept whose slots another node has taken without a migration; 0 without end.
+    /// Seconds to keep the keys of a slot that another node took without a migration; 0 keeps them indefinitely.
     set_aside_ttl: u64 = 604_800 => "cluster-set-aside-ttl", int(0, LONG_MAX);
-    /// Zone that this node stands in, told to clients.
+    /// Availability zone reported to clients.
     availability_zone: Vec<u8> = Vec::new() => "availability-zone", text(zone);
-    /// Count commands and bytes per slot.
+    /// Collect per-slot CPU and network statistics for `CLUSTER SLOT-STATS`.
     slot_stats_enabled: bool = false => "cluster-slot-stats-enabled", slot_stats();
-    /// Bytes by which the target of a slot migration may lag when writes are paused for it.
+    /// Maximum lag of the target at which atomic slot migration pauses writes.
     slot_migration_handoff_max_lag_bytes: u64 = 1 << 20 => "cluster-slot-migration-handoff-max-lag-bytes",
         memory(0, super::SIZE_MAX), accepted NO_CLUSTER;
-    /// Milliseconds that this pause may last.
+    /// Maximum write pause of an atomic slot migration, in milliseconds.
     slot_migration_write_pause_timeout: u64 = 10_000 => "cluster-slot-migration-write-pause-timeout", int(0, LONG_MAX),
         accepted NO_CLUSTER;
-    /// Slot migrations remembered.
+    /// Number of finished atomic slot migrations to remember.
     slot_migration_log_max_len: u64 = 1000 => "cluster-slot-migration-log-max-len", int(0, LONG_MAX),
         accepted NO_CLUSTER;
-    /// Bytes of lag up to which a slot may change hands; -1 any.
+    /// Maximum lag at which an atomic slot migration transfers ownership; -1 means no limit.
     slot_migration_max_failover_repl_bytes: i64 = 0 => "slot-migration-max-failover-repl-bytes", signed_memory(-1),
         accepted NO_CLUSTER;
-    /// Percent of commands checked for what a cluster would refuse.
+    /// Percentage of commands checked for cluster compatibility.
     compatibility_sample_ratio: u32 = 0 => "cluster-compatibility-sample-ratio", int(0, 100),
-        accepted "Nothing is sampled.";
+        accepted "Commands are not sampled.";
 }
 
 fn not_empty(name: &[u8]) -> Result<(), Reason> {

@@ -7,21 +7,21 @@ section! {
     /// Command logs.
     Commandlog in commandlog;
 
-    /// Microseconds from which on a command is slow; -1 none is.
+    /// Slow log threshold in microseconds; -1 disables the slow log.
     execution_slower_than: i64 = 10000 => "commandlog-execution-slower-than" | "slowlog-log-slower-than",
         int(-1, LONG_MAX);
-    /// Slow commands remembered.
+    /// Maximum entries in the slow log.
     slow_execution_max_len: u64 = 128 => "commandlog-slow-execution-max-len" | "slowlog-max-len", int(0, LONG_MAX);
-    /// Bytes from which on a request is large; -1 none is.
+    /// Size threshold of the large request log, in bytes; -1 disables it.
     request_larger_than: i64 = 1 << 20 => "commandlog-request-larger-than", int(-1, LONG_MAX);
-    /// Large requests remembered.
+    /// Maximum entries in the large request log.
     large_request_max_len: u64 = 128 => "commandlog-large-request-max-len", int(0, LONG_MAX);
-    /// Bytes from which on a reply is large; -1 none is.
+    /// Size threshold of the large reply log, in bytes; -1 disables it.
     reply_larger_than: i64 = 1 << 20 => "commandlog-reply-larger-than", int(-1, LONG_MAX);
-    /// Large replies remembered.
+    /// Maximum entries in the large reply log.
     large_reply_max_len: u64 = 128 => "commandlog-large-reply-max-len", int(0, LONG_MAX);
-    /// Arguments that an entry of these logs keeps; the last one tells how many more there were.
+    /// Maximum arguments stored in a command log entry.
     entry_max_argc: u32 = 32 => "slowlog-entry-max-argc", int(2, INT_MAX);
-    /// Bytes that it keeps of each.
+    /// Maximum bytes stored per argument in a command log entry.
     entry_max_string_len: u64 = 128 => "slowlog-entry-max-string-len", int(1, LONG_MAX);
 }

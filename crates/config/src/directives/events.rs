@@ -7,6 +7,6 @@ section! {
     /// Keyspace notifications.
     Events in events;
 
-    /// Which events are published, by letters.
+    /// Classes of keyspace notifications to publish, one letter each; empty disables them.
     notify_keyspace_events: Notify = Notify::NONE => "notify-keyspace-events", events();
 }

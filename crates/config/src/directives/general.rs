@@ -47,42 +47,42 @@ section! {
     /// Databases, log, place.
     General in general;
 
-    /// How many databases there are.
+    /// Number of databases.
     databases: u32 = 16 => "databases", int(1, INT_MAX), [immutable];
-    /// Working directory. As the caller leaves it here: absolute, so that it can be shown and written.
+    /// Working directory, which holds the RDB file, the AOF and the cluster configuration file.
     dir: Vec<u8> = b".".to_vec() => "dir", directory(), [protected, denied_while_loading], takes Directory;
-    /// File that holds the process id while the server runs.
+    /// File that holds the process ID while the server runs.
     pidfile: Option<Vec<u8>> = None => "pidfile", optional_text(anything), [immutable];
-    /// From how grave a message on it is logged.
+    /// Minimum severity of logged messages.
     loglevel: LogLevel = LogLevel::Notice => "loglevel", choice(), takes Log;
     /// Log file; empty logs to standard output.
     logfile: Vec<u8> = Vec::new() => "logfile", text(anything), [immutable], takes Log;
-    /// How a log line is laid out.
+    /// Format of log lines.
     log_format: LogFormat = LogFormat::Legacy => "log-format", choice(), takes Log;
-    /// How a log line tells the time.
+    /// Format of timestamps in the log.
     log_timestamp_format: LogTimestampFormat = LogTimestampFormat::Legacy => "log-timestamp-format", choice(),
         takes Log;
     /// Keep keys and values out of log lines.
     hide_user_data_from_log: bool = true => "hide-user-data-from-log", YES_NO, takes Log;
     /// Log to syslog as well.
     syslog_enabled: bool = false => "syslog-enabled", YES_NO, [immutable], accepted NO_SYSLOG;
-    /// Name in syslog.
+    /// Program name in syslog.
     syslog_ident: Vec<u8> = b"rubellite".to_vec() => "syslog-ident", text(anything), [immutable], accepted NO_SYSLOG;
-    /// Facility in syslog.
+    /// Syslog facility.
     syslog_facility: SyslogFacility = SyslogFacility::Local0 => "syslog-facility", choice(), [immutable],
         accepted NO_SYSLOG;
-    /// Show the logo also when the log is no terminal.
+    /// Print the logo even when the log is not a terminal.
     always_show_logo: bool = false => "always-show-logo", YES_NO, [immutable];
-    /// How often timers run, per second.
+    /// Frequency of background tasks such as active expiration, per second.
     hz: u32 = 10 => "hz", hertz();
-    /// Run timers more often while there are many clients.
+    /// Raise `hz` with the number of clients.
     dynamic_hz: bool = true => "dynamic-hz", YES_NO,
-        accepted "Work per client is done in the client's own turn, not by a timer.";
-    /// Locale in which `SORT ALPHA` compares.
+        accepted "Per-client work does not depend on a timer.";
+    /// Locale for comparisons in `SORT ALPHA`.
     locale_collate: Vec<u8> = Vec::new() => "locale-collate", text(anything),
         accepted "Strings are compared as bytes, so that the order is the same on every host.";
-    /// Say Redis in place of our own name where clients ask for it.
+    /// Report the server name as `redis` in `HELLO` and `LOLWUT`, for clients that check it.
     extended_redis_compatibility: bool = false => "extended-redis-compatibility", YES_NO;
 }
 
-const NO_SYSLOG: &str = "The log goes to a file or to standard output, which a service manager forwards.";
+const NO_SYSLOG: &str = "Syslog is not supported; log to a file or to standard output.";

@@ -7,10 +7,10 @@ section! {
     /// Latency figures.
     Latency in latency;
 
-    /// Keep a histogram per command.
+    /// Keep a latency histogram per command.
     tracking: bool = true => "latency-tracking", YES_NO;
     /// Percentiles shown by `INFO latencystats`.
     tracking_info_percentiles: Vec<f64> = vec![50.0, 99.0, 99.9] => "latency-tracking-info-percentiles", percentiles();
-    /// Milliseconds from which on an event is remembered by `LATENCY`; 0 none is.
+    /// Threshold of the latency monitor (`LATENCY`), in milliseconds; 0 disables it.
     monitor_threshold: u64 = 0 => "latency-monitor-threshold", int(0, LONG_MAX);
 }

@@ -6,14 +6,14 @@ section! {
     /// Freeing in the background.
     Lazyfree in lazyfree;
 
-    /// What eviction drops.
+    /// Free evicted values in the background.
     lazy_eviction: bool = true => "lazyfree-lazy-eviction", YES_NO;
-    /// What expires.
+    /// Free expired values in the background.
     lazy_expire: bool = true => "lazyfree-lazy-expire", YES_NO;
-    /// What a command overwrites.
+    /// Free overwritten values in the background.
     lazy_server_del: bool = true => "lazyfree-lazy-server-del", YES_NO;
-    /// What DEL drops, as if it were UNLINK.
+    /// Make `DEL` free values in the background, like `UNLINK`.
     lazy_user_del: bool = true => "lazyfree-lazy-user-del", YES_NO;
-    /// What FLUSHALL and FLUSHDB drop when they do not say.
+    /// Make `FLUSHALL` and `FLUSHDB` asynchronous by default.
     lazy_user_flush: bool = true => "lazyfree-lazy-user-flush", YES_NO;
 }

@@ -45,46 +45,46 @@ section! {
     /// Memory.
     Memory in memory;
 
-    /// Bytes that the data may take; 0 is no limit.
+    /// Memory limit at which `maxmemory-policy` applies; 0 means no limit.
     maxmemory: u64 = 0 => "maxmemory", memory(0, u64::MAX);
-    /// What gives way when memory is short.
+    /// Eviction policy at the `maxmemory` limit.
     maxmemory_policy: MaxmemoryPolicy = MaxmemoryPolicy::Noeviction => "maxmemory-policy", choice();
-    /// Keys looked at to find one to evict.
+    /// Keys sampled per eviction.
     maxmemory_samples: u32 = 5 => "maxmemory-samples", int(1, 64);
-    /// How much time eviction may take, 0 little, 100 all that is needed.
+    /// Time that eviction may take at once, from 0 (lowest latency) to 100 (unlimited).
     maxmemory_eviction_tenacity: u32 = 10 => "maxmemory-eviction-tenacity", int(0, 100);
-    /// How many accesses saturate a key's counter.
+    /// Logarithmic factor of the LFU counter; higher values need more accesses to saturate it.
     lfu_log_factor: u32 = 10 => "lfu-log-factor", int(0, INT_MAX);
-    /// Minutes after which a key's counter is decremented.
+    /// Idle minutes after which a key's LFU counter is decremented.
     lfu_decay_time: u32 = 1 => "lfu-decay-time", int(0, INT_MAX);
-    /// How hard the active cycle looks for expired keys, 1 to 10.
+    /// Effort of active expiration, from 1 to 10.
     active_expire_effort: u32 = 1 => "active-expire-effort", int(1, 10);
-    /// Show in INFO how much memory the keys of each type take.
+    /// Report key memory histograms in `INFO`.
     key_memory_histograms: bool = false => "key-memory-histograms", YES_NO,
-        accepted "Sizes of keys are not summed up; `redis-cli --memkeys` finds the large ones.";
-    /// Go on resizing tables while idle.
+        accepted "Key sizes are not aggregated; use `redis-cli --memkeys`.";
+    /// Rehash tables while idle.
     activerehashing: bool = true => "activerehashing", YES_NO,
-        accepted "A table grows by small steps, each whole, so nothing is left to be moved while the server is idle.";
-    /// Return memory from a thread of the allocator.
+        accepted "Hash tables grow in small complete steps, so no rehashing is ever pending.";
+    /// Release memory from a jemalloc background thread.
     jemalloc_bg_thread: bool = true => "jemalloc-bg-thread", YES_NO,
-        accepted "Memory is returned by the server's own background thread.";
-    /// Move values to fill gaps in memory.
+        accepted "The server's own background thread releases memory.";
+    /// Enable active defragmentation.
     activedefrag: bool = false => "activedefrag", YES_NO, accepted NO_DEFRAG;
-    /// Percent of a core, at least.
+    /// Minimum CPU percentage for defragmentation.
     active_defrag_cycle_min: u32 = 1 => "active-defrag-cycle-min", int(1, 99), accepted NO_DEFRAG;
-    /// Percent of a core, at most.
+    /// Maximum CPU percentage for defragmentation.
     active_defrag_cycle_max: u32 = 25 => "active-defrag-cycle-max", int(1, 99), accepted NO_DEFRAG;
-    /// Microseconds of one cycle.
+    /// Length of a defragmentation cycle, in microseconds.
     active_defrag_cycle_us: u32 = 500 => "active-defrag-cycle-us", int(0, 100_000), accepted NO_DEFRAG;
-    /// Percent of waste from which on it works.
+    /// Fragmentation percentage at which defragmentation starts.
     active_defrag_threshold_lower: u32 = 10 => "active-defrag-threshold-lower", int(0, 1000), accepted NO_DEFRAG;
-    /// Percent of waste from which on it works as hard as it may.
+    /// Fragmentation percentage at which defragmentation uses maximum effort.
     active_defrag_threshold_upper: u32 = 100 => "active-defrag-threshold-upper", int(0, 1000), accepted NO_DEFRAG;
-    /// Bytes of waste below which it rests.
+    /// Minimum fragmented bytes for defragmentation to start.
     active_defrag_ignore_bytes: u64 = 100 * MB => "active-defrag-ignore-bytes", memory(1, super::SIZE_MAX),
         accepted NO_DEFRAG;
-    /// Elements from which on a collection is moved on its own.
+    /// Collection size above which a key is defragmented separately.
     active_defrag_max_scan_fields: u64 = 1000 => "active-defrag-max-scan-fields", int(1, LONG_MAX), accepted NO_DEFRAG;
 }
 
-const NO_DEFRAG: &str = "Values are not moved; the allocator's fine size classes keep gaps small.";
+const NO_DEFRAG: &str = "Active defragmentation is not supported.";

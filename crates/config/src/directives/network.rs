@@ -7,14 +7,14 @@ section! {
     /// Sockets.
     Network in network;
 
-    /// Addresses to listen on. A `-` before one tolerates that this host does not have it; `*` stands for all of
-    /// IPv4, `::*` for all of IPv6; none at all closes the TCP port.
+    /// Addresses to listen on. `*` means all IPv4 and `::*` all IPv6 addresses; a `-` prefix makes an address optional; an
+    /// empty list disables TCP.
     bind: Vec<Vec<u8>> = vec![b"*".to_vec(), b"-::*".to_vec()] => "bind", addresses(), takes Listeners;
-    /// TCP port; 0 listens on none.
+    /// TCP port; 0 disables it.
     port: u16 = 6379 => "port", int(0, 65535), takes Listeners;
-    /// Refuse other hosts while the default user has no password.
+    /// Reject remote clients while the default user has no password.
     protected_mode: bool = true => "protected-mode", YES_NO;
-    /// Connections that the kernel queues before they are accepted.
+    /// Length of the TCP listen backlog.
     tcp_backlog: u32 = 511 => "tcp-backlog", int(0, INT_MAX), [immutable];
     /// Path of a Unix socket.
     unixsocket: Option<Vec<u8>> = None => "unixsocket", optional_text(anything), [immutable];
@@ -22,39 +22,39 @@ section! {
     unixsocketgroup: Option<Vec<u8>> = None => "unixsocketgroup", optional_text(anything), [immutable];
     /// Permissions of the Unix socket; 0 leaves them to the umask.
     unixsocketperm: u32 = 0 => "unixsocketperm", octal(0o777), [immutable];
-    /// Seconds after which an idle client is disconnected; 0 never.
+    /// Seconds after which an idle client is disconnected; 0 disables the timeout.
     timeout: u32 = 0 => "timeout", int(0, INT_MAX);
-    /// Seconds between keep-alive probes; 0 sends none.
+    /// TCP keepalive interval in seconds; 0 disables it.
     tcp_keepalive: u32 = 300 => "tcp-keepalive", int(0, INT_MAX), takes Keepalive;
-    /// Address from which connections to other servers go out.
+    /// Source address of outgoing connections to other servers.
     bind_source_addr: Option<Vec<u8>> = None => "bind-source-addr", optional_text(anything);
-    /// Mark of listening sockets for routing rules.
+    /// Mark (`SO_MARK`) set on listening sockets, for routing rules.
     socket_mark_id: u32 = 0 => "socket-mark-id", int(0, UINT_MAX), [immutable];
-    /// Port of a page for who watches: metrics, health, readiness; 0 listens on none.
+    /// HTTP port for Prometheus metrics and for health and readiness probes; 0 disables it.
     metrics_port: u16 = 0 => "metrics-port", int(0, 65535), [immutable, restatable];
-    /// Addresses of that page.
+    /// Addresses on which `metrics-port` listens.
     metrics_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "metrics-bind", addresses(), [immutable, restatable];
-    /// Port of a console for browsers, where users of this server log in; 0 listens on none.
+    /// HTTP port of the web console, where the server's ACL users log in; 0 disables it.
     console_port: u16 = 0 => "console-port", int(0, 65535), [immutable, restatable];
-    /// Addresses of the console. What goes over them is not encrypted.
+    /// Addresses on which `console-port` listens. The traffic is not encrypted.
     console_bind: Vec<Vec<u8>> = vec![b"127.0.0.1".to_vec()] => "console-bind", addresses(), [immutable, restatable];
-    /// Collector of OpenTelemetry that is told of slow commands, as http://host:4318; without one nobody is.
+    /// OpenTelemetry collector that receives slow commands as traces, such as `http://host:4318`.
     otlp_endpoint: Option<Vec<u8>> = None => "otlp-endpoint", optional_text(anything), [immutable, restatable];
     /// Multipath TCP on listening sockets.
     mptcp: bool = false => "mptcp", YES_NO, [immutable], accepted NO_MPTCP;
-    /// Multipath TCP towards the primary.
+    /// Multipath TCP on the replication link.
     repl_mptcp: bool = false => "repl-mptcp", YES_NO, [immutable], accepted NO_MPTCP;
-    /// Connections accepted in one turn of the loop.
+    /// Connections accepted per event loop iteration.
     max_new_connections_per_cycle: u32 = 10 => "max-new-connections-per-cycle", int(1, 1000),
-        accepted "Accepting is not rationed: a turn of one thread's loop does not hold up the others.";
-    /// Port for RDMA; 0 listens on none.
+        accepted "Accepting connections does not delay other threads, so it is not limited.";
+    /// RDMA port; 0 disables it.
     rdma_port: u16 = 0 => "rdma-port", int(0, 65535), accepted NO_RDMA;
     /// Addresses for RDMA.
     rdma_bind: Vec<Vec<u8>> = Vec::new() => "rdma-bind", addresses(), accepted NO_RDMA;
-    /// Bytes of an RDMA receive buffer.
+    /// Size of the RDMA receive buffer.
     rdma_rx_size: u32 = MB as u32 => "rdma-rx-size", int(64 << 10, 16 << 20), [immutable], accepted NO_RDMA;
     /// Completion vector of RDMA; -1 chooses one.
     rdma_completion_vector: i32 = -1 => "rdma-completion-vector", int(-1, 1024), [immutable], accepted NO_RDMA;
 }
 
-const NO_MPTCP: &str = "Connections are plain TCP.";
+const NO_MPTCP: &str = "Multipath TCP is not supported.";

@@ -31,64 +31,65 @@ section! {
 
     /// Run in the background.
     daemonize: bool = false => "daemonize", YES_NO, [immutable];
-    /// Who supervises the process.
+    /// Service manager to notify when the server is ready.
     supervised: Supervised = Supervised::No => "supervised", choice(), [immutable];
-    /// Set the process's title.
+    /// Set the process title.
     set_proc_title: bool = true => "set-proc-title", YES_NO, [immutable], takes Title;
-    /// What the title says. See [`title`].
+    /// Template of the process title. Variables: `{title}`, `{listen-addr}`, `{server-mode}`, `{port}`, `{tls-port}`,
+    /// `{unixsocket}`, `{config-file}`.
     proc_title_template: Vec<u8> = b"{title} {listen-addr} {server-mode}".to_vec() => "proc-title-template",
         text(title_template), takes Title;
-    /// What SIGINT does.
+    /// `SHUTDOWN` options to apply on SIGINT.
     shutdown_on_sigint: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigint", shutdown_flags();
-    /// What SIGTERM does.
+    /// `SHUTDOWN` options to apply on SIGTERM.
     shutdown_on_sigterm: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigterm", shutdown_flags();
-    /// Seconds to wait for replicas at shutdown.
+    /// Seconds to wait at shutdown for replicas to catch up.
     shutdown_timeout: u32 = 10 => "shutdown-timeout", int(0, INT_MAX);
-    /// Report on a crash before it ends the process.
+    /// Write a crash report to the log.
     crash_log_enabled: bool = true => "crash-log-enabled", YES_NO, takes CrashReports;
-    /// Test the memory as a part of that report.
+    /// Test memory as part of a crash report.
     crash_memcheck_enabled: bool = true => "crash-memcheck-enabled", YES_NO,
         accepted "A crash report does not test memory.";
-    /// End by exit instead of by abort after a failed assertion.
+    /// Exit instead of aborting after a failed assertion.
     use_exit_on_panic: bool = false => "use-exit-on-panic", YES_NO, [hidden],
         accepted "A failed assertion always aborts.";
-    /// Check costly assertions.
+    /// Enable expensive assertions.
     enable_debug_assert: bool = false => "enable-debug-assert", YES_NO, [immutable, hidden],
-        accepted "Costly assertions belong to debug builds.";
+        accepted "Expensive assertions exist in debug builds only.";
     /// Milliseconds without progress after which the state of every thread and lock queue is logged; 0 is off.
     watchdog_period: u32 = 0 => "watchdog-period", int(0, INT_MAX), [hidden], takes Watchdog;
-    /// Text that a crash report repeats.
+    /// Text to include in a crash report.
     debug_context: Vec<u8> = Vec::new() => "debug-context", text(anything), [hidden],
-        accepted "A crash report repeats no context.";
+        accepted "Crash reports do not include it.";
     /// File for requests and replies.
     req_res_logfile: Option<Vec<u8>> = None => "req-res-logfile", optional_text(anything), [immutable, hidden],
         accepted "Requests and replies are not recorded.";
-    /// Forbid transparent huge pages.
+    /// Disable transparent huge pages.
     disable_thp: bool = true => "disable-thp", YES_NO, [immutable],
-        accepted "Huge pages hurt only a forked child's copies, and there is none.";
-    /// Warnings that shall not prevent the start.
+        accepted "The server does not fork, so huge pages add no copy-on-write cost.";
+    /// Startup warnings to ignore.
     ignore_warnings: Vec<u8> = Vec::new() => "ignore-warnings", text(anything),
-        accepted "No warning prevents the start.";
-    /// Whether to set the process's score for the out-of-memory killer.
+        accepted "No warning prevents startup.";
+    /// Whether to adjust the process's OOM killer score.
     oom_score_adj: OomScoreAdj = OomScoreAdj::No => "oom-score-adj", choice(), accepted NO_OOM;
-    /// The scores of a primary, a replica and a background child.
+    /// OOM killer scores of a primary, a replica and a background child.
     oom_score_adj_values: [i32; 3] = [0, 200, 800] => "oom-score-adj-values", oom_scores(), accepted NO_OOM;
-    /// Cores of the threads that serve clients.
+    /// CPU affinity of the threads that serve clients.
     server_cpulist: Option<Vec<u8>> = None => "server-cpulist" | "server_cpulist", optional_text(anything), [immutable],
         accepted NO_PINNING;
-    /// Cores of background threads.
+    /// CPU affinity of background threads.
     bio_cpulist: Option<Vec<u8>> = None => "bio-cpulist" | "bio_cpulist", optional_text(anything), [immutable],
         accepted NO_PINNING;
-    /// Cores of the process that saves.
+    /// CPU affinity of the snapshot process.
     bgsave_cpulist: Option<Vec<u8>> = None => "bgsave-cpulist" | "bgsave_cpulist", optional_text(anything), [immutable],
         accepted NO_FORK;
-    /// Seed of the hash of keys, so that two servers iterate alike; by default it is drawn anew at every start, against keys chosen
-    /// to collide.
+    /// Fixed seed for key hashing, so that servers share a `SCAN` order. By default it is random at each start, which resists
+    /// hash flooding.
     hash_seed: Option<Vec<u8>> = None => "hash-seed", optional_text(seed), [immutable];
 }
 
-const NO_OOM: &str = "The process's score is left to who starts it.";
-const NO_PINNING: &str = "Threads are not pinned; the cores of the process can be set from outside.";
+const NO_OOM: &str = "Set the OOM score in the service manager instead.";
+const NO_PINNING: &str = "Threads are not pinned; set the process's CPU affinity externally.";
 
 fn seed(seed: &[u8]) -> Result<(), Reason> {
     if seed.len() > 256 { Err(reason::HASH_SEED_LONG) } else { Ok(()) }

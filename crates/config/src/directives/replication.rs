@@ -35,66 +35,67 @@ section! {
     /// Replication.
     Replication in replication;
 
-    /// The primary to follow.
+    /// Host and port of the primary to replicate. At run time use the `REPLICAOF` command.
     replicaof: Option<Endpoint> = None => "replicaof" | "slaveof", primary(), [immutable];
-    /// User as whom to log in at the primary.
+    /// ACL user with which a replica authenticates to its primary.
     primaryuser: Option<Vec<u8>> = None => "primaryuser" | "masteruser", optional_text(anything), [sensitive];
-    /// Password for the primary.
+    /// Password with which a replica authenticates to its primary.
     primaryauth: Option<Vec<u8>> = None => "primaryauth" | "masterauth", optional_text(anything), [sensitive];
-    /// Answer reads while the link is down.
+    /// Serve possibly stale reads while the link to the primary is down.
     replica_serve_stale_data: bool = true => "replica-serve-stale-data" | "slave-serve-stale-data", YES_NO;
-    /// Refuse writes of clients.
+    /// Reject client writes on a replica.
     replica_read_only: bool = true => "replica-read-only" | "slave-read-only", YES_NO;
-    /// Send full copies without a file on the primary.
+    /// Stream the snapshot of a full sync to replicas without writing it to disk.
     repl_diskless_sync: bool = true => "repl-diskless-sync", YES_NO;
-    /// Seconds to wait for more replicas before such a copy starts.
+    /// Seconds to wait for more replicas before a diskless sync starts.
     repl_diskless_sync_delay: u32 = 5 => "repl-diskless-sync-delay", int(0, INT_MAX);
-    /// Replicas that end this waiting; 0 waits for the time.
+    /// Start a diskless sync as soon as this many replicas are waiting; 0 always waits for the delay.
     repl_diskless_sync_max_replicas: u32 = 0 => "repl-diskless-sync-max-replicas", int(0, INT_MAX);
-    /// How a replica loads a full copy.
+    /// Whether a replica loads a full sync directly from the socket, and what happens to its old data.
     repl_diskless_load: DisklessLoad = DisklessLoad::Disabled => "repl-diskless-load", choice(), [denied_while_loading];
-    /// Send the copy and the stream over two connections.
+    /// Use separate connections for the snapshot and the replication stream.
     dual_channel_replication_enabled: bool = false => "dual-channel-replication-enabled", YES_NO,
-        accepted "A copy and its stream share one connection; meanwhile the stream waits in the primary's journal.";
+        accepted "Dual-channel sync is not supported; the primary buffers the stream during a full sync.";
     /// Seconds between pings to replicas.
     repl_ping_replica_period: u32 = 10 => "repl-ping-replica-period" | "repl-ping-slave-period", int(1, INT_MAX);
-    /// Seconds of silence after which a link is given up.
+    /// Seconds without traffic after which a replication link is closed.
     repl_timeout: u32 = 60 => "repl-timeout", int(1, INT_MAX);
-    /// Let the kernel gather small packets to replicas.
+    /// Disable `TCP_NODELAY` on replica connections: fewer packets, more lag.
     repl_disable_tcp_nodelay: bool = false => "repl-disable-tcp-nodelay", YES_NO;
-    /// Bytes of the stream kept in memory for replicas that come back.
+    /// Size of the replication backlog, used for partial resynchronization.
     repl_backlog_size: u64 = 10 * MB => "repl-backlog-size", memory(1, SIZE_MAX), takes Backlog;
-    /// Seconds without replicas after which it is dropped; 0 never.
+    /// Seconds without replicas after which the backlog is freed; 0 never frees it.
     repl_backlog_ttl: u64 = 3600 => "repl-backlog-ttl", int(0, LONG_MAX);
-    /// Bytes of memory for what the slowest replica has yet to take of a copy that is sent while it is made; 1 MB at least.
+    /// Maximum snapshot data buffered for the slowest replica during a diskless sync; at least 1 MB is used.
     repl_spool_limit: u64 = 16 * MB => "repl-spool-limit", memory(0, SIZE_MAX);
-    /// Bytes that a replica may buffer of the stream during a copy.
+    /// Maximum replication stream that a replica buffers during a full sync.
     replica_full_sync_buffer_limit: u64 = 0 => "replica-full-sync-buffer-limit", memory(0, SIZE_MAX),
-        accepted "A replica buffers nothing during a copy: the stream waits at the primary.";
-    /// Rank in failover by Sentinel: the lowest first; 0 never.
+        accepted "The primary, not the replica, buffers the stream during a full sync.";
+    /// Priority for promotion by Sentinel: the lowest value wins; 0 is never promoted.
     replica_priority: u32 = 100 => "replica-priority" | "slave-priority", int(0, INT_MAX);
-    /// Let Sentinel tell clients of this replica.
+    /// Let Sentinel report this replica to clients.
     replica_announced: bool = true => "replica-announced", YES_NO;
-    /// Address to give as our own.
+    /// IP address that this replica announces to its primary.
     replica_announce_ip: Option<Vec<u8>> = None => "replica-announce-ip" | "slave-announce-ip", optional_text(anything);
-    /// Port to give as our own; 0 gives the real one.
+    /// Port that this replica announces to its primary; 0 announces the real one.
     replica_announce_port: u16 = 0 => "replica-announce-port" | "slave-announce-port", int(0, 65535);
-    /// Leave eviction to the primary.
+    /// Do not evict on a replica; apply the primary's evictions only.
     replica_ignore_maxmemory: bool = true => "replica-ignore-maxmemory" | "slave-ignore-maxmemory", YES_NO;
-    /// Drop the old data in the background before a full copy.
+    /// Free the old data in the background at a full sync.
     replica_lazy_flush: bool = true => "replica-lazy-flush" | "slave-lazy-flush", YES_NO;
-    /// Go on although the primary's writes cannot be persisted here.
+    /// Keep applying the primary's writes when they cannot be persisted.
     replica_ignore_disk_write_errors: bool = false => "replica-ignore-disk-write-errors", YES_NO;
-    /// Replicas without which writes are refused.
+    /// Reject writes unless this many replicas are within `min-replicas-max-lag`; 0 disables the check.
     min_replicas_to_write: u32 = 0 => "min-replicas-to-write" | "min-slaves-to-write", int(0, INT_MAX);
-    /// Seconds of lag up to which a replica counts for that.
+    /// Maximum lag, in seconds, of a replica that counts for `min-replicas-to-write`.
     min_replicas_max_lag: u32 = 10 => "min-replicas-max-lag" | "min-slaves-max-lag", int(0, INT_MAX);
-    /// What to do about a replicated command that fails.
+    /// What a replica does when a replicated command is unknown or fails: drop the link and request a full sync (`stop`),
+    /// skip the command, or exit.
     propagation_error_behavior: PropagationErrorBehavior = PropagationErrorBehavior::Stop =>
         "propagation-error-behavior", choice();
-    /// Milliseconds after the start for which a primary refuses writes, until REPLICAOF tells it its role; 0 is off. For
-    /// servers that a Sentinel watches: one that comes back may have been replaced meanwhile.
+    /// Milliseconds after startup during which a primary rejects writes, unless `REPLICAOF` sets its role first; 0 disables
+    /// it. Protects a primary that Sentinel may have replaced while it was down.
     sentinel_guard_ms: u64 = 0 => "sentinel-guard-ms", int(0, LONG_MAX), takes Guard;
-    /// Take data in from another server: let only the importing client see expired keys.
+    /// Suspend expiration and eviction while a tool imports data (see `CLIENT IMPORT-SOURCE`).
     import_mode: bool = false => "import-mode", YES_NO;
 }

@@ -51,18 +51,18 @@ section! {
     /// Password of the default user.
     requirepass: Option<Vec<u8>> = None => "requirepass", optional_text(anything), [sensitive],
         takes Password;
-    /// File of users; while it is given there are no `user` lines.
+    /// File that defines ACL users. It cannot be combined with `user` directives.
     aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable];
-    /// Entries of `ACL LOG`.
+    /// Maximum entries in `ACL LOG`.
     acllog_max_len: u64 = 128 => "acllog-max-len", int(0, LONG_MAX);
-    /// Channels that a new user may use.
+    /// Default Pub/Sub channel permissions of new users.
     acl_pubsub_default: PubsubDefault = PubsubDefault::ResetChannels => "acl-pubsub-default", choice();
-    /// Who may set `dir` and `dbfilename` at run time.
+    /// Which clients may set protected directives, such as `dir` and `dbfilename`, at run time.
     enable_protected_configs: ProtectedAction = ProtectedAction::No => "enable-protected-configs",
         choice(), [immutable];
-    /// Who may use `DEBUG`. The peers' default is `no`; ours lets this host do what published tutorials do.
+    /// Which clients may use `DEBUG`. `restricted` allows local clients `SLEEP`, `SEGFAULT` and the read-only subcommands.
     enable_debug_command: DebugCommand = DebugCommand::Restricted => "enable-debug-command", choice(), [immutable];
-    /// Who may use `MODULE`.
+    /// Which clients may use `MODULE`.
     enable_module_command: ProtectedAction = ProtectedAction::No => "enable-module-command", choice(), [immutable],
-        accepted "There are no loadable modules.";
+        accepted "Modules are not supported.";
 }

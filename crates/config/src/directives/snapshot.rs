@@ -47,39 +47,38 @@ section! {
     /// RDB files.
     Snapshot in snapshot;
 
-    /// When to save: after so many seconds with at least so many changes.
+    /// Save points, as pairs of seconds and changes: write a snapshot when both are reached. `""` disables them.
     save: Vec<SavePoint> = default_save_points() => "save", save_points();
-    /// Refuse writes while the last save has failed.
+    /// Reject writes while the last snapshot has failed.
     stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO;
-    /// Compress strings with LZF.
+    /// Compress strings in RDB files with LZF.
     rdbcompression: bool = true => "rdbcompression", YES_NO;
-    /// Write and check a checksum.
+    /// Write and verify the checksum of RDB files.
     rdbchecksum: bool = true => "rdbchecksum", YES_NO, [immutable];
-    /// What to do with a file of a version that we do not know.
+    /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of an unknown version.
     rdb_version_check: RdbVersionCheck = RdbVersionCheck::Strict => "rdb-version-check", choice();
-    /// What to do with data of modules and other types that this server does not hold.
+    /// Whether to reject an RDB file that contains module data, or load it without those keys.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();
-    /// Who is to read files and DUMP's payloads where the products differ: `valkey` or `redis`. `redis-8.8` also says that
-    /// replicas know the streams of that version; `redis-7.0` that files have the streams of that one.
+    /// Which server must be able to read RDB files and `DUMP` payloads where the formats differ. `redis-7.0` also writes
+    /// streams in that version's format; `redis-8.8` also uses its stream commands in replication.
     rdb_compatible_with: RdbCompatibleWith = RdbCompatibleWith::Valkey => "rdb-compatible-with", choice();
-    /// Name of the file, in `dir`.
+    /// Name of the RDB file, inside `dir`.
     dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected];
-    /// Delete files that were made only for a sync.
+    /// Delete RDB files that were written only for a full sync.
     rdb_del_sync_files: bool = false => "rdb-del-sync-files", YES_NO;
-    /// Flush to disk every few megabytes while saving.
+    /// Fsync every few megabytes while writing a snapshot.
     rdb_save_incremental_fsync: bool = true => "rdb-save-incremental-fsync", YES_NO;
-    /// Memory for what a running snapshot has encoded and not yet handed on; what exceeds it goes to an unlinked file
-    /// in `dir`.
+    /// Reserved for a limit on the memory of a running snapshot.
     snapshot_memory_limit: u64 = 64 * MB => "snapshot-memory-limit", memory(MB, super::SIZE_MAX),
-        accepted "What changes during a snapshot waits in memory until it has been written.";
-    /// Check payloads of RDB files and RESTORE in full.
+        accepted "Old values of keys changed during a snapshot stay in memory until written, without a limit.";
+    /// Validate RDB files and `RESTORE` payloads in depth.
     sanitize_dump_payload: SanitizeDumpPayload = SanitizeDumpPayload::No => "sanitize-dump-payload", choice(),
-        accepted "Payloads are always checked in full.";
+        accepted "Payloads are always fully validated.";
     /// Microseconds to wait after each key saved; negative, keys to save before waiting for one. For tests.
     rdb_key_save_delay: i32 = 0 => "rdb-key-save-delay", int(i32::MIN as i128, INT_MAX), [hidden];
     /// Microseconds to wait after each key loaded; negative, keys to load before waiting for one. For tests.
     key_load_delay: i32 = 0 => "key-load-delay", int(i32::MIN as i128, INT_MAX), [hidden];
-    /// Bytes to load between two looks at clients.
+    /// Bytes to load before serving clients again.
     loading_process_events_interval_bytes: u32 = 2 * MB as u32 => "loading-process-events-interval-bytes",
         int(1024, INT_MAX), [hidden];
 }

@@ -14,37 +14,38 @@ section! {
     /// Threads.
     Threads in threads;
 
-    /// Threads that serve clients; 0 takes as many as there are cores for us.
+    /// Threads that execute commands; 0 means one per available CPU. A change takes effect at the next start.
     threads: u32 = 0 => "threads", int(0, 1024);
-    /// The same in the peers' words; counts only while `threads` is 0. Shown as 1 when absent, as the peers do.
+    /// Same as `threads`, and used only while `threads` is 0. Shown as 1 when not set. A change takes effect at the next
+    /// start.
     io_threads: Option<u32> = None => "io-threads", optional_int(1, 256, 1);
-    /// Read in those threads as well.
+    /// Use I/O threads for reads.
     io_threads_do_reads: bool = false => "io-threads-do-reads", YES_NO, accepted ALL_THREADS;
-    /// Keep all threads awake.
+    /// Keep all I/O threads active.
     io_threads_always_active: bool = false => "io-threads-always-active", YES_NO, [hidden], accepted ALL_THREADS;
-    /// Threads from which on replies are sent without copying.
+    /// Minimum I/O threads for zero-copy replies.
     min_io_threads_avoid_copy_reply: u32 = 7 => "min-io-threads-avoid-copy-reply", int(0, INT_MAX), [hidden],
         accepted NO_COPY;
-    /// Size in bytes from which on a reply is sent without copying.
+    /// Minimum string size for zero-copy replies.
     min_string_size_avoid_copy_reply: u32 = 16384 => "min-string-size-avoid-copy-reply", int(0, INT_MAX), [hidden],
         accepted NO_COPY;
-    /// The same with several threads.
+    /// Minimum string size for zero-copy replies with I/O threads.
     min_string_size_avoid_copy_reply_threaded: u32 = 65536 => "min-string-size-avoid-copy-reply-threaded",
         int(0, INT_MAX), [hidden], accepted NO_COPY;
-    /// Requests of a pipeline that are understood, and whose keys are fetched into the cache, before the first of them runs.
+    /// Pipelined commands that are parsed, and whose keys are prefetched, before the first one runs.
     prefetch_batch_max_size: u32 = 16 => "prefetch-batch-max-size", int(0, 128);
-    /// The same in Redis' words.
+    /// Pipelined commands to parse ahead.
     lookahead: u32 = 16 => "lookahead", int(1, INT_MAX),
-        accepted "`prefetch-batch-max-size` says how far a pipeline is read ahead.";
-    /// Microseconds for which a thread lets the requests of many clients gather, to save processor time; 0: never.
+        accepted "Use `prefetch-batch-max-size`.";
+    /// Microseconds a busy thread waits to batch requests from many clients, which saves CPU; 0 disables it.
     gather_usec: u32 = 30 => "io-gather-usec", int(0, 100);
-    /// Start no threads for vector sets.
+    /// Run vector set commands without extra threads.
     vset_force_single_threaded_execution: bool = false => "vset-force-single-threaded-execution", YES_NO,
-        accepted "Commands of vector sets always run on the thread of their client.";
+        accepted "Vector set commands always run on the client's thread.";
 }
 
 const ALL_THREADS: &str = "Every thread reads, executes and writes for its own clients.";
-const NO_COPY: &str = "Whether a reply is copied or referenced follows from its size alone.";
+const NO_COPY: &str = "Zero-copy replies depend on a fixed size threshold.";
 
 impl Threads {
     /// How many threads to start, `cores` being those that the operating system lets us use. At least 1.

@@ -26,55 +26,55 @@ section! {
     /// TLS.
     Tls in tls;
 
-    /// TLS port; 0 listens on none.
+    /// TLS port; 0 disables it.
     port: u16 = 0 => "tls-port", int(0, 65535), takes Listeners;
-    /// Sessions kept for resumption.
+    /// Maximum TLS sessions cached for resumption.
     session_cache_size: u32 = 20480 => "tls-session-cache-size", int(0, INT_MAX), takes Tls;
-    /// Seconds for which a session can be resumed.
+    /// Seconds for which a TLS session can be resumed.
     session_cache_timeout: u32 = 300 => "tls-session-cache-timeout", int(0, INT_MAX), takes Tls;
-    /// Seconds between looks for new certificate files; 0 never looks.
+    /// Seconds between checks for changed certificate files; 0 disables reloading.
     auto_reload_interval: u32 = 0 => "tls-auto-reload-interval", int(0, INT_MAX), takes Tls;
-    /// TLS on the cluster bus.
+    /// Use TLS on the cluster bus and for `MIGRATE`.
     cluster: bool = false => "tls-cluster", YES_NO, takes Tls;
-    /// TLS towards the primary.
+    /// Use TLS on replication links and Sentinel connections.
     replication: bool = false => "tls-replication", YES_NO, takes Tls;
-    /// Whether clients must show a certificate.
+    /// Whether clients must present a certificate.
     auth_clients: AuthClients = AuthClients::Yes => "tls-auth-clients", choice(), takes Tls;
-    /// Log a client in as the user that its certificate names.
+    /// Certificate field that authenticates a client as the ACL user of that name.
     auth_clients_user: AuthClientsUser = AuthClientsUser::Off => "tls-auth-clients-user", choice(), takes Tls;
-    /// Let the server's order of ciphers decide.
+    /// Prefer the server's cipher order.
     prefer_server_ciphers: bool = false => "tls-prefer-server-ciphers", YES_NO, takes Tls;
-    /// Resume sessions.
+    /// Allow TLS session resumption.
     session_caching: bool = true => "tls-session-caching", YES_NO, takes Tls;
-    /// Certificate shown to clients.
+    /// Server certificate.
     cert_file: Option<Vec<u8>> = None => "tls-cert-file", optional_text(anything), [volatile], takes Tls;
-    /// Its key.
+    /// Private key for `tls-cert-file`.
     key_file: Option<Vec<u8>> = None => "tls-key-file", optional_text(anything), [volatile], takes Tls;
-    /// Pass phrase of the key.
+    /// Passphrase of `tls-key-file`.
     key_file_pass: Option<Vec<u8>> = None => "tls-key-file-pass", optional_text(anything), [sensitive], takes Tls;
-    /// Certificate shown to other servers.
+    /// Certificate for outgoing connections to other servers.
     client_cert_file: Option<Vec<u8>> = None => "tls-client-cert-file", optional_text(anything), [volatile],
         takes Tls;
-    /// Its key.
+    /// Private key for `tls-client-cert-file`.
     client_key_file: Option<Vec<u8>> = None => "tls-client-key-file", optional_text(anything), [volatile],
         takes Tls;
-    /// Pass phrase of that key.
+    /// Passphrase of `tls-client-key-file`.
     client_key_file_pass: Option<Vec<u8>> = None => "tls-client-key-file-pass", optional_text(anything), [sensitive],
         takes Tls;
     /// Diffie-Hellman parameters.
     dh_params_file: Option<Vec<u8>> = None => "tls-dh-params-file", optional_text(anything), [volatile],
-        accepted "Ciphers that need it are not there: all keys are exchanged over elliptic curves.";
-    /// Authorities whose certificates are trusted, in one file.
+        accepted "Only elliptic-curve key exchange is supported.";
+    /// File of trusted CA certificates.
     ca_cert_file: Option<Vec<u8>> = None => "tls-ca-cert-file", optional_text(anything), [volatile], takes Tls;
-    /// The same, as a directory.
+    /// Directory of trusted CA certificates.
     ca_cert_dir: Option<Vec<u8>> = None => "tls-ca-cert-dir", optional_text(anything), [volatile], takes Tls;
-    /// Versions of the protocol to speak.
+    /// TLS versions to enable.
     protocols: Option<Vec<u8>> = None => "tls-protocols", optional_text(anything), takes Tls;
-    /// Ciphers up to TLS 1.2.
+    /// Ciphers for TLS 1.2.
     ciphers: Option<Vec<u8>> = None => "tls-ciphers", optional_text(anything), takes Tls;
-    /// Cipher suites of TLS 1.3.
+    /// Cipher suites for TLS 1.3.
     ciphersuites: Option<Vec<u8>> = None => "tls-ciphersuites", optional_text(anything), takes Tls;
-    /// TLS connections accepted in one turn of the loop.
+    /// TLS connections accepted per event loop iteration.
     max_new_connections_per_cycle: u32 = 1 => "max-new-tls-connections-per-cycle", int(1, 1000),
-        accepted "Handshakes have threads of their own.";
+        accepted "TLS handshakes run on separate threads.";
 }
