@@ -1,4 +1,4 @@
-//! Users: who may come in, and what they may do.
+//! ACL users: authentication and permission checks.
 //!
 //! ```text
 //!   rules (SETUSER, `user` lines, the ACL file) ──► Users ──► User ──► Selector: bits of commands, patterns of keys and
@@ -8,17 +8,16 @@
 //!   command + user ──► Users::check ──► allowed, or what is denied and where it stands
 //! ```
 //!
-//! Rules are read once, when a user is changed; what a command costs is a look at bits. A user that may do everything, as
-//! the default user may until somebody says otherwise, is one bit in [`Users`], and its commands are not looked at.
+//! Rules are parsed once, when a user changes, so checking a command is a bitmap lookup. A user with all permissions, such
+//! as the initial default user, is one bit in [`Users`] and skips the check.
 //!
-//! [`Users`] is a value: a change makes another one, which is published together with the rest of what may forbid a command,
-//! so that whoever is denied something by a new value was not allowed it by an old one in between. Nothing here knows a
-//! client, a file or a clock; texts go in and out, byte for byte those of the peers.
+//! [`Users`] is immutable. A change builds a new value, which is published atomically with the rest of the server's control
+//! state. The crate knows no client, file or clock. Its texts match Redis and Valkey byte for byte.
 //!
 //! Invariants
-//! 1. A user's bits are what its rules say: describing a user and applying that text to a new one gives an equal user.
-//! 2. A rule that is refused changes nothing, and neither do those beside it.
-//! 3. The default user cannot be removed; its id is always the same.
+//! 1. Describing a user and applying that text to a new user yields an equal user.
+//! 2. A rejected rule changes nothing, and neither do the other rules of the same call.
+//! 3. The default user cannot be removed, and its ID never changes.
 #![forbid(unsafe_code)]
 
 mod check;

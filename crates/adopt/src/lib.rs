@@ -1,37 +1,34 @@
-//! A running deployment of Redis or Valkey becomes one of ours: `rubellite adopt`.
+//! Live migration from Redis or Valkey (`rubellite adopt`), and rolling upgrades (`rubellite upgrade`).
 //!
 //! ```text
-//!   survey ─► Deployment ─► Recipe of its kind ─┬─► findings: fits, mind, blocks     ─► told, and nothing changed
-//!                                               └─► pairs: old server, one of ours
-//!   --apply: pairs ─► Record (a file) ─► steps: join ─► compare ─► hand over          each noted before and after
+//!   survey ─► Deployment ─► Recipe of its kind ─┬─► findings: OK, warning, blocker   ─► printed, nothing changed
+//!                                               └─► pairs: old server, new server
+//!   --apply: pairs ─► Record (a file) ─► steps: join ─► compare ─► hand over          recorded before and after
 //!                                          ▲                          │
-//!             back: the same, undone, last first ◄────────────────────┴─► finish: the old ones are let go
+//!             back: the same, undone, last first ◄────────────────────┴─► finish: the old servers are detached
 //! ```
 //!
-//! Question of an administrator: how do I try this without betting my data on it? Until the hand-over the old deployment is the
-//! truth, and ours only copies it. After it ours is, and the old one copies ours, so that going back loses nothing.
+//! Until the switchover the old deployment is authoritative and Rubellite replicates it. Afterwards the roles are reversed,
+//! so a rollback loses nothing.
 //!
 //! Invariants
-//! 1. Without `--apply` nothing is changed anywhere, and nothing is written.
-//! 2. No two servers take writes for the same keys at any time: the old one is a replica before anybody can reach ours as
-//!    a primary.
-//! 3. A step is noted before it begins and when it is done. Steps look before they act, so each may be done, or undone, again after it
-//!    was cut off anywhere: a crash, ctrl-C, a server that has died.
-//! 4. Steps are made from the record, never from a new look: what they do shall not depend on how far they have come.
-//! 5. No old server is stopped but by a word of the user.
+//! 1. Without `--apply` nothing is changed or written.
+//! 2. Two servers never accept writes for the same keys: the old primary is demoted before clients can reach the new one.
+//! 3. Each step is recorded before it starts and after it ends. Steps are idempotent, so they can be redone or undone after
+//!    a crash or Ctrl-C.
+//! 4. Steps derive from the record, never from a new survey, so they do not depend on earlier progress.
+//! 5. An old server is stopped only when the user asks for it.
 //!
-//! What is where:
-//!
-//! | module | what it knows |
+//! | module | responsibility |
 //! |---|---|
-//! | `words`, `screen` | the command line; what people see |
-//! | `deployment`, `finding` | what was seen, of which kind it is, what fits and what does not |
-//! | `checks`, `settings` | what may not fit in any kind; the configuration and the users that ours takes over |
-//! | `record`, `step`, `recipe` | the file that remembers; the frame in which steps are done and undone; what a kind has to bring |
-//! | `work`, `ours`, `compare` | what steps use: connections and waiting, servers of ours, the comparison of data |
-//! | `place/` | the kinds "one server", "primary and replicas" and "Sentinels": ours takes over the old address |
-//! | `cluster/` | the kind "cluster": ours joins, and the cluster announces it |
-//! | `upgrade/` | another program: servers that are ours already get a new version, node by node |
+//! | `words`, `screen` | command line and output |
+//! | `deployment`, `finding` | the surveyed deployment, its kind, and preflight findings |
+//! | `checks`, `settings` | checks common to all kinds; configuration and users to carry over |
+//! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
+//! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
+//! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
+//! | `cluster/` | clusters: new nodes join as replicas and are promoted |
+//! | `upgrade/` | rolling upgrade of Rubellite servers |
 //!
 //! To add a kind, write a `recipe::Recipe` and name it in `deployment::Kind::recipe`.
 

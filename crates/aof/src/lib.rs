@@ -1,4 +1,4 @@
-//! Append-only files as bytes: which files there are, and what stands in them.
+//! The append-only file format: the manifest, file names and command streams.
 //!
 //! ```text
 //!   appendonlydir/
@@ -11,16 +11,16 @@
 //!                   if wanted        if needed
 //! ```
 //!
-//! - [`manifest::Manifest`]: the list of files, read with every check and message of the peers, and written.
-//! - [`name::Names`]: what the files are called.
-//! - [`scan::Scanner`]: commands and annotations out of chunks of any size; it knows where the last complete unit ends, which is where
-//!   a file that a crash has cut off is cut back to.
-//! - [`annotation`]: the lines between commands.
+//! - [`manifest::Manifest`]: reads and writes the list of files, with the checks and messages of Redis and Valkey.
+//! - [`name::Names`]: file names.
+//! - [`scan::Scanner`]: parses commands and annotations from chunks of any size, and tracks the end of the last complete
+//!   command or transaction, to which a truncated file is cut back.
+//! - [`annotation`]: comment lines between commands.
 //!
 //! Invariants:
 //! 1. No input panics, and memory is bounded by the bytes received.
-//! 2. A file that we write is one that Valkey and Redis 7 and later could have written. Tools that know nothing of annotations
-//!    read it unless `aof-timestamp-enabled` asks for them.
+//! 2. Valkey and Redis 7 or later could have written every file that this crate writes. Annotations appear only with
+//!    `aof-timestamp-enabled`.
 #![forbid(unsafe_code)]
 
 pub mod annotation;

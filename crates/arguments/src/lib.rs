@@ -1,8 +1,7 @@
-//! Command lines of the tools that talk to a server.
+//! Command-line parsing for the tools that connect to a server.
 //!
-//! Question: how do tools that people know for twenty years understand their words alike? A tool has one table of flags,
-//! and from it come the parser and the text of `--help`. The flags that say where the server is and who asks are the same
-//! in every tool, so they stand here and are put into each tool's table.
+//! Each tool has one table of flags, from which its parser and `--help` text derive. The connection and authentication
+//! flags are the same in every tool and are defined here.
 //!
 //! ```text
 //!   words ──► Table::read ──► the tool's draft of its options          -h db -n 3   get key
@@ -11,12 +10,12 @@
 //! ```
 //!
 //! Invariants
-//! 1. Flags stand before the command; the first word that is neither a flag nor a flag's argument begins it.
-//! 2. A flag's argument is the next word, whatever it looks like; a flag that needs one and stands last is refused.
-//! 3. `-h` with a word behind it is a host name, as the last word a call for help.
-//! 4. What is wrong with a command line is one line, and does not repeat a password.
+//! 1. Flags precede the command, which starts at the first word that is neither a flag nor a flag's argument.
+//! 2. A flag's argument is the next word, whatever it looks like. A missing argument is an error.
+//! 3. `-h` followed by a word is a hostname; as the last word it requests help.
+//! 4. A usage error is one line and never repeats a password.
 //!
-//! Deliberately absent: abbreviations, `--flag=value`, flags behind the command; no peer has them.
+//! As in `redis-cli`, there are no abbreviations, no `--flag=value` and no flags after the command.
 
 #![forbid(unsafe_code)]
 

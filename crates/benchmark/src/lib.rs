@@ -1,7 +1,7 @@
 //! The load generator: `redis-benchmark`, `valkey-benchmark` and `rubellite benchmark`.
 //!
-//! Question: how many requests does a server answer, and how long does each take? So the generator must cost less than
-//! the server, and what it prints must be readable by everything that reads the peers' output.
+//! It measures throughput and latency. It must use less CPU than the server, and its output must be readable by tools that
+//! parse `redis-benchmark`.
 //!
 //! ```text
 //!   words ──flags──► Options ─┬─ suite ───┐
@@ -11,20 +11,18 @@
 //!                                  target, cluster ──► servers
 //! ```
 //!
-//! With `--fuzz` it measures nothing and sends arbitrary commands instead (`fuzz.rs`).
+//! With `--fuzz` it sends random commands instead of measuring (`fuzz.rs`).
 //!
 //! Invariants
-//! 1. A connection sends a pipeline, waits for all its replies, and sends the next.
-//! 2. An error reply ends the run: figures of failing commands mean nothing. So does a connection that breaks. Where nobody
-//!    has chosen among the tests, those of commands that the server does not have are passed over.
-//! 3. Results go to standard output, complaints to standard error. The exit code is 0 when everything was measured,
-//!    else 1.
-//! 4. When standard output is no terminal, the shape of what is printed is the peers'.
+//! 1. A connection sends a pipeline, waits for all its replies, then sends the next.
+//! 2. An error reply or a broken connection ends the run. Without `-t`, tests of commands that the server lacks are
+//!    skipped.
+//! 3. Results go to standard output and errors to standard error. The exit code is 0 if everything was measured, otherwise
+//!    1.
+//! 4. When standard output is not a terminal, the format is that of `redis-benchmark`.
 //!
-//! Costs: see `worker.rs`; `benches/results/generators.md` compares the processor time with `valkey-benchmark`.
-//!
-//! Where it differs from the peers: the clock starts when all connections are made; `--rps` counts every command of a
-//! sequence; numbers that are none are refused; `--json`, and charts in a terminal.
+//! Costs: see `worker.rs`; `benches/results/generators.md` compares CPU time with `valkey-benchmark`.
+//! `docs/reference/cli.md` lists the differences.
 
 #![forbid(unsafe_code)]
 

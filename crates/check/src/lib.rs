@@ -1,17 +1,18 @@
-//! The programs that check files: `redis-check-rdb` and `redis-check-aof`, under all their names.
+//! The file checkers, `redis-check-rdb` and `redis-check-aof`, under all their names.
 //!
 //! ```text
 //!   check-rdb file [--stats] [--format table|info|csv] [--output file]
 //!   check-aof [--fix | --truncate-to-timestamp seconds] file.manifest | file.aof
 //! ```
 //!
-//! They read with the codecs that the server reads with, so what they call good the server loads. People and scripts know the
-//! lines that they print, so those are the peers'; the exit code is 0 when all is good and 1 otherwise.
+//! They use the server's decoders, so the server loads every file that they accept. The output is that of the Redis tools;
+//! the exit code is 0 for a valid file and 1 otherwise.
 //!
-//! Nothing is ever changed without `--fix` and a `y`, or `--truncate-to-timestamp`; and only the last file of a log can be cut.
+//! A file is changed only by a confirmed `--fix` or by `--truncate-to-timestamp`, and only the last file of an AOF can be
+//! truncated.
 //!
-//! Where we differ: values of modules are looked through, not understood; a file that cannot be opened is named; offsets
-//! of damage are those of the damaged part's beginning.
+//! Differences from Redis: module values are skipped over, not interpreted; a file that cannot be opened is named; a
+//! reported offset is the start of the corrupt part.
 #![forbid(unsafe_code)]
 
 mod aof_files;

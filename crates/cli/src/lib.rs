@@ -1,4 +1,4 @@
-//! The command line client: `redis-cli`, `valkey-cli` and `rubellite cli`.
+//! The command-line client: `redis-cli`, `valkey-cli` and `rubellite cli`.
 //!
 //! ```text
 //!   words ──flags──► Options ─┬► Session ──┬── modes    --scan, --pipe, --rdb, --ldb, …
@@ -10,20 +10,17 @@
 //!                             └► manager       --cluster create, check, fix, reshard, …
 //! ```
 //!
-//! Scripts of twenty years read its output, so what goes to standard output when it is not a terminal
-//! equals the peers' byte for byte, as do the flags, the exit codes and the lines on standard error
-//! that are waited for. What is shown to people only is our own.
+//! Scripts parse its output, so flags, exit codes, well-known error lines and all non-terminal output match Redis and
+//! Valkey byte for byte. Interactive output is Rubellite's own.
 //!
 //! Invariants
-//! 1. Replies go to standard output, complaints to standard error.
-//! 2. Whatever the server or the user sends, the tool does not panic; it answers with a line.
-//! 3. The exit code is 0 when a reply came, also an error reply (with `-e`, 1), and 1 when none did, or when something was
-//!    not sent because the connection is not what was asked for (`unmet.rs`).
-//! 4. The process is left only by [`main`]'s result, with one exception that says why (`modes/pipe.rs`).
+//! 1. Replies go to standard output, errors to standard error.
+//! 2. No input from the server or the user causes a panic.
+//! 3. The exit code is 0 if a reply arrived, including an error reply (1 with `-e`). It is 1 if none arrived, or if a
+//!    command was withheld because authentication or `SELECT` failed (`unmet.rs`).
+//! 4. The process exits only through the result of [`main`], with one documented exception (`modes/pipe.rs`).
 //!
-//! Where it differs from the peers (`docs/cli.md` has the whole list): lines are edited with
-//! `reedline`; the history is appended to, line by line; `help` has our own words; reports are drawn
-//! live on a terminal; big numbers and attributes of RESP3 are printed.
+//! `docs/reference/cli.md` lists the differences from `redis-cli`.
 
 #![forbid(unsafe_code)]
 

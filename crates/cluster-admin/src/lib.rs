@@ -1,4 +1,4 @@
-//! The administration of a cluster: what `redis-cli --cluster` wants to do, thought through before it is done.
+//! Planning for `redis-cli --cluster`: create, fix, reshard and rebalance.
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -6,22 +6,21 @@
 //!                                    └────────── read again ◄── commands ◄── steps ──┘
 //! ```
 //!
-//! A [`Picture`] is what the nodes said at one moment. A [`Plan`] is a list of [`Step`]s, each of which is a few commands
-//! to one or two nodes. Whoever executes plans is outside: this crate touches no socket and no clock, and where chance is
-//! wanted it is a seed.
+//! A [`Picture`] is the cluster state that the nodes reported at one moment. A [`Plan`] is a list of [`Step`]s, each a few
+//! commands to one or two nodes. The caller executes plans: this crate uses no socket or clock, and takes randomness as a
+//! seed.
 //!
 //! Invariants
-//! 1. A step names all it needs. A plan that was written down can be executed by somebody else, tomorrow.
-//! 2. Steps may be repeated. A plan that was interrupted goes on with what [`Plan::remaining`] says of a new picture.
-//! 3. What is decided on a doubtful ground says so: each decision of [`fix`] comes with the [`Note`](fix::Note) of its
-//!    reason, and where nothing can be decided it is a note, never a step.
-//! 4. [`Picture::apply`] is the model of what steps do. Properties hold over it: repairs of any broken picture end in a
-//!    whole one, a reshard moves exactly as many slots as it was told.
+//! 1. A step is self-contained, so a saved plan can be executed later by another process.
+//! 2. Steps are idempotent. An interrupted plan resumes with [`Plan::remaining`] of a new picture.
+//! 3. Each decision of [`fix`] carries a [`Note`](fix::Note) with its reason. An undecidable case yields a note and no
+//!    step.
+//! 4. [`Picture::apply`] models the effect of steps. Property tests over it show that `fix` repairs any broken picture and
+//!    that a reshard moves exactly the requested number of slots.
 //!
-//! Costs: a picture is 2 KiB per node and the names; plans are linear in the slots that they move.
+//! Costs: a picture takes 2 KiB per node plus names; a plan is linear in the slots that it moves.
 //!
-//! Redis' tool decides and executes in one go, so that its choices cannot be seen beforehand, and one that is killed in the
-//! middle has forgotten what it wanted.
+//! The Redis tool decides and executes in one pass, so it has no preview and cannot resume.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The gossip cluster, as a machine without I/O.
+//! The cluster bus protocol, as a state machine without I/O.
 //!
 //! ```text
 //!   packets, links, timer, offsets ──► Cluster::handle ──► Outbox: packets, connects, nodes.conf, role changes, view
@@ -7,12 +7,11 @@
 //!   CLUSTER NODES / SHARDS / INFO / LINKS ◄── Cluster::nodes_text …
 //! ```
 //!
-//! One [`Cluster`] is one node's whole knowledge. It has no clock, socket, thread or entropy: time is a parameter,
-//! randomness comes from a seed, and what it wants done stands in an [`Outbox`]. So a test runs a dozen of them over a
-//! network that it invents.
+//! A [`Cluster`] is one node's view of the cluster. It has no clock, socket, thread or entropy: time is a parameter,
+//! randomness comes from a seed, and requested actions go to an [`Outbox`]. Tests therefore run many nodes over a simulated
+//! network.
 //!
-//! `now` is Unix time in milliseconds, of a clock that does not go back: wall time when the process began, plus what has
-//! passed since.
+//! `now` is Unix time in milliseconds from a monotonic clock: the wall time at process start plus the time elapsed.
 #![forbid(unsafe_code)]
 
 mod action;

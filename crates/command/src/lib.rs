@@ -1,4 +1,4 @@
-//! What a command is: the metadata of all commands, where their keys are, and their lookup by name.
+//! Command metadata: the table of all commands, their key specifications, and lookup by name.
 //!
 //! ```text
 //!   table ── rows of every command and subcommand, one file per group
@@ -9,7 +9,7 @@
 //!   registry ── name ► RowId ► Row
 //! ```
 //!
-//! Nothing here runs a command or knows a client.
+//! This crate executes no command and knows no client.
 
 #![forbid(unsafe_code)]
 

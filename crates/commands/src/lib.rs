@@ -1,13 +1,14 @@
-//! The data commands: one folder per type, one file per verb, and beside each file its literate spec (`get.rs`, `get.md`).
+//! The data commands: one directory per type, one file per command, and an executable spec beside each (`get.rs`,
+//! `get.md`).
 //!
-//! A handler is a function of the keys that its row declares, its arguments, the time and some randomness; it answers into
-//! [`Context::reply`](command::context::Context) and records its effects. It knows no client, no socket, no lock, no clock.
+//! A handler is a function of its declared keys, its arguments, the time and a source of randomness. It writes its reply to
+//! [`Context::reply`](command::context::Context) and records its effects. It sees no client, socket, lock or clock.
 //!
-//! Invariants, held by the laws in crate `conformance`:
+//! Invariants, checked by the property tests in crate `conformance`:
 //!
-//! 1. A handler that answers an error has changed nothing.
-//! 2. It touches no key that its key specification does not name.
-//! 3. What it propagates, executed on a copy of the keyspace as it was, gives the keyspace as it is.
+//! 1. A handler that returns an error has changed nothing.
+//! 2. It touches only the keys that its key specification names.
+//! 3. Replaying what it propagates on the previous keyspace yields the current keyspace.
 #![forbid(unsafe_code)]
 
 mod array;

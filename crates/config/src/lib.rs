@@ -1,4 +1,4 @@
-//! What can be configured, and how it is read, shown, changed and written back.
+//! Configuration: loading, `CONFIG GET`, `CONFIG SET` and `CONFIG REWRITE`.
 //!
 //! ```text
 //!   redis.conf ─┐                      ┌─ CONFIG GET     query
@@ -8,25 +8,21 @@
 //!                     config.network.port        plain typed fields, read without locks or lookups
 //! ```
 //!
-//! Every directive is declared once, in the file of its subject under [`directives`]: field, type, default,
-//! names, what values it takes, what it is allowed to do at run time, whether it has an effect. The struct
-//! that the server reads and the table that the texts are derived from come out of the same declaration.
+//! Each directive is declared once, under [`directives`], with its field, type, default, names, accepted values, flags and
+//! effect. The struct that the server reads, the man page and `docs/reference/directives.md` all derive from that
+//! declaration.
 //!
 //! Invariants
-//! 1. The crate is pure: text in, text out. Files, the working directory and globs of `include` are reached
-//!    through [`Surroundings`], which the caller implements.
-//! 2. A [`Config`] is a value. A change makes another one or fails as a whole, so several directives set
-//!    together are set atomically, and an error while they take effect is answered by keeping the old value.
-//! 3. What [`query`] shows, [`change`] accepts and yields the same value; what [`rewrite()`] writes, [`load()`] reads
-//!    back as the same configuration.
-//! 4. No text panics or allocates more than a constant times its length.
+//! 1. The crate does no I/O. It reaches files, the working directory and `include` globs through [`Surroundings`].
+//! 2. A [`Config`] is immutable. A change yields a new one or fails as a whole, so a multi-directive `CONFIG SET` is
+//!    atomic.
+//! 3. [`change`] accepts what [`query`] shows and yields the same value; [`load()`] reads back what [`rewrite()`] writes.
+//! 4. No input panics or allocates more than a constant times its length.
 //!
-//! Costs: a look-up by name scans some 250 names, which only administrators' commands and start-up do.
+//! Costs: a lookup by name is a linear scan, done only at startup and by `CONFIG`.
 //!
-//! Where we differ from the peers: `threads` (see [`directives::threads`]), the default of
-//! `enable-debug-command`, and directives that are known but have no effect; `docs/compatibility.md` lists those,
-//! and a test holds that list and the table together. Included files are remembered, so that a rewrite copies nothing out
-//! of them ([`Sources`]).
+//! Included files are tracked so that a rewrite does not copy their contents ([`Sources`]).
+//! `docs/reference/compatibility.md` lists the differences from Redis and Valkey.
 
 #![forbid(unsafe_code)]
 

@@ -1,6 +1,6 @@
-//! The literate specs of the commands, run against any server.
+//! Executable command specs, run against any server.
 //!
-//! Beside each command's file lies a page of Markdown: prose for the reader, and transcripts that run.
+//! Each command's source file has a Markdown page beside it, with prose and transcripts that run as tests.
 //!
 //! ````text
 //! # INCR, DECR
@@ -20,7 +20,7 @@
 //! ````
 //!
 //! The same page runs against our server and against a real Valkey, and expected replies are filled in from the
-//! real one (`cargo xtask bless`), never from ours: a spec is evidence, not a self-portrait.
+//! real one (`cargo xtask bless`), never from Rubellite.
 //!
 //! # The notation
 //!
@@ -34,13 +34,13 @@
 //! | `~> EXISTS k` | run the command again and again until it gives that reply (`A~>` on a connection) |
 //! | `effects: DEL k` | one command that the step put into the replication stream; one line each, in order |
 //! | `events: del k` | one keyspace event, with its key; `(db 3)` at the end if not of database 0 |
-//! | `# words` | a remark |
+//! | `# words` | a comment |
 //!
 //! Replies that are not replies: `(blocked)` (the client waits for a key), `(silent)` (no reply is waited for),
 //! `(closed)` (the server closed the connection). `effects: (none)` and `events: (none)` state that there are none.
 //! Without such lines a step's effects are not looked at. SELECT and PING of the stream are left out.
 //!
-//! Where a reply is not known beforehand a hole stands for it: `<any>`, `<int>`, `<int 90..100>`, `<float>`; with a
+//! Where a reply is not known beforehand a placeholder stands for it: `<any>`, `<int>`, `<int 90..100>`, `<float>`; with a
 //! name (`<any:payload>`) what it held can be used in later commands as `${payload}`. A line `...` stands for any
 //! number of lines.
 //!
@@ -53,13 +53,13 @@
 //! | `encoding=any` | run with the default limits of encodings, with limits of zero and with limits of two: no reply may differ |
 //! | `unordered` | the elements of an array reply may come in any order |
 //! | `replicas=no` | the server has no replica, not even the one that watches its stream |
-//! | `continued` | go on where the block before ended |
+//! | `continued` | continue from the previous block |
 //! | `config=name:value` | set a directive for the block (may be repeated) |
 //! | `sentinel` | a Sentinel is asked, started for the block; it watches the empty server, whose port is `${primary}`, as `mymaster` |
-//! | `peer=redis` | what Redis has and Valkey has not: asked of ours and of a real Redis |
-//! | `peer=redis-8.4` | the same, of a Redis from that release on |
-//! | `effects=ours` | a peer is not held to the lines `effects:`: we journal what older servers understand |
-//! | `peer=no` | differs from the peers on purpose, as the prose says: only ours is asked |
+//! | `peer=redis` | a feature of Redis that Valkey lacks: run against Rubellite and Redis |
+//! | `peer=redis-8.4` | as above, from that Redis release on |
+//! | `effects=ours` | `effects:` lines are checked on Rubellite only, which propagates what older servers understand |
+//! | `peer=no` | an intended difference from Redis and Valkey: run against Rubellite only |
 
 #![forbid(unsafe_code)]
 

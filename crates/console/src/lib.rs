@@ -1,24 +1,25 @@
-//! The console in the browser: what a group of servers is, does and holds, on a page of this machine.
+//! The web console: topology, load and keys of a deployment, in a browser.
 //!
 //! ```text
 //!   server ◄─ probe ─┐                                  ┌─► state, last minutes ─┐
-//!   server ◄─ probe ─┼─► board ─► timeline, sentences ──┤                        ├─ door ─ http ─► browser
-//!   server ◄─ probe ─┘   (a machine without I/O)        └─► keys, prompt ────────┘
+//!   server ◄─ probe ─┼─► board ─► timeline, sentences ──┤                        ├─ auth ─ http ─► browser
+//!   server ◄─ probe ─┘   (state machine, no I/O)        └─► keys, prompt ────────┘
 //! ```
 //!
-//! Question: what is going on, and why? One thread asks each server once a second (`watch.rs`); the board compares what it says with
-//! what it said before (`board.rs`, `timeline.rs`); rules turn figures into sentences (`explain.rs`). The page (`page/`) is plain
-//! HTML, CSS and JavaScript that asks for all this as JSON; nothing is built, and nothing is loaded from elsewhere.
+//! One thread polls each server once a second (`watch.rs`). The board derives events from changes between polls
+//! (`board.rs`, `timeline.rs`), and rules turn measurements into explanations (`explain.rs`). The page (`page/`) is plain
+//! HTML, CSS and JavaScript that fetches JSON; it needs no build step and loads nothing from other hosts.
 //!
 //! Invariants
-//! 1. Who has no ticket from the terminal gets nothing (`door.rs`). A server's own console is for whom that server knows (`lobby.rs`).
-//! 2. Without `--write` no command is sent that changes data or settings; the program decides that, not the page (`permit.rs`).
-//! 3. Texts of users are texts: JSON strings here, text nodes there.
-//! 4. Only servers that are watched can be asked, whatever address a request names.
-//! 5. Watching costs a server at most a thousandth of one thread's time (`watch.rs`).
+//! 1. Access needs the token printed in the terminal (`door.rs`), or an ACL login on a server's built-in console
+//!    (`lobby.rs`).
+//! 2. Without `--write` no command that changes data or settings is sent. The backend enforces this, not the page
+//!    (`permit.rs`).
+//! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes.
+//! 4. Only monitored servers can be queried, whatever address a request names.
+//! 5. Polling uses at most 0.1% of one server thread (`watch.rs`).
 //!
-//! Deliberately absent: a framework, a build step, sessions for several users, history beyond some minutes (that is what `/metrics`
-//! and Prometheus are for).
+//! History is limited to minutes; use `/metrics` and Prometheus for more.
 
 #![forbid(unsafe_code)]
 

@@ -1,11 +1,11 @@
-//! Real servers in tests.
+//! Test harness for real server processes.
 //!
 //! ```text
-//!   Program ──── a folder of programs: ours, Valkey's, Debian's Redis; the tests do not care which
+//!   Program ──── a directory of binaries: Rubellite, Valkey or Redis
 //!      │ start
-//!   Server  ──── one process in a folder and on a port of its own; its log; kill −9, restart, shell commands
+//!   Server  ──── one process with its own directory and port; its log; kill −9, restart, shell commands
 //!      │ connect            │ through
-//!   Connection            Proxy ── a TCP link that a test can cut and mend; Hosts ── machines with cables
+//!   Connection            Proxy ── a TCP link that a test can cut and restore; Hosts ── network namespaces
 //!      │ run
 //!   Reply   ──── shown in the notation of `redis-cli`, in which tests and specs state what they expect
 //! ```
@@ -14,7 +14,7 @@
 //!
 //! 1. A test waits for an event (a log line, a condition), never for an amount of time. The one place that looks
 //!    again and again is [`wait::until`].
-//! 2. No port is fixed and no folder is shared, so all tests may run at once.
+//! 2. No port is fixed and no directory is shared, so all tests may run at once.
 //! 3. A process ends with the value that owns it, in a test that panics as well.
 //! 4. This crate speaks the protocol with code of its own: an error in the server's reader or writer cannot hide
 //!    behind the same error in the test.

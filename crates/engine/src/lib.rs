@@ -1,4 +1,4 @@
-//! The engine: units of execution over shards of the keyspace, atomic and strictly serializable on many threads.
+//! The execution engine: atomic, strictly serializable operations over keyspace shards, on many threads.
 //!
 //! ```text
 //!   executor (a worker or background thread)
@@ -8,7 +8,8 @@
 //!     park at the gate    error reply      leave, park in the shard's FIFO; the thread serves other clients
 //! ```
 //!
-//! `docs/engine.md` tells the whole story; each module opens with its own part of it.
+//! A *unit* is one atomic operation: a command, an `EXEC` or a script. The *gate* is the barrier that implements the global
+//! lock. `docs/internals/engine.md` describes the design.
 #![forbid(unsafe_code)]
 
 mod attempt;

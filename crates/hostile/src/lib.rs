@@ -1,12 +1,12 @@
-//! Every reader of bytes that strangers choose, as a function that takes any bytes and panics when a promise is broken.
+//! Fuzz targets: each parser of untrusted input as a function that takes any bytes and panics if an invariant breaks.
 //!
 //! ```text
 //!   fuzz/fuzz_targets/<name>.rs ─► one of TARGETS ◄─ tests/main.rs: the seeds, and some thousand changed copies of them
 //!   fuzz/seeds/<name>/ ──────────────────────────────┘
 //! ```
 //!
-//! A fuzzer looks for hours where a test looks for a moment; both call the same function, and an input that broke something
-//! becomes a seed. A new parser gets its line in [`TARGETS`], a file in `fuzz/fuzz_targets` and at least one seed.
+//! The fuzzer and the tests call the same functions, and an input that found a bug becomes a seed. A new parser needs a
+//! line in [`TARGETS`], a file in `fuzz/fuzz_targets` and at least one seed.
 #![forbid(unsafe_code)]
 
 mod data;

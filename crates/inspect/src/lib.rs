@@ -1,4 +1,4 @@
-//! What is going on in a running deployment: `rubellite doctor` and `rubellite top`.
+//! Diagnostics for a running deployment: `rubellite doctor` and `rubellite top`.
 //!
 //! ```text
 //!   words ─► Access ─► survey ─► Picture ─┬─► doctor: CHECKS ─► findings, each with its reason and its remedy
@@ -6,16 +6,14 @@
 //!                        └──┘ replicas, primary, nodes of the cluster, Sentinels: who is named by one server is asked as well
 //! ```
 //!
-//! Question: what would somebody who knows Redis well see here? Everything is read by commands that any Redis or Valkey has, so
-//! both tools look at those as well as at ours.
+//! Both use only standard commands, so they also work with Redis and Valkey.
 //!
 //! Invariants
-//! 1. Only commands that read are sent (`server.rs`, `hello.rs` have them all).
-//! 2. A picture is data: checks and views are functions of it, without I/O.
-//! 3. A fact that a server does not tell, or not to this user, is no finding. What could not be asked is told.
-//! 4. What users have written (keys, names of clients) is shown as text: nothing in it moves a cursor or changes a colour, and
-//!    nothing in it ends a word of a command that is suggested (`text.rs`).
-//! 5. Passwords leave this program only towards servers.
+//! 1. Only read-only commands are sent (all are in `server.rs` and `hello.rs`).
+//! 2. Checks and views are pure functions of a `Picture`, the collected state.
+//! 3. Missing or forbidden data produce no finding; the report lists what could not be queried.
+//! 4. Key and client names are escaped, so they cannot inject terminal sequences or alter a suggested command (`text.rs`).
+//! 5. Passwords are sent to servers only, never printed.
 
 #![forbid(unsafe_code)]
 

@@ -1,23 +1,22 @@
-//! The journal: every change, once, as the bytes that a replica is sent.
+//! The journal: the single ordered log of all writes, in replication stream format.
 //!
 //! ```text
-//!   units ──append──► [block][block][linked value][open block…]        offsets grow to the right, for ever
+//!   units ──append──► [block][block][linked value][open block…]        offsets grow to the right, without end
 //!                      ▲ start        ▲ a reader       ▲ end
-//!                      │              │                └ applied: what replies may wait for at least
+//!                      │              │                └ the applied offset
 //!                      │              └ replicas and the AOF writer are positions, not buffers
-//!                      └ the backlog's size behind the end, or the oldest hold
+//!                      └ the backlog size before the end, or the oldest hold
 //! ```
 //!
-//! The bytes are the replication stream itself, so an offset is a PSYNC offset; the AOF's increments, the backlog of
-//! partial resyncs, WAIT and WAITAOF are readings of this one log.
+//! A journal offset is a PSYNC offset. The AOF, the replication backlog, `WAIT` and `WAITAOF` all read this log.
 //!
-//! - [`mod@unit`]: what one unit appends, and how it is framed.
-//! - `tail`: the bytes kept in memory, and where units end in them.
-//! - `log`: the log as its users see it: append, read, hold, sleep, wake.
-//! - [`history`]: replication ids, and who may continue from where.
-//! - [`watermark`]: levels that offsets reach (applied, written, fsynced), and who waits for them.
+//! - [`mod@unit`]: what one atomic operation appends, and its `MULTI`/`EXEC` framing.
+//! - `tail`: the bytes in memory and the operation boundaries in them.
+//! - `log`: the interface: append, read, hold, sleep, wake.
+//! - [`history`]: replication IDs and the rule for partial resynchronization.
+//! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
 //!
-//! The crate does no I/O, knows no clock and makes no random ids.
+//! The crate does no I/O, reads no clock and generates no random IDs.
 #![forbid(unsafe_code)]
 
 pub mod history;

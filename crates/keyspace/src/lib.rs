@@ -1,26 +1,26 @@
-//! The keyspace: what keys there are, where they live, and how they change.
+//! The keyspace: keys, their shards and databases, and the API through which they change.
 //!
 //! ```text
 //!   Shard 0            Shard 1            …        (a group of keys behind one lock of the engine)
 //!   ├─ db 0: Table<Entry<Value>>  (in a cluster one for each hash slot)
 //!   ├─ db 1: …
 //!   ├─ waiting: key → clients blocked on it
-//!   └─ watched: key → flags of clients that WATCH it, and who keeps a copy of it
+//!   └─ watched: key → flags of clients that WATCH it, and clients that cache it
 //! ```
 //!
-//! A unit of execution never holds the keyspace; it holds some shards, and sees them as a [`Space`].
-//! All reading goes through `space.rs`, all changing through `door.rs`, so that expiry on access, the hand-over to a
-//! snapshot, the access clock and the statistics each have exactly one home.
+//! An operation locks some shards and sees them as a [`Space`]. All reads go through `space.rs` and all writes through the
+//! mutation API in `door.rs`, so lazy expiration, snapshot copy-on-write, access tracking and statistics are each
+//! implemented once.
 //!
 //! Invariants:
 //!
-//! 1. A key is in the shard [`ShardMap::of`] says, whatever its database.
-//! 2. An entry changes only through the door; the door shows the old state to every snapshot under way first.
-//! 3. An empty collection is never stored: whoever takes the last element removes the key.
-//! 4. The flag of a table slot is set exactly when its entry has an expiry.
-//! 5. Beside the keys of a database stand the hashes that have fields with a time (`timed.rs`).
+//! 1. A key is in the shard that [`ShardMap::of`] returns, whatever its database.
+//! 2. An entry changes only through the mutation API, which first passes its old state to any running snapshot.
+//! 3. An empty collection is never stored: removing the last element removes the key.
+//! 4. A table slot's flag is set exactly when its entry has a TTL.
+//! 5. Each database has an index of the hashes that have fields with a TTL (`timed.rs`).
 //!
-//! The crate does no I/O, reads no clock and knows no client: `now` and policy come with the unit.
+//! The crate does no I/O, reads no clock and knows no client: the caller passes `now` and the policy.
 #![forbid(unsafe_code)]
 
 mod counts;

@@ -1,17 +1,16 @@
-//! Log texts that somebody waits for: the home of every one of them.
+//! Log messages that external tools match on.
 //!
-//! Scripts, service managers, test suites and people search logs for these, so they are worded as Redis words them; a
-//! line that nobody could be waiting for is written where it is logged. The historical `MASTER` stands in those that
-//! tools match on under that name.
+//! Scripts, service managers and test suites search logs for these lines, so they use Redis' wording, including `MASTER`.
+//! Other messages are defined where they are logged.
 //!
-//! | who waits | for |
+//! | consumer | messages |
 //! |---|---|
 //! | start scripts, test suites | [`start::READY`] |
 //! | backup scripts | [`snapshot::SAVED`], [`snapshot::BACKGROUND_DONE`], [`aof::REWRITE_DONE`] |
 //! | failover tests | [`replica::STARTED`], [`replica::FINISHED`], [`replica::PARTIAL_ACCEPTED`] |
-//! | people after a crash | [`crash::START`] |
+//! | crash analysis | [`crash::START`] |
 //!
-//! Texts, and how often one is repeated ([`Complaint`]): level, time and process id are added by who writes the line.
+//! The crate holds texts and their rate limiting ([`Complaint`]). The logger adds the level, time and process ID.
 
 #![forbid(unsafe_code)]
 

@@ -12,16 +12,16 @@
 //! - **A script** is compiled against an image, into a small value that never changes either. In the image's frozen globals
 //!   `string.format` is a constant for the compiler.
 //! - **A run** makes its values in arenas of its [`Memory`], addressed by 32-bit handles. Most runs end before a collector is
-//!   needed: the arenas are emptied, and their room serves the next run.
+//!   needed: the arenas are emptied, and their memory serves the next run.
 //! - **The host** is asked by functions of the image through [`Run::ask`]: see [`Host`].
 //! - **A function library** is a script whose memory is kept: the first run registers functions ([`Run::keep_value`]), later
 //!   ones call them ([`Run::call_function`]) with what the script left, as [`Memory::go_on`] shows it to them.
 //!
-//! What a program does wrong is an error that it can catch; so is too much memory or depth. What it cannot catch is an interrupt
+//! A script can catch its own errors, including memory and depth limits. What it cannot catch is an interrupt
 //! and the end that the host wants ([`Run::end`], [`Cause`]). No input leads to a panic, and recursion has bounds that half of the
 //! stack of a thread (2 MiB) can bear.
 //!
-//! The language is 5.1 as the peers have it, proved against PUC Lua and against running servers (`tests/`): messages, the steps
+//! The language is 5.1 as in Redis and Valkey, tested against PUC Lua and against running servers (`tests/`): messages, the steps
 //! of `table.sort`, and the order of `pairs` included (`table.rs`).
 #![forbid(unsafe_code)]
 

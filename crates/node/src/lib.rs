@@ -1,4 +1,4 @@
-//! One server, composed, without I/O.
+//! One complete server, without I/O.
 //!
 //! ```text
 //!   runtime ── bytes of a client ─► Worker ─ parse ─► admission ─► plan ─► engine unit ─► reply in the client's output
@@ -7,24 +7,24 @@
 //!                                     └─ commands/*.rs: the control commands, one file per container
 //! ```
 //!
-//! | to see | look in |
+//! | topic | location |
 //! |---|---|
-//! | what a server consists of | `server.rs` |
-//! | what may forbid a command, and in which order it is asked | `control.rs`, `run/admission.rs` |
-//! | the way of a command | `client/worker.rs`, then `run/` |
+//! | the server's components | `server.rs` |
+//! | admission checks and their order | `control.rs`, `run/admission.rs` |
+//! | command execution | `client/worker.rs`, then `run/` |
 //! | blocked, parked and paused clients | `client/waiting.rs` |
-//! | what a client may use, and when it is closed | `client/limits.rs` |
-//! | who follows us, and whom we follow | `replication/` |
-//! | a server that is a Sentinel | `sentinel.rs` |
-//! | a primary that Sentinels watch, when it comes back | `life/watched.rs` |
-//! | a planned change of primary | `life/failover.rs` |
-//! | libraries of functions | `data/functions.rs` |
-//! | the append-only file, and what a start finds | `persistence/` |
-//! | what a commit does outside the keyspace | `run/hooks.rs` |
-//! | how a server is put together, its clock, its snapshots | `drive/` |
+//! | client limits and timeouts | `client/limits.rs` |
+//! | primary and replica roles | `replication/` |
+//! | Sentinel mode | `sentinel.rs` |
+//! | restart of a primary that Sentinels monitor | `life/watched.rs` |
+//! | `FAILOVER` | `life/failover.rs` |
+//! | function libraries | `data/functions.rs` |
+//! | the AOF, and loading at startup | `persistence/` |
+//! | side effects of a commit | `run/hooks.rs` |
+//! | assembly, periodic tasks, snapshots | `drive/` |
 //!
-//! The crate does not know `runtime`: sockets, files, threads, clocks and entropy reach it through [`world::World`]. Its rooms
-//! stand on floors, and none uses one above its own (`xtask/src/tidy/rooms.rs`).
+//! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through the platform trait
+//! [`world::World`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
 #![forbid(unsafe_code)]
 
 pub mod client;

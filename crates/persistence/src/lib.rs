@@ -1,12 +1,12 @@
-//! Snapshots, the append-only file and recovery, as machines without I/O.
+//! Snapshot writing, as a state machine without I/O.
 //!
-//! | to see | look in |
+//! | topic | location |
 //! |---|---|
-//! | how a snapshot is cut and walked | `snapshot.rs`, `spool.rs` |
-//! | how its keys are written | `records.rs` |
-//! | what is told of keys that cannot be written | `missing.rs` |
+//! | starting a snapshot and scanning the keyspace | `snapshot.rs`, `spool.rs` |
+//! | encoding keys | `records.rs` |
+//! | reporting keys that the format cannot store | `missing.rs` |
 //!
-//! Whoever drives these machines (the runtime's threads, or the simulator) gives them files and time.
+//! The driver (a runtime thread or the simulator) supplies files and time.
 #![forbid(unsafe_code)]
 
 pub mod missing;

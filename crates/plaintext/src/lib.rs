@@ -1,20 +1,19 @@
-//! Text that people save or pipe in, as the one form that our readers know: UTF-8 or other bytes, lines that end with LF.
+//! Normalizes text files and piped input: byte-order marks, line endings, and detection of UTF-16.
 //!
 //! ```text
 //!   EF BB BF  port 7000 CR LF         ──► port 7000 LF          a byte-order mark, and lines as Windows ends them
-//!   FF FE     p 0 o 0 r 0 t 0 …       ──► Foreign::Utf16        no text that we read; the message names it
+//!   FF FE     p 0 o 0 r 0 t 0 …       ──► Foreign::Utf16        rejected; the error names the encoding
 //!   port 7000 CR dir x                ──► port 7000 LF dir x    without any LF, as old Macs did
 //!   port 7000                         ──► itself, without a copy
 //! ```
 //!
-//! Every reader of such text begins here: redis.conf and what it includes, sentinel.conf, nodes.conf, ACL files, and the
-//! commands that are piped into `redis-cli`. What a line means is for them to say.
+//! Every reader of user-edited text starts here: redis.conf and its includes, sentinel.conf, nodes.conf, ACL files, and
+//! commands piped into `redis-cli`.
 //!
-//! Not everything that looks like a blank or a quote is one, and nobody sees the difference: a page copied from the web has
-//! no-break spaces and curly quotes. They may also be meant, in a password or a pattern. So they are left alone, and a
-//! reader that refuses a line tells of them: [`lookalike`].
+//! No-break spaces and curly quotes may be intended, in a password or a pattern, so they are left unchanged. A parser that
+//! rejects a line points them out with [`lookalike`].
 //!
-//! The other way round, text of strangers inside of documents for programs is quoted by [`json::quoted`].
+//! [`json::quoted`] escapes untrusted text for JSON output.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Publish and subscribe: who listens to what, and in which order messages reach them.
+//! Pub/Sub: subscriptions and message ordering.
 //!
 //! ```text
 //!   channels:  news      → [client 7 on thread 0, client 9 on thread 1]
@@ -6,11 +6,10 @@
 //!   shard:     orders    → …          (SSUBSCRIBE; patterns do not see these)
 //! ```
 //!
-//! Messages have one total order: fan-out happens under one mutex, held only while references to the ready-encoded
-//! message are put into the subscribers' [lines](Line). So two subscribers never see two messages in different orders,
-//! whichever threads published them. A message is encoded once per protocol version and shared.
+//! Messages have one total order. Fan-out runs under one mutex, held only while references to the encoded message are added
+//! to the subscribers' [queues](Line). A message is encoded once per protocol version and shared.
 //!
-//! Costs: PUBLISH is `O(subscribers of the channel + patterns)`; with no subscriber at all it is one atomic load.
+//! Costs: PUBLISH is `O(subscribers of the channel + patterns)`; without any subscriber it is one atomic load.
 #![forbid(unsafe_code)]
 
 mod line;

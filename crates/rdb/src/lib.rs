@@ -1,7 +1,4 @@
-//! The RDB format: snapshots, full syncs and DUMP payloads as bytes.
-//!
-//! Question: how do snapshots of every Redis and Valkey become values, and values such bytes, at the speed of the disk, without
-//! trusting a byte that comes from outside, and without I/O?
+//! The RDB format: encoding and decoding of snapshots and DUMP payloads, without I/O.
 //!
 //! ```text
 //!   "REDIS0010" | "VALKEY080"
@@ -14,21 +11,21 @@
 //!   DUMP:  type  value  version u16 LE  crc64 LE
 //! ```
 //!
-//! - [`decode::Decoder`] is fed chunks of any size and gives [`Event`]s; it keeps at most one element of a collection unread, so
-//!   files of any size pass. It reads the versions of Redis and of Valkey up to 9, with all types that ever were: zipmaps,
-//!   ziplists, linked lists, textual doubles. Every structure is checked to the last byte before it becomes a value.
-//! - [`encode::Form`] writes records whole or, for big collections, element by element, into a growing vector. It computes no
-//!   checksum: [`encode::Checksum`] follows the bytes wherever they go, so encoding can happen under a lock and summing outside.
-//! - [`dump`] wraps and unwraps the payloads of DUMP and RESTORE, [`functions`] those of FUNCTION DUMP and RESTORE.
-//! - [`Refusal`] says of an error what its reader has to know: the key, and what helps.
+//! - [`decode::Decoder`] takes chunks of any size and yields [`Event`]s. It buffers at most one collection element, so file
+//!   size is unlimited. It reads Redis and Valkey files, including legacy encodings (zipmaps, ziplists, linked lists,
+//!   textual doubles), and fully validates each structure.
+//! - [`encode::Form`] writes records whole or, for large collections, element by element. [`encode::Checksum`] is separate,
+//!   so encoding can run under a lock and checksumming outside it.
+//! - [`dump`] handles the payloads of DUMP and RESTORE, [`functions`] those of FUNCTION DUMP and RESTORE.
+//! - [`Refusal`] describes an error for the operator: the key and the remedy.
 //!
 //! Invariants:
-//! 1. No input panics; memory stays below a fixed multiple of the bytes received. Lengths in the input are never
-//!    allocated ahead.
-//! 2. Every error tells what is wrong and the offset where it is ([`Error`]).
-//! 3. Version 10 is written unless something needs a later one, so every peer of ours can read us.
+//! 1. No input panics, and memory stays below a fixed multiple of the bytes received. Lengths in the input are never
+//!    preallocated.
+//! 2. Every error has a cause and an offset ([`Error`]).
+//! 3. Version 10 is written unless the data need a later one, so Redis 7.0 and later can read the file.
 //!
-//! Redis decodes while it reads from a file descriptor and exits on damage; here damage is a value, and the caller decides.
+//! Redis exits on a corrupt file. Here corruption is an error value, and the caller decides.
 #![forbid(unsafe_code)]
 
 pub mod decode;

@@ -1,4 +1,4 @@
-//! A replica's side of replication, as machines without I/O.
+//! The replica side of replication, as state machines without I/O.
 //!
 //! ```text
 //!   bytes of the primary ─► Link ─┬─ Send …            handshake: PING, AUTH, REPLCONF, PSYNC
@@ -6,10 +6,10 @@
 //!                                 └─ Stream … ─► Cutter ─► units: a command, or MULTI … EXEC whole
 //! ```
 //!
-//! - [`link`]: the conversation, from the first PING to the stream.
-//! - [`stream`]: the stream, cut into what is applied at once or not at all.
+//! - [`link`]: the handshake and full sync, from the first PING to the command stream.
+//! - [`stream`]: splits the command stream into atomic operations.
 //!
-//! Whoever drives them owns the socket, the clock and the file.
+//! The driver owns the socket, the clock and the file.
 #![forbid(unsafe_code)]
 
 pub mod link;

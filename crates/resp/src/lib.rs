@@ -1,4 +1,4 @@
-//! The wire protocol, RESP2 and RESP3, in both directions, without any I/O.
+//! The RESP2 and RESP3 wire protocol, in both directions, without I/O.
 //!
 //! ```text
 //!   client ──bytes──► request::Parser ──ranges──► args::Args ──► a command
@@ -7,8 +7,8 @@
 //!   we ask another server:   encode ──bytes──►      value::Decoder ◄──bytes── it answers
 //! ```
 //!
-//! Nothing here owns a socket or a clock. Bytes go in, ranges or values come out; a caller that has
-//! half a request keeps its buffer and asks again later.
+//! Parsers take bytes and return ranges or values. With an incomplete request the caller keeps its buffer and calls again
+//! later.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Everything that touches the world: sockets, files, threads, clocks, entropy, signals, memory.
+//! The operating system layer: sockets, files, threads, clocks, entropy, signals and memory.
 //!
 //! ```text
 //!   acceptor ──deals──► inbox ─┐
@@ -9,13 +9,13 @@
 //!   crash, panic ──► report in the log               files: replaced whole, appended, or nameless
 //! ```
 //!
-//! No other crate below the binary makes a system call, reads a clock or draws a random number; they are handed what they
-//! need. So they run in a simulator unchanged, and this crate is the only one that a port to another platform changes.
+//! The server's other crates make no system call, read no clock and draw no random number. They therefore run unchanged in
+//! the simulator, and a port of the server to another platform changes only this crate.
 //!
 //! Invariants
-//! 1. Nothing here knows a command, a key or a configuration directive. What varies comes as a value or a trait.
-//! 2. A reactor never blocks but in its one poll, and never in one that another thread could not end.
-//! 3. `unsafe` appears where the system or the allocator is called and nowhere else.
+//! 1. This crate knows no command, key or directive. Variation comes in as a value or a trait.
+//! 2. A reactor blocks only in its poll, which another thread can always interrupt.
+//! 3. `unsafe` appears only in calls to the system or the allocator.
 
 pub mod accept;
 pub mod again;

@@ -1,4 +1,4 @@
-//! Scripts and functions as the server sees them: what `redis.*` offers to them, the cache of scripts, the libraries of functions.
+//! Scripting support for the server: the `redis.*` API, the script cache and function libraries.
 //!
 //! ```text
 //!   node ──► Scripts (sha ► Script), Libraries (name ► Function)
@@ -6,8 +6,8 @@
 //!     └─ Runner::run(script, keys, arguments, host, reply) ──► lua ──► redis.call ──► Host::call ──► node: judge, locks, handler
 //! ```
 //!
-//! This crate knows the language and the protocol. Who may do what, which shards a command needs and what becomes of its
-//! effects is the host's.
+//! This crate knows the language and the protocol. Permissions, shard locking and propagation
+//! are the host's responsibility.
 //!
 //! How it is used (`tests/use.rs` runs this):
 //!

@@ -1,8 +1,8 @@
-//! Sentinel: who is the primary now, and who says so?
+//! Sentinel: monitoring, leader election and failover, as a state machine without I/O.
 //!
-//! One machine monitors groups of servers (a primary, its replicas, and the other Sentinels that watch the same
-//! primary), agrees with the others about what is down, elects who acts, and carries a failover out. It owns no socket,
-//! no clock, no thread, no file and no source of chance:
+//! It monitors groups of servers (a primary, its replicas, and the other Sentinels that watch the same
+//! primary), agrees with the others about what is down, elects a leader, and runs the failover. It owns no socket,
+//! no clock, no thread, no file and no source of randomness:
 //!
 //! ```text
 //!     Event ──►┌───────────────────────────────────────────────────────────────┐──► Action
@@ -22,7 +22,7 @@
 //! 1. Call [`Sentinel::handle`] with [`Event::Started`] once, with [`Event::Timer`] whenever [`Sentinel::deadline`] has
 //!    passed, and with the other events as they happen. `now.mono_ms` never goes backwards.
 //! 2. Execute the actions of an [`Outbox`] in their order. [`Action::Save`] is a barrier: it is done, durable, and
-//!    reported by [`Event::Saved`] before anything behind it is executed and before the reply of the command that
+//!    reported by [`Event::Saved`] before any later action is executed and before the reply of the command that
 //!    caused it is sent. If it fails, that reply is replaced by [`resp::error::sentinel::SAVE_FAILED`]. Votes rest on
 //!    this: no other Sentinel hears of a vote that a crash could make us forget.
 //! 3. Every [`Action::Connect`] brings a [`ConnId`] never used before. It ends with one [`Event::Broken`], or with our
@@ -30,7 +30,7 @@
 //! 4. Every reply and every pushed message of a connection is one [`Event::Reply`], in order. Decode with bounded
 //!    limits ([`REPLY_LIMITS`]) and report a stream that cannot be decoded as [`Broken::Other`].
 //!
-//! # What is better than in the original
+//! # Differences from Redis Sentinel
 //!
 //! - A server that answers `NOAUTH` or `WRONGPASS` is alive: a wrong password is reported, never a reason to fail over.
 //!   While passwords rotate, the former one is tried as well.
@@ -39,10 +39,10 @@
 //! - Groups whose addresses are reused do not mix (see `foreign.rs`).
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
 //!   replication history only (see `select.rs`).
-//! - A manual failover of a living primary hands over instead of cutting off (see `hand_over.rs`).
+//! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
-//! Files: one noun or one part of the machine each; [`machine`] holds the state and the round of a tick.
+//! [`machine`] holds the state and the periodic tick.
 
 #![forbid(unsafe_code)]
 

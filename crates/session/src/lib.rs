@@ -2,15 +2,15 @@
 //!
 //! ```text
 //!   socket ──► input ──► parser ──► command ──► output ──► socket        (the socket itself is the runtime's)
-//!                                      │           └─ held until the journal has reached the marks in it
+//!                                      │           └─ held until its writes are durable
 //!                                      ├─ MULTI queue, WATCH flag
-//!                                      ├─ subscriptions, copies that it keeps of keys
+//!                                      ├─ subscriptions, client-side caching
 //!                                      └─ waiting (blocked, parked, paused)
 //! ```
 //!
-//! A [`Client`] belongs to one I/O thread and is touched by no other. What others must see of it (CLIENT LIST, CLIENT KILL,
-//! INFO) is in its [`ClientCard`], a small shared record of atomics; what others must tell it comes as a message to its
-//! thread's [`Mailbox`], or stands in its line (`pubsub::Line`).
+//! A [`Client`] belongs to one I/O thread. What other threads need to read (for CLIENT LIST, CLIENT KILL and INFO) is in
+//! its [`ClientCard`], a small shared record of atomics. Other threads reach it through its thread's [`Mailbox`] or its
+//! Pub/Sub queue (`pubsub::Line`).
 #![forbid(unsafe_code)]
 
 mod card;

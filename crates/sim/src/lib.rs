@@ -1,33 +1,33 @@
-//! Simulation: what do many processes do together when everything that can fail does?
+//! Deterministic simulation of whole deployments under faults.
 //!
 //! ```text
 //!   seed ─► plan of faults, topology, workload ─► one universe: agenda ─► event ─► process ─► packets, timers ─► agenda …
 //!                                                     │                      │
 //!                                       network, clocks, power      the real server, replica link and Sentinel,
-//!                                       (delay, loss, cuts)         as machines without I/O
+//!                                       (delay, loss, cuts)         as state machines without I/O
 //! ```
 //!
-//! A universe has two phases. While faults happen, nothing may be lost that was promised (*safety*). Then everything is
-//! healed, and the survivors must agree within a bounded time (*convergence*).
+//! A run (a *universe*) has two phases. While faults are injected, no guaranteed write may be lost (*safety*). Then all
+//! faults are healed, and the nodes must agree within a bounded time (*convergence*).
 //!
 //! Invariants
-//! 1. A universe is a function of its seed and its scenario: no thread, no real clock, no file, no map whose order chance
-//!    decides. Equal seeds give equal traces, which every reproduction checks.
-//! 2. No copy of the logic under test: servers are `node::server::Server` with its `Worker`, `Follower` and `ReplicationCron`.
-//!    What stands here is what `rubellite` and `runtime` are in the real process: sockets, timers and threads.
+//! 1. A run is a function of its seed and scenario: no threads, real clocks, files or randomly ordered maps. Every
+//!    reproduction checks that equal seeds give equal traces.
+//! 2. The code under test is the real `node::server::Server` with its `Worker`, `Follower` and `ReplicationCron`. This
+//!    crate replaces only `rubellite` and `runtime`: sockets, timers and threads.
 //!
-//! | to see | look in |
+//! | topic | location |
 //! |---|---|
-//! | time, chance, the agenda | `world.rs`, `random.rs` |
-//! | what the network does to bytes | `net.rs` |
-//! | what a disk forgets | `disk.rs` |
-//! | processes: servers, Sentinels, clients | `process/` |
-//! | what goes wrong, and when | `fault.rs` |
-//! | what is run | `scenario.rs`, `scenarios/*.txt` |
-//! | what must hold | `check.rs` |
-//! | one universe from its beginning to its end | `run/` |
-//! | a failure made small | `shrink.rs` |
-//! | many universes, and what has broken in them | `campaign.rs` |
+//! | time, randomness, the event queue | `world.rs`, `random.rs` |
+//! | network model | `net.rs` |
+//! | disk model | `disk.rs` |
+//! | servers, Sentinels, clients | `process/` |
+//! | fault injection | `fault.rs` |
+//! | scenarios | `scenario.rs`, `scenarios/*.txt` |
+//! | invariants | `check.rs` |
+//! | one run | `run/` |
+//! | shrinking a failure | `shrink.rs` |
+//! | many runs and their failures | `campaign.rs` |
 #![forbid(unsafe_code)]
 
 pub mod campaign;

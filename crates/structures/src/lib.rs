@@ -2,22 +2,22 @@
 //!
 //! - [`hash`]: the one seeded hash of keys, members and fields.
 //! - [`table`]: the hash table behind the keyspace and behind big sets, hashes and sorted sets: it grows in small steps, its
-//!   scan cursors survive any growth, and it can be walked by a snapshot while it changes.
+//!   scan cursors survive any growth, and it can be scanned by a snapshot while it changes.
 //! - [`entry`]: a key of the keyspace with its expiry and its small value, in one allocation.
 //! - [`listpack`], [`intset`]: elements of small collections laid end to end. These byte layouts are those that Redis made
 //!   public, kept to the bit, because RDB files and DUMP payloads carry them verbatim.
 //! - [`quicklist`]: a long list as a deque of listpacks.
 //! - [`dual`]: a small or a big encoding in one word.
-//! - [`item`]: an element as those encodings lend it; [`blob`]: a string in a table; [`buffer`]: a growable string; each one word.
+//! - [`item`]: an element borrowed from those encodings; [`blob`]: a string in a table; [`buffer`]: a growable string; each one word.
 //! - [`number`], [`extended`]: numbers as Redis reads and prints them, and the 80-bit sums of INCRBYFLOAT.
 //! - [`bits`], [`glob`]: bit strings and patterns.
 //! - [`crc16`], [`crc64`], [`lzf`]: the checksums and the compression of the formats.
-//! - [`hyperloglog`]: an estimate of how many different elements were seen.
-//! - [`pace`]: how who drops something huge lets others run.
+//! - [`hyperloglog`]: cardinality estimation.
+//! - [`pace`]: yielding while a huge value is freed.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
-//! - [`sealed`]: long strings that never change, and may be sent without a copy.
-//! - [`vector`]: products of vectors, the same to the last bit on every machine.
+//! - [`sealed`]: large immutable strings, for zero-copy sends.
+//! - [`vector`]: dot products that are bit-identical on every platform.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
 //! otherwise.

@@ -1,17 +1,17 @@
-//! TLS as a machine: what certificates, keys and lists of ciphers mean, and sessions that have no sockets.
+//! TLS configuration and sessions, without sockets.
 //!
 //! ```text
 //!   tls-* directives ──► Credentials ─┬─► Session (called) ──┐
 //!   flags of the tools ──► Caller ────┴─► Session (calls) ───┴──► runtime::Stream: the socket around it
 //! ```
 //!
-//! The cryptography is `rustls` over `ring`. What it has less than OpenSSL: versions before TLS 1.2, ciphers without forward
-//! secrecy, Diffie-Hellman over plain numbers, and certificates of version 1.
+//! The cryptography is `rustls` over `ring`. Unlike OpenSSL it has no versions before TLS 1.2, no ciphers without forward
+//! secrecy, no finite-field Diffie-Hellman and no X.509 version 1 certificates.
 //!
 //! Invariants
-//! 1. Credentials do not change. A new set takes the place of the old ([`Current`]), and sessions keep the one that they began
-//!    with: so an exchange ends no connection.
-//! 2. Whatever refuses a certificate, a key or a connection says why in a sentence ([`Error`]).
+//! 1. Credentials are immutable. A new set replaces the old one ([`Current`]) and sessions keep the set that they started
+//!    with, so certificate rotation closes no connection.
+//! 2. Every rejected certificate, key or connection has a readable reason ([`Error`]).
 
 #![forbid(unsafe_code)]
 

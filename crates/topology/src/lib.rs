@@ -1,29 +1,28 @@
-//! A whole topology in one command: `rubellite up`, `rubellite status` and `rubellite down`.
+//! Local deployments in one command: `rubellite up`, `rubellite status` and `rubellite down`.
 //!
 //! ```text
 //!   up primary-replica ──recipe──► nodes ──► D/topology            shape, names, ports: what `down` and the next `up` read
 //!                                            D/primary/redis.conf   an ordinary configuration file, written once
 //!                                            D/primary/…            its pid file, log and data
-//!                        processes in the background ──► INFO until all is well ──► a table
+//!                        processes in the background ──► INFO until healthy ──► a table
 //! ```
 //!
-//! Question of a newcomer: how do I get a primary with two replicas? Nothing here is hidden from the server: each node
-//! has an ordinary file, and could be started by hand with it.
+//! Each node has an ordinary configuration file and could be started by hand.
 //!
 //! Invariants
-//! 1. A configuration that exists is never written again: `up` on an existing folder starts what does not run, as it is
-//!    configured now.
-//! 2. A process is signalled only after it was seen to be ours: it says so itself (its process id and configuration
-//!    file in INFO), or the system does (its working folder).
-//! 3. Waiting is for a state, seen by asking, and ends when nothing has changed for a while (`PATIENCE`).
-//! 4. What `up` started and could not bring to health, it stops again; so it does when it is interrupted.
+//! 1. An existing configuration file is never overwritten: `up` on an existing directory starts the stopped nodes as they
+//!    are configured.
+//! 2. A process is signalled only after it is identified as part of this deployment, by its INFO (process ID and
+//!    configuration file) or its working directory.
+//! 3. Waits poll for a state and time out when there is no progress (`PATIENCE`).
+//! 4. If `up` fails or is interrupted, it stops what it started.
 //!
-//! With `--tls` the folder has an authority of its own (`certificates.rs`), and its nodes speak nothing but TLS. With
-//! `--metrics-port` it has what Prometheus and Grafana need (`monitoring.rs`).
+//! `--tls` creates a private CA and TLS-only nodes (`certificates.rs`). `--metrics-port` writes files for Prometheus and
+//! Grafana (`monitoring.rs`).
 //!
-//! A shape is a recipe (`shape.rs`): which nodes, how they become one thing, when they are well, what to try next.
+//! A shape (`shape.rs`) defines the nodes, how they are joined, the health check and the suggested next commands.
 //!
-//! Exit codes: 0 when the topology is healthy, or is down; 1 otherwise, and standard error says why.
+//! The exit code is 0 when the deployment is healthy or was stopped; otherwise it is 1, with the reason on standard error.
 
 #![forbid(unsafe_code)]
 

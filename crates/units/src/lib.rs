@@ -1,7 +1,6 @@
-//! The field's numbers, each a type of its own: what every part of a server counts in.
+//! Newtypes for the quantities that the whole server shares: database indexes, slots, times and offsets.
 //!
-//! A database is no slot, a moment no duration and an offset no length; the compiler tells them apart. What belongs to one subject
-//! alone (the name of a node, an epoch) is declared there.
+//! A type that belongs to one subsystem, such as a node ID or an epoch, is declared there.
 
 #![forbid(unsafe_code)]
 

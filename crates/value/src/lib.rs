@@ -1,7 +1,7 @@
 //! The types of the store with their encodings: string, list, set, hash, sorted set, stream, vector set, array.
 //!
-//! Question: how is a small collection a few bytes per element and a big one O(1) or O(log n), without the commands noticing
-//! which it is? Each type is one struct with one set of operations and several encodings inside, between which it converts
+//! A small collection takes a few bytes per element and a large one has O(1) or O(log n) operations, transparently to the
+//! commands. Each type is one struct with one set of operations and several encodings inside, between which it converts
 //! by the [`Limits`] that every growing operation is given:
 //!
 //! | type | encodings | |
@@ -10,9 +10,9 @@
 //! | [`List`] | `listpack`, `quicklist` | |
 //! | [`Set`] | `intset`, `listpack`, `hashtable` | |
 //! | [`struct@Hash`] | `listpack`, `hashtable` | fields may expire in the latter |
-//! | [`Zset`] | `listpack`, `skiplist` | the peer's name; it is a tree |
+//! | [`Zset`] | `listpack`, `skiplist` | Redis' name; it is a B+tree |
 //! | [`Stream`] | `stream` | blocks of entries |
-//! | [`VectorSet`] | `raw` | the peer's name; it is a graph |
+//! | [`VectorSet`] | `raw` | Redis' name; it is an HNSW graph |
 //! | [`Array`] | `sliced-array` | packed slices in order |
 //!
 //! What all types have in common:
@@ -20,12 +20,12 @@
 //! - `new`, `len`, `is_empty`, `encoding`, `memory`, `free_effort`, `iter`; `random`, `sample`, `scan` where there is no order.
 //! - `prepare` is the conversion that a command with many elements makes once, before the first; single operations convert
 //!   by themselves. `settle` brings a value that was read from a file within the limits.
-//! - Elements are lent as [`Item`]s: bytes where they are stored, or the integer that they are.
-//! - Random choices take their random words from the caller.
-//! - An empty collection is legal here; that its key must go is the keyspace's business. (That of a stream stays.)
+//! - Elements are borrowed as [`Item`]s: bytes where they are stored, or the integer that they are.
+//! - Random choices take their randomness from the caller.
+//! - An empty collection is legal here; the keyspace removes its key (except for a stream).
 //!
 //! [`Value`] holds any of them inside an entry. [`Value::begin_snapshot`] and its siblings let a snapshot walk a big collection
-//! while it changes, [`Value::note_changes`] lets changes be taken back; [`digest`] computes what `DEBUG DIGEST` answers.
+//! while it changes, [`Value::note_changes`] lets changes be rolled back; [`digest`] computes what `DEBUG DIGEST` answers.
 #![forbid(unsafe_code)]
 
 pub mod array;
