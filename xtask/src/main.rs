@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! cargo xtask tidy              the rules of the house that the compiler does not check
+//! cargo xtask reference         regenerate the generated pages of docs/reference
 //! cargo xtask docs              every crate's documentation, warnings denied
 //! cargo xtask bless [SPEC ...]  expected replies of the literate specs, from a real Valkey
 //! cargo xtask measure ...       figures beside Valkey's: `failover`, `save`, `cluster`, `vectors`; `--peers DIR` names the folder
@@ -13,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 mod manifest;
+mod reference;
 mod source;
 mod tidy;
 
@@ -24,11 +26,15 @@ fn main() -> ExitCode {
     let root = root();
     match words.first().map(String::as_str) {
         Some("tidy") => report(&tidy::run(&root)),
+        Some("reference") => {
+            reference::write(&root);
+            ExitCode::SUCCESS
+        }
         Some("docs") => cargo(&root, &["doc", "--workspace", "--no-deps"], &[], &[("RUSTDOCFLAGS", "-D warnings")]),
         Some("bless") => cargo(&root, &["run", "--quiet", "-p", "conformance", "--", "--bless"], &words[1..], &[]),
         Some("measure") => measure(&root, &words[1..]),
         _ => {
-            eprintln!("usage: cargo xtask tidy | docs | bless [SPEC ...] | measure ...");
+            eprintln!("usage: cargo xtask tidy | reference | docs | bless [SPEC ...] | measure ...");
             ExitCode::from(2)
         }
     }

@@ -10,6 +10,7 @@
 //! | rooms of readable size, nothing left behind, no `unsafe` outside its two crates | `text.rs` |
 //! | every data command has a handler file and a spec, and no spec describes what does not exist | `commands.rs` |
 //! | every directive is read, or says that it does nothing | `directives.rs` |
+//! | every link, anchor and path to the manual resolves | `links.rs` |
 //! | every file of tests belongs to a program that runs | `programs.rs` |
 //!
 //! A rule that must be broken is broken in one place: a row of the rule's own table of exceptions, with the reason.
@@ -19,10 +20,13 @@ mod dependencies;
 mod directives;
 mod errors;
 mod layers;
+mod links;
 mod programs;
 mod purity;
 mod rooms;
 mod text;
+
+pub use links::anchor;
 
 use crate::source::Source;
 use std::fmt;
@@ -73,6 +77,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     text::check(&members, &mut findings);
     commands::check(root, &members, &mut findings);
     directives::check(root, &members, &mut findings);
+    links::check(root, &mut findings);
     programs::check(&members, &mut findings);
     findings
 }
@@ -110,7 +115,7 @@ fn member(root: &Path, folder: &Path) -> Member {
 }
 
 /// Every file with that extension in a folder and below it, sorted; nothing if there is no such folder.
-fn files_under(folder: &Path, extension: &str) -> Vec<PathBuf> {
+pub fn files_under(folder: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in entries(folder) {
         if path.is_dir() {

@@ -5,7 +5,7 @@
 
 use crate::context::Handler;
 
-/// What a unit locks (`docs/engine.md` has the table).
+/// What a unit locks (`docs/internals/engine.md` has the table).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {
     /// The shards of the keys that its key specification names.

@@ -2,7 +2,7 @@
 //! `COMMAND GETKEYSANDFLAGS` finds in all kinds of requests.
 //!
 //! Rows say what Valkey's say. Redis describes some of the same commands otherwise, and has commands and options that Valkey has not:
-//! `docs/compatibility.md` lists both, and is compared here, too.
+//! `docs/reference/compatibility.md` lists both, and is compared here, too.
 //!
 //! `RUBELLITE_PEERS` names a folder with `bin/valkey-server` and `bin/redis-server`; without it the tests that need one say so and pass.
 
@@ -215,7 +215,7 @@ fn is_of_redis(row: &Row) -> bool {
 
 /// The lines of a table in the page of differences, each as its cells.
 fn documented(mark: &str) -> Vec<Vec<&'static str>> {
-    let page = include_str!("../../../docs/compatibility.md");
+    let page = include_str!("../../../docs/reference/compatibility.md");
     let table = page.split(&format!("<!-- {mark} -->")).nth(1).unwrap_or_else(|| panic!("the marks of {mark:?}"));
     let lines = table.lines().filter(|line| line.starts_with("| `"));
     lines.map(|line| line.trim_matches('|').split(" | ").map(str::trim).collect()).collect()
@@ -231,7 +231,7 @@ fn the_page_of_differences_tells_which_commands_of_redis_are_here() {
     let registry = Registry::new(Mode::Server);
     let mut told = BTreeSet::new();
     for line in documented("commands of Redis 8") {
-        let is_here = line[2].starts_with("here");
+        let is_here = line[2].starts_with("supported");
         for name in names(line[0]).filter(|name| !name.contains('…')) {
             let pattern = name.strip_suffix('*');
             let found = registry.iter().any(|(_, row)| match pattern {
@@ -247,7 +247,7 @@ fn the_page_of_differences_tells_which_commands_of_redis_are_here() {
         told.iter().any(|told| told == name || told.strip_suffix('*').is_some_and(|start| name.starts_with(start)))
     };
     let untold: Vec<_> = new.map(|(_, row)| row.fullname).filter(|name| !is_told(name)).collect();
-    assert!(untold.is_empty(), "not in the list of docs/compatibility.md: {untold:?}");
+    assert!(untold.is_empty(), "not in the list of docs/reference/compatibility.md: {untold:?}");
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
     let absent = |name: &String| registry.by_fullname(name.as_bytes()).is_none();
     let missing: BTreeSet<String> = documented("commands of Redis 8")
         .iter()
-        .filter(|line| !line[2].starts_with("here"))
+        .filter(|line| !line[2].starts_with("supported"))
         .flat_map(|line| names(line[0]))
         .collect();
     let is_told = |name: &String| {
@@ -272,7 +272,7 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
     let unexplained: Vec<_> = differ.iter().filter(|name| absent(name) && !is_told(name)).collect();
     assert!(
         unexplained.is_empty(),
-        "Redis has these, and docs/compatibility.md does not say why we have not: {unexplained:?}"
+        "Redis has these, and docs/reference/compatibility.md does not say why we have not: {unexplained:?}"
     );
     let info = text(&peer.ask(&["INFO", "server"]));
     let is_release = |release: &str| info.contains(&format!("redis_version:{release}."));
@@ -286,7 +286,10 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
         .collect();
     let otherwise: BTreeSet<String> = differ.into_iter().filter(|name| !absent(name)).collect();
     let differences: Vec<_> = listed.symmetric_difference(&otherwise).collect();
-    assert!(differences.is_empty(), "the list in docs/compatibility.md and Redis do not agree about {differences:?}");
+    assert!(
+        differences.is_empty(),
+        "the list in docs/reference/compatibility.md and Redis do not agree about {differences:?}"
+    );
 }
 
 fn compare_rows(mode: Mode) {

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! where `takes` names what has to happen when the value changes ([`crate::effect`]); most rows have none, and are read where
-//! they are needed. With `accepted REASON` in its place the directive is known and does nothing; `docs/compatibility.md`
+//! they are needed. With `accepted REASON` in its place the directive is known and does nothing; `docs/reference/directives.md`
 //! repeats the reason, and `cargo xtask tidy` finds a row that nobody reads, or one that says so and is read.
 //! Names that mean something only as lines of a file (`include`, `user`, `rename-command`, …) are in
 //! [`mod@crate::load`].
@@ -114,9 +114,9 @@ const SIZE_MAX: u64 = i64::MAX as u64;
 const MB: u64 = 1 << 20;
 const GB: u64 = 1 << 30;
 
-const NO_CLUSTER: &str = "Slots are moved key by key, not whole.";
-const NO_RDMA: &str = "There is no RDMA transport.";
-const NO_FORK: &str = "There is no forked child.";
+const NO_CLUSTER: &str = "Atomic slot migration is not supported.";
+const NO_RDMA: &str = "RDMA is not supported.";
+const NO_FORK: &str = "The server does not fork.";
 
 #[cfg(test)]
 mod tests;

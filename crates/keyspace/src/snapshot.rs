@@ -10,7 +10,7 @@
 //!                                        └─ deleted or overwritten meanwhile: the value itself moves to the snapshot
 //! ```
 //!
-//! `docs/snapshot.md` has the whole story.
+//! `docs/internals/snapshot.md` has the whole story.
 
 use std::collections::VecDeque;
 

@@ -8,7 +8,7 @@ pub fn set_failed(name: &str) -> String {
 
 /// Directives that were set and do nothing here.
 pub fn in_vain(names: &[&str]) -> String {
-    format!("No effect here, whatever they are set to: {}. docs/compatibility.md says why.", names.join(", "))
+    format!("No effect here, whatever they are set to: {}. docs/reference/directives.md says why.", names.join(", "))
 }
 
 pub fn rewrite_failed(why: &str) -> String {

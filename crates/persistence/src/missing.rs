@@ -6,7 +6,7 @@
 //!   … the last key │ AUX unsaved-keys "2" │ AUX unsaved-key "0:cart:17" │ AUX unsaved-key "3:session:4" │ EOF
 //! ```
 //!
-//! What becomes of such a file is told in `docs/snapshot.md`.
+//! What becomes of such a file is told in `docs/internals/snapshot.md`.
 
 use std::fmt;
 

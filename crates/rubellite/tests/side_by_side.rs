@@ -134,7 +134,7 @@ fn single_commands_print_the_same_bytes_and_leave_with_the_same_code() {
         &["memory", "doctor"],
         &["-a", "x", "ping"],
         &["-a", "x", "--no-auth-warning", "ping"],
-        // Not a login that is refused: the peer sends the command all the same, and we do not (docs/cli.md).
+        // Not a login that is refused: the peer sends the command all the same, and we do not (docs/reference/cli.md).
         &["--scan"],
         &["shutdown", "nonsense"],
         &["--nosuchflag"],

@@ -113,7 +113,7 @@ would be done and what does not fit; with --apply it does it. Where something go
 const END: &str = "
   rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart redis-server'
 
-An older program opens what this one has stored as far as it knows it; docs/guide/install.md tells more.
+An older program opens what this one has stored as far as it knows it; docs/guide/upgrade.md tells more.
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
 Exit code: 0 when it is done, or could be done; 1 when something is in the way; 2 when nobody could look.
 ";

@@ -205,24 +205,3 @@ fn what_was_set_in_vain_is_named() {
     let config = load(text.as_bytes(), Mode::Server, &mut Nowhere).unwrap().config;
     assert_eq!(in_vain(&config), ["tls-dh-params-file", "activerehashing"]);
 }
-
-/// `docs/compatibility.md` has one row for each directive without effect, with its reason. A directive that gains or
-/// loses its effect must gain or lose its row.
-#[test]
-fn directives_without_effect_are_documented() {
-    let documented: Vec<&str> = include_str!("../../../../docs/compatibility.md")
-        .split("<!-- directives without effect -->")
-        .nth(1)
-        .expect("the list's marks")
-        .lines()
-        .filter(|line| line.starts_with("| `"))
-        .collect();
-    let without: BTreeMap<&str, &str> = all()
-        .filter_map(|directive| match directive.effect {
-            Effect::None(why) => Some((directive.name, why)),
-            _ => None,
-        })
-        .collect();
-    let expected: Vec<String> = without.iter().map(|(name, why)| format!("| `{name}` | {why} |")).collect();
-    assert!(documented == expected, "the list in docs/compatibility.md should be\n{}", expected.join("\n"));
-}

@@ -1,5 +1,5 @@
 //! What the command line tools say to wrong words, absent servers and servers that are none: one clear line on standard
-//! error and the exit code that `docs/cli.md` promises; never a panic.
+//! error and the exit code that `docs/reference/cli.md` promises; never a panic.
 
 use e2e::{Program, Server, ports};
 use std::ffi::OsStr;

@@ -42,8 +42,8 @@ fn lines(
     lines
 }
 
-/// A subcommand's name and its arguments.
-fn grammar(row: &Row) -> String {
+/// A command's or subcommand's name and its arguments.
+pub fn grammar(row: &Row) -> String {
     let mut text = row.name().to_ascii_uppercase();
     for arg in row.args {
         text.push(' ');

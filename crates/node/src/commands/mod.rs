@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn the_version_is_the_last_of_which_no_command_is_missing() {
-        let page = include_str!("../../../../docs/compatibility.md");
+        let page = include_str!("../../../../docs/reference/compatibility.md");
         let table = page.split("<!-- commands of Redis 8 -->").nth(1).expect("the list's marks");
-        let missing = table.lines().filter(|line| line.contains("| left out")).filter_map(|line| {
+        let missing = table.lines().filter(|line| line.contains("| not supported")).filter_map(|line| {
             let mut cells = line.split('|').map(str::trim).skip(1);
             // An option of a command that is here is not a command.
             let is_command = cells.next().is_some_and(|names| !names.contains('…'));

@@ -39,120 +39,120 @@ use Is::{Ok, Same, Up};
 
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
-    ("uptime_in_seconds", "uptime_in_seconds", Gauge, Same, "Seconds since the start."),
-    ("threads", "threads", Gauge, Same, "Threads that run commands."),
-    ("connected_clients", "connected_clients", Gauge, Same, "Clients that are connected, replicas aside."),
-    ("maxclients", "max_clients", Gauge, Same, "Clients that may be connected."),
-    ("blocked_clients", "blocked_clients", Gauge, Same, "Clients that wait for a key or for replicas."),
-    ("tracking_clients", "tracking_clients", Gauge, Same, "Clients that are told of changes to what they have read."),
-    ("client_recent_max_input_buffer", "client_recent_max_input_buffer_bytes", Gauge, Same, "Largest input of late."),
+    ("uptime_in_seconds", "uptime_in_seconds", Gauge, Same, "Seconds since startup."),
+    ("threads", "threads", Gauge, Same, "Threads that execute commands."),
+    ("connected_clients", "connected_clients", Gauge, Same, "Connected clients, excluding replicas."),
+    ("maxclients", "max_clients", Gauge, Same, "The maxclients limit."),
+    ("blocked_clients", "blocked_clients", Gauge, Same, "Clients in a blocking command."),
+    ("tracking_clients", "tracking_clients", Gauge, Same, "Clients with client-side caching enabled."),
+    (
+        "client_recent_max_input_buffer",
+        "client_recent_max_input_buffer_bytes",
+        Gauge,
+        Same,
+        "Largest recent query buffer.",
+    ),
     (
         "client_recent_max_output_buffer",
         "client_recent_max_output_buffer_bytes",
         Gauge,
         Same,
-        "Largest output of late.",
+        "Largest recent output buffer.",
     ),
     ("used_memory", "memory_used_bytes", Gauge, Same, "Memory in use."),
-    ("used_memory_rss", "memory_used_rss_bytes", Gauge, Same, "Memory that the system has given."),
-    ("used_memory_peak", "memory_used_peak_bytes", Gauge, Same, "The most memory that was in use."),
-    ("used_memory_overhead", "memory_used_overhead_bytes", Gauge, Same, "Memory that is not data."),
-    ("used_memory_startup", "memory_used_startup_bytes", Gauge, Same, "Memory in use at the start."),
-    ("used_memory_dataset", "memory_used_dataset_bytes", Gauge, Same, "Memory of the data."),
-    ("used_memory_vm_total", "memory_used_vm_total", Gauge, Same, "Memory of scripts that run."),
-    ("used_memory_scripts", "memory_used_scripts_bytes", Gauge, Same, "Memory of scripts and functions that are kept."),
-    ("number_of_cached_scripts", "number_of_cached_scripts", Gauge, Same, "Scripts that are kept."),
-    ("number_of_functions", "number_of_functions", Gauge, Same, "Functions."),
-    ("maxmemory", "memory_max_bytes", Gauge, Same, "Memory that data may take; 0 without a limit."),
-    (
-        "mem_fragmentation_ratio",
-        "mem_fragmentation_ratio",
-        Gauge,
-        Same,
-        "Memory given by the system for each byte in use.",
-    ),
-    ("mem_clients_normal", "mem_clients_normal", Gauge, Same, "Bytes in buffers of clients."),
-    ("mem_clients_slaves", "mem_clients_slaves", Gauge, Same, "Bytes in buffers of replicas."),
+    ("used_memory_rss", "memory_used_rss_bytes", Gauge, Same, "Resident set size."),
+    ("used_memory_peak", "memory_used_peak_bytes", Gauge, Same, "Peak memory in use."),
+    ("used_memory_overhead", "memory_used_overhead_bytes", Gauge, Same, "Memory not used by the dataset."),
+    ("used_memory_startup", "memory_used_startup_bytes", Gauge, Same, "Memory in use at startup."),
+    ("used_memory_dataset", "memory_used_dataset_bytes", Gauge, Same, "Memory used by the dataset."),
+    ("used_memory_vm_total", "memory_used_vm_total", Gauge, Same, "Memory used by the Lua interpreter."),
+    ("used_memory_scripts", "memory_used_scripts_bytes", Gauge, Same, "Memory of cached scripts and functions."),
+    ("number_of_cached_scripts", "number_of_cached_scripts", Gauge, Same, "Cached scripts."),
+    ("number_of_functions", "number_of_functions", Gauge, Same, "Loaded functions."),
+    ("maxmemory", "memory_max_bytes", Gauge, Same, "The maxmemory limit; 0 means none."),
+    ("mem_fragmentation_ratio", "mem_fragmentation_ratio", Gauge, Same, "Resident set size divided by memory in use."),
+    ("mem_clients_normal", "mem_clients_normal", Gauge, Same, "Bytes in client buffers."),
+    ("mem_clients_slaves", "mem_clients_slaves", Gauge, Same, "Bytes in replica buffers."),
     (
         "mem_not_counted_for_evict",
         "mem_not_counted_for_eviction_bytes",
         Gauge,
         Same,
-        "Memory that no eviction could free.",
+        "Memory not counted against maxmemory.",
     ),
-    ("lazyfree_pending_objects", "lazyfree_pending_objects", Gauge, Same, "Values that are yet to be freed."),
-    ("allocator_allocated", "allocator_allocated_bytes", Gauge, Same, "Bytes that the allocator has given out."),
-    ("allocator_resident", "allocator_resident_bytes", Gauge, Same, "Bytes that the allocator holds."),
-    ("loading", "loading_dump_file", Gauge, Same, "Whether data are being loaded."),
-    ("rdb_changes_since_last_save", "rdb_changes_since_last_save", Gauge, Same, "Changes that no snapshot has."),
+    ("lazyfree_pending_objects", "lazyfree_pending_objects", Gauge, Same, "Values waiting to be freed."),
+    ("allocator_allocated", "allocator_allocated_bytes", Gauge, Same, "Bytes allocated by the allocator."),
+    ("allocator_resident", "allocator_resident_bytes", Gauge, Same, "Bytes resident in the allocator."),
+    ("loading", "loading_dump_file", Gauge, Same, "Whether the dataset is loading."),
+    ("rdb_changes_since_last_save", "rdb_changes_since_last_save", Gauge, Same, "Changes since the last snapshot."),
     ("rdb_bgsave_in_progress", "rdb_bgsave_in_progress", Gauge, Same, "Whether a snapshot is being written."),
-    ("rdb_last_save_time", "rdb_last_save_timestamp_seconds", Gauge, Same, "When the last good snapshot was written."),
-    ("rdb_last_bgsave_status", "rdb_last_bgsave_status", Gauge, Ok, "Whether the last snapshot was good."),
-    ("rdb_last_bgsave_time_sec", "rdb_last_bgsave_duration_sec", Gauge, Same, "Seconds that the last snapshot took."),
-    ("rdb_last_cow_size", "rdb_last_cow_size_bytes", Gauge, Same, "Memory that the last snapshot took."),
-    ("unsaved_keys", "unsaved_keys", Gauge, Same, "Keys that the last snapshot could not hold."),
-    ("aof_enabled", "aof_enabled", Gauge, Same, "Whether there is an append-only file."),
-    ("aof_rewrite_in_progress", "aof_rewrite_in_progress", Gauge, Same, "Whether it is being rewritten."),
-    ("aof_last_bgrewrite_status", "aof_last_bgrewrite_status", Gauge, Ok, "Whether the last rewrite was good."),
-    ("aof_last_write_status", "aof_last_write_status", Gauge, Ok, "Whether the last write to it was good."),
-    ("aof_current_size", "aof_current_size_bytes", Gauge, Same, "Its length."),
-    ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Its length after the last rewrite."),
-    ("total_connections_received", "connections_received_total", Counter, Same, "Connections that were accepted."),
-    ("rejected_connections", "rejected_connections_total", Counter, Same, "Connections that were turned away."),
-    ("total_commands_processed", "commands_processed_total", Counter, Same, "Commands that ran."),
-    ("total_net_input_bytes", "net_input_bytes_total", Counter, Same, "Bytes read from clients."),
-    ("total_net_output_bytes", "net_output_bytes_total", Counter, Same, "Bytes sent to clients."),
-    ("expired_keys", "expired_keys_total", Counter, Same, "Keys whose time had come."),
-    ("expired_fields", "expired_fields_total", Counter, Same, "Fields of hashes whose time had come."),
+    ("rdb_last_save_time", "rdb_last_save_timestamp_seconds", Gauge, Same, "Time of the last successful snapshot."),
+    ("rdb_last_bgsave_status", "rdb_last_bgsave_status", Gauge, Ok, "Whether the last snapshot succeeded."),
+    ("rdb_last_bgsave_time_sec", "rdb_last_bgsave_duration_sec", Gauge, Same, "Duration of the last snapshot."),
+    ("rdb_last_cow_size", "rdb_last_cow_size_bytes", Gauge, Same, "Bytes copied on write in the last snapshot."),
+    ("unsaved_keys", "unsaved_keys", Gauge, Same, "Keys that the last snapshot could not store."),
+    ("aof_enabled", "aof_enabled", Gauge, Same, "Whether the AOF is enabled."),
+    ("aof_rewrite_in_progress", "aof_rewrite_in_progress", Gauge, Same, "Whether an AOF rewrite is running."),
+    ("aof_last_bgrewrite_status", "aof_last_bgrewrite_status", Gauge, Ok, "Whether the last AOF rewrite succeeded."),
+    ("aof_last_write_status", "aof_last_write_status", Gauge, Ok, "Whether the last AOF write succeeded."),
+    ("aof_current_size", "aof_current_size_bytes", Gauge, Same, "Size of the AOF."),
+    ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Size of the AOF after the last rewrite."),
+    ("total_connections_received", "connections_received_total", Counter, Same, "Connections accepted."),
+    ("rejected_connections", "rejected_connections_total", Counter, Same, "Connections rejected."),
+    ("total_commands_processed", "commands_processed_total", Counter, Same, "Commands executed."),
+    ("total_net_input_bytes", "net_input_bytes_total", Counter, Same, "Bytes read from the network."),
+    ("total_net_output_bytes", "net_output_bytes_total", Counter, Same, "Bytes written to the network."),
+    ("expired_keys", "expired_keys_total", Counter, Same, "Keys expired."),
+    ("expired_fields", "expired_fields_total", Counter, Same, "Hash fields expired."),
     (
         "expired_stale_perc",
         "expired_stale_percentage",
         Gauge,
         Same,
-        "Part of the keys with a time that have outlived it.",
+        "Estimated percentage of keys with a TTL that have expired but are not yet deleted.",
     ),
-    ("evicted_keys", "evicted_keys_total", Counter, Same, "Keys that had to make room."),
-    ("evicted_clients", "evicted_clients_total", Counter, Same, "Clients that had to make room."),
-    ("keyspace_hits", "keyspace_hits_total", Counter, Same, "Reads that found their key."),
-    ("keyspace_misses", "keyspace_misses_total", Counter, Same, "Reads that found none."),
-    ("total_error_replies", "total_error_replies_total", Counter, Same, "Replies that were errors."),
-    ("acl_access_denied_auth", "acl_access_denied_auth_total", Counter, Same, "Logins that were refused."),
+    ("evicted_keys", "evicted_keys_total", Counter, Same, "Keys evicted by maxmemory."),
+    ("evicted_clients", "evicted_clients_total", Counter, Same, "Clients evicted by maxmemory-clients."),
+    ("keyspace_hits", "keyspace_hits_total", Counter, Same, "Key lookups that found the key."),
+    ("keyspace_misses", "keyspace_misses_total", Counter, Same, "Key lookups that missed."),
+    ("total_error_replies", "total_error_replies_total", Counter, Same, "Error replies."),
+    ("acl_access_denied_auth", "acl_access_denied_auth_total", Counter, Same, "Failed authentications."),
     ("pubsub_channels", "pubsub_channels", Gauge, Same, "Channels with subscribers."),
     ("pubsub_patterns", "pubsub_patterns", Gauge, Same, "Patterns with subscribers."),
-    ("connected_slaves", "connected_slaves", Gauge, Same, "Replicas."),
-    ("master_repl_offset", "master_repl_offset", Gauge, Same, "Position in the stream of changes."),
-    ("repl_backlog_histlen", "repl_backlog_history_bytes", Gauge, Same, "Bytes of the stream that are kept."),
-    ("repl_backlog_size", "replication_backlog_bytes", Gauge, Same, "Bytes of the stream that may be kept."),
-    ("sync_full", "replica_resyncs_full", Gauge, Same, "Whole copies that replicas have asked for."),
-    ("sync_partial_ok", "replica_partial_resync_accepted", Gauge, Same, "Replicas that went on where they had been."),
-    ("sync_partial_err", "replica_partial_resync_denied", Gauge, Same, "Replicas that could not."),
+    ("connected_slaves", "connected_slaves", Gauge, Same, "Connected replicas."),
+    ("master_repl_offset", "master_repl_offset", Gauge, Same, "Replication offset."),
+    ("repl_backlog_histlen", "repl_backlog_history_bytes", Gauge, Same, "Bytes in the replication backlog."),
+    ("repl_backlog_size", "replication_backlog_bytes", Gauge, Same, "Capacity of the replication backlog."),
+    ("sync_full", "replica_resyncs_full", Gauge, Same, "Full syncs served to replicas."),
+    ("sync_partial_ok", "replica_partial_resync_accepted", Gauge, Same, "Partial resyncs accepted."),
+    ("sync_partial_err", "replica_partial_resync_denied", Gauge, Same, "Partial resyncs denied."),
     ("master_link_status", "master_link_up", Gauge, Up, "Whether the link to the primary is up."),
-    ("master_last_io_seconds_ago", "master_last_io_seconds_ago", Gauge, Same, "Seconds since the primary was heard."),
-    ("master_sync_in_progress", "master_sync_in_progress", Gauge, Same, "Whether a copy comes from the primary."),
-    ("slave_repl_offset", "slave_repl_offset", Gauge, Same, "Position in the primary's stream."),
-    ("used_cpu_sys", "cpu_sys_seconds_total", Counter, Same, "Processor time in the kernel."),
-    ("used_cpu_user", "cpu_user_seconds_total", Counter, Same, "Processor time of its own."),
-    ("cluster_enabled", "cluster_enabled", Gauge, Same, "Whether it is a node of a cluster."),
-    ("cluster_state", "cluster_state", Gauge, Ok, "Whether the cluster serves, as this node sees it."),
+    ("master_last_io_seconds_ago", "master_last_io_seconds_ago", Gauge, Same, "Seconds since data from the primary."),
+    ("master_sync_in_progress", "master_sync_in_progress", Gauge, Same, "Whether a full sync is being received."),
+    ("slave_repl_offset", "slave_repl_offset", Gauge, Same, "Replication offset applied by this replica."),
+    ("used_cpu_sys", "cpu_sys_seconds_total", Counter, Same, "System CPU time."),
+    ("used_cpu_user", "cpu_user_seconds_total", Counter, Same, "User CPU time."),
+    ("cluster_enabled", "cluster_enabled", Gauge, Same, "Whether cluster mode is enabled."),
+    ("cluster_state", "cluster_state", Gauge, Ok, "Whether the cluster is up, as this node sees it."),
     ("cluster_slots_assigned", "cluster_slots_assigned", Gauge, Same, "Slots that have a primary."),
-    ("cluster_slots_ok", "cluster_slots_ok", Gauge, Same, "Slots whose primary answers."),
-    ("cluster_slots_pfail", "cluster_slots_pfail", Gauge, Same, "Slots whose primary this node suspects."),
-    ("cluster_slots_fail", "cluster_slots_fail", Gauge, Same, "Slots whose primary has failed."),
-    ("cluster_slots_owned", "cluster_slots_owned", Gauge, Same, "Slots of which this node is the primary."),
-    ("cluster_known_nodes", "cluster_known_nodes", Gauge, Same, "Nodes of the cluster."),
-    ("cluster_nodes_pfail", "cluster_nodes_pfail", Gauge, Same, "Nodes that this one suspects."),
-    ("cluster_nodes_fail", "cluster_nodes_fail", Gauge, Same, "Nodes that a majority takes for dead."),
+    ("cluster_slots_ok", "cluster_slots_ok", Gauge, Same, "Slots whose primary is reachable."),
+    ("cluster_slots_pfail", "cluster_slots_pfail", Gauge, Same, "Slots whose primary is marked PFAIL."),
+    ("cluster_slots_fail", "cluster_slots_fail", Gauge, Same, "Slots whose primary is marked FAIL."),
+    ("cluster_slots_owned", "cluster_slots_owned", Gauge, Same, "Slots that this node owns."),
+    ("cluster_known_nodes", "cluster_known_nodes", Gauge, Same, "Known cluster nodes."),
+    ("cluster_nodes_pfail", "cluster_nodes_pfail", Gauge, Same, "Nodes marked PFAIL."),
+    ("cluster_nodes_fail", "cluster_nodes_fail", Gauge, Same, "Nodes marked FAIL."),
     ("cluster_size", "cluster_size", Gauge, Same, "Primaries that have slots."),
-    ("cluster_current_epoch", "cluster_current_epoch", Gauge, Same, "The epoch, which each election raises."),
+    ("cluster_current_epoch", "cluster_current_epoch", Gauge, Same, "Current cluster epoch."),
     (
         "cluster_keys_set_aside",
         "cluster_keys_set_aside",
         Gauge,
         Same,
-        "Keys of slots that were taken away by gossip alone.",
+        "Keys kept from slots that were lost without a migration.",
     ),
-    ("sentinel_masters", "sentinel_masters", Gauge, Same, "Primaries that this Sentinel watches."),
-    ("sentinel_tilt", "sentinel_tilt", Gauge, Same, "Whether it distrusts its clock, and does not act."),
+    ("sentinel_masters", "sentinel_masters", Gauge, Same, "Primaries that this Sentinel monitors."),
+    ("sentinel_tilt", "sentinel_tilt", Gauge, Same, "Whether this Sentinel is in TILT mode."),
 ];
 
 type Figure = (&'static str, &'static str, Kind, f64, &'static str);
@@ -164,9 +164,9 @@ const FAMILIES: &[(&str, &str, &[Figure])] = &[
         "db",
         "db",
         &[
-            ("keys", "db_keys", Gauge, 1.0, "Keys of a database."),
-            ("expires", "db_keys_expiring", Gauge, 1.0, "Those with a time to live."),
-            ("avg_ttl", "db_avg_ttl_seconds", Gauge, 1e3, "How long they have to live on average."),
+            ("keys", "db_keys", Gauge, 1.0, "Keys in a database."),
+            ("expires", "db_keys_expiring", Gauge, 1.0, "Keys with a TTL in a database."),
+            ("avg_ttl", "db_avg_ttl_seconds", Gauge, 1e3, "Average TTL in a database."),
         ],
     ),
     (
@@ -174,47 +174,67 @@ const FAMILIES: &[(&str, &str, &[Figure])] = &[
         "cmd",
         &[
             ("calls", "commands_total", Counter, 1.0, "Calls of a command."),
-            ("usec", "commands_duration_seconds_total", Counter, 1e6, "Time that it took in all."),
-            ("rejected_calls", "commands_rejected_calls_total", Counter, 1.0, "Calls that were refused."),
-            ("failed_calls", "commands_failed_calls_total", Counter, 1.0, "Calls that ended with an error."),
+            ("usec", "commands_duration_seconds_total", Counter, 1e6, "Total execution time of a command."),
+            ("rejected_calls", "commands_rejected_calls_total", Counter, 1.0, "Calls rejected before execution."),
+            ("failed_calls", "commands_failed_calls_total", Counter, 1.0, "Calls that returned an error."),
         ],
     ),
-    ("errorstat_", "err", &[("count", "errors_total", Counter, 1.0, "Error replies by their code.")]),
+    ("errorstat_", "err", &[("count", "errors_total", Counter, 1.0, "Error replies by error code.")]),
     (
         "latency_percentiles_usec_",
         "cmd",
         &[
-            ("p50", "latency_median_usec", Gauge, 1.0, "Microseconds that half of the calls did not exceed."),
-            ("p99", "latency_p99_usec", Gauge, 1.0, "Microseconds that 99 of 100 calls did not exceed."),
+            ("p50", "latency_median_usec", Gauge, 1.0, "Median latency of a command in microseconds."),
+            ("p99", "latency_p99_usec", Gauge, 1.0, "p99 latency of a command in microseconds."),
         ],
     ),
     (
         "slave",
         "slave",
         &[
-            (
-                "offset",
-                "connected_slave_offset_bytes",
-                Gauge,
-                1.0,
-                "How much of the stream a replica has acknowledged.",
-            ),
-            ("lag", "connected_slave_lag_seconds", Gauge, 1.0, "Seconds since it did."),
+            ("offset", "connected_slave_offset_bytes", Gauge, 1.0, "Replication offset acknowledged by a replica."),
+            ("lag", "connected_slave_lag_seconds", Gauge, 1.0, "Seconds since a replica last acknowledged."),
         ],
     ),
     (
         "master",
         "master_name",
         &[
-            ("status", "sentinel_master_status", Gauge, 1.0, "Whether a primary that is watched answers."),
-            ("slaves", "sentinel_master_slaves", Gauge, 1.0, "Its replicas."),
-            ("sentinels", "sentinel_master_sentinels", Gauge, 1.0, "Sentinels that watch it."),
+            ("status", "sentinel_master_status", Gauge, 1.0, "Whether a monitored primary is up."),
+            ("slaves", "sentinel_master_slaves", Gauge, 1.0, "Replicas of a monitored primary."),
+            ("sentinels", "sentinel_master_sentinels", Gauge, 1.0, "Sentinels that monitor a primary."),
         ],
     ),
 ];
 
 /// What a server says of itself, as labels of a metric that is always 1.
 const SELF: [&str; 6] = ["role", "redis_version", "rubellite_version", "redis_mode", "maxmemory_policy", "run_id"];
+
+const UP_HELP: &str = "Always 1 while the server responds.";
+const INSTANCE_HELP: &str = "Always 1; the labels describe the server.";
+const CERTIFICATE: &str = "tls_certificate_expires_in_seconds";
+const CERTIFICATE_HELP: &str = "Seconds until a TLS certificate expires.";
+
+/// One metric, as the reference manual lists it.
+pub struct Metric {
+    /// Without the prefix `redis_`.
+    pub name: &'static str,
+    pub is_counter: bool,
+    pub labels: &'static [&'static str],
+    pub help: &'static str,
+}
+
+/// Every metric that [`page`] can export, in its order.
+pub fn all() -> Vec<Metric> {
+    let metric = |name, kind, labels, help| Metric { name, is_counter: kind == Counter, labels, help };
+    let mut all = vec![metric("up", Gauge, &[][..], UP_HELP), metric("instance_info", Gauge, &SELF, INSTANCE_HELP)];
+    all.extend(TABLE.iter().map(|(_, name, kind, _, help)| metric(name, *kind, &[], help)));
+    for (_, label, parts) in FAMILIES {
+        all.extend(parts.iter().map(|(_, name, kind, _, help)| metric(name, *kind, std::slice::from_ref(label), help)));
+    }
+    all.push(metric(CERTIFICATE, Gauge, &["certificate"], CERTIFICATE_HELP));
+    all
+}
 
 /// The page that is scraped. `open`: in the words of OpenMetrics.
 pub fn page(server: &Server, open: bool) -> String {
@@ -231,9 +251,9 @@ fn render(info: &str, open: bool) -> String {
     let fields: Vec<(&str, &str)> = info.lines().filter_map(|line| line.trim_end().split_once(':')).collect();
     let known: BTreeMap<&str, &str> = fields.iter().copied().collect();
     let mut page = Page { text: String::with_capacity(2 * info.len()), open };
-    page.head("up", Gauge, "Whether the server answers.");
+    page.head("up", Gauge, UP_HELP);
     page.line("up", "", "1");
-    page.head("instance_info", Gauge, "What the server is.");
+    page.head("instance_info", Gauge, INSTANCE_HELP);
     let labels = SELF.map(|name| label(name, known.get(name).unwrap_or(&"")));
     page.line("instance_info", &labels.join(","), "1");
     for (field, name, kind, is, help) in TABLE {
@@ -292,7 +312,6 @@ fn number(text: &str) -> Option<f64> {
 
 /// Only those in use: INFO says 0 seconds for the others, which an alarm would take for expired.
 fn certificates(page: &mut Page, known: &BTreeMap<&str, &str>) {
-    const NAME: &str = "tls_certificate_expires_in_seconds";
     let in_use = ["server", "client", "ca"].into_iter().filter_map(|which| {
         let field = |name: &str| known.get(format!("tls_{which}_cert_{name}").as_str()).copied();
         field("serial").filter(|serial| *serial != "none")?;
@@ -300,9 +319,9 @@ fn certificates(page: &mut Page, known: &BTreeMap<&str, &str>) {
     });
     for (at, (which, seconds)) in in_use.enumerate() {
         if at == 0 {
-            page.head(NAME, Gauge, "How long a certificate is still valid.");
+            page.head(CERTIFICATE, Gauge, CERTIFICATE_HELP);
         }
-        page.line(NAME, &label("certificate", which), seconds);
+        page.line(CERTIFICATE, &label("certificate", which), seconds);
     }
 }
 

@@ -12,13 +12,14 @@
 //! | `everything` | the same, and what modules would add |
 //! | names | those, in the order of the table |
 
-mod absent;
+pub mod absent;
 mod clients;
 mod cluster;
 mod commandstats;
 mod cpu;
 mod debug;
 mod errorstats;
+pub mod fields;
 mod keyspace;
 mod latencystats;
 mod memory;

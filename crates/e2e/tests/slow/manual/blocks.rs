@@ -51,13 +51,15 @@ fn run(page: &Path, blocks: &[(usize, String)]) -> Result<(), String> {
             .chain(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())),
     )
     .expect("folders of programs");
-    let output = Command::new("unshare")
+    let output = Command::new("timeout")
+        // The pages wait in `until` loops, which never end if a step before them did nothing.
+        .args(["--signal=KILL", "900", "unshare"])
         .args(["--map-root-user", "--net", "--pid", "--mount-proc", "--fork", "--kill-child", "bash", "-c", &script])
         .current_dir(folder.path())
         .env("PATH", path)
         .stdin(Stdio::null())
         .output()
-        .expect("unshare was there a moment ago");
+        .expect("timeout, from coreutils");
     if output.status.success() {
         return Ok(());
     }

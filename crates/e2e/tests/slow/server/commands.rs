@@ -39,7 +39,7 @@ fn what_lives_in_the_pages_of_the_peers_lives_in_ours() {
         work(&server);
         alive(&server)
     });
-    let page = include_str!("../../../../../docs/compatibility.md");
+    let page = include_str!("../../../../../docs/reference/info.md");
     let list = page.split("<!-- fields that never change -->").nth(1).expect("the list's marks");
     let excused = |name: &String| {
         let here = list.contains(&format!("| `{name}` |"));

@@ -68,7 +68,7 @@ pub const CHECKS: &[Check] = &[
             let has_looked = !server.clients.is_empty();
             (has_replicas && has_looked && !server.is_in_cluster() && hello::expected(server) == 0).then(|| {
                 Case::new("no Sentinel is connected")
-                    .say("docs/sentinel.md tells how to set them up; `rubellite up sentinel` shows them at work.")
+                    .say("docs/guide/sentinel.md tells how to set them up; `rubellite up sentinel` shows them at work.")
             })
         }),
     },
