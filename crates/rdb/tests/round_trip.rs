@@ -359,3 +359,21 @@ fn entries_that_not_all_readers_understand_are_in_no_listpack() {
         assert_eq!(plain(&read), plain_payload(made.payload()));
     }
 }
+
+#[test]
+fn records_of_unused_modules_are_no_data() {
+    // The auxiliary record of RediSearch (`ft_index0`), before the keys.
+    let file = |body: &[u8]| {
+        let record = b"\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x17\x02\x01";
+        [&b"REDIS0010"[..], record, body, b"\x00\xfe\x00\x00\x01k\x01v\xff", &[0; 8]].concat()
+    };
+    for chunk in [1, 1000] {
+        for unused in [&b""[..], b"\x02\x00", b"\x02\x00\x01\x00"] {
+            assert_eq!(read(&file(unused), chunk, Options::default()).unwrap().keys.len(), 1);
+        }
+        for used in [&b"\x02\x01"[..], b"\x02\x00\x05\x03idx"] {
+            let damage = read(&file(used), chunk, Options::default()).unwrap_err().damage;
+            assert_eq!(damage, rdb::Damage::ModuleNotes("ft_index0".into()));
+        }
+    }
+}

@@ -205,9 +205,8 @@ impl Decoder {
                     return Err(Damage::ModuleAux.into());
                 }
                 reader.length()?;
-                // A module that is loaded and not used says so, and nothing else.
                 let mut ahead = reader.clone();
-                if ahead.length()? == 0 {
+                if is_unused_module(&mut ahead)? {
                     *reader = ahead;
                     return Ok(Next::Token(Token::ModuleAux { module: name, is_empty: true }));
                 }
@@ -424,6 +423,23 @@ enum Next {
     Nothing,
     /// The end mark.
     End,
+}
+
+/// Reads a module's auxiliary record if it holds no data. A module that is loaded but unused writes nothing, or counts that are
+/// all zero: RediSearch writes how many indexes and dictionaries it has.
+fn is_unused_module(reader: &mut Reader<'_>) -> Step<bool> {
+    const END: u64 = 0;
+    const SIGNED: u64 = 1;
+    const UNSIGNED: u64 = 2;
+    const MOST_COUNTS: usize = 16;
+    for _ in 0..=MOST_COUNTS {
+        match reader.length()? {
+            END => return Ok(true),
+            SIGNED | UNSIGNED if reader.length()? == 0 => {}
+            _ => break,
+        }
+    }
+    Ok(false)
 }
 
 /// The nine characters of a module type's name, of six bits each in the upper 54 bits of its number.
