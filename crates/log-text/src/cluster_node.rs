@@ -31,6 +31,20 @@ pub fn refused(file: &str, why: &str) -> String {
     )
 }
 
+/// The node starts from the previous copy of its file.
+pub fn restored(file: &str, why: &str) -> String {
+    format!(
+        "The cluster configuration file {file} is damaged ({why}). It is kept as {file}.damaged, and the node starts from \
+         {file}.previous, which may lack the latest change."
+    )
+}
+
+pub fn cannot_restore(file: &str, damage: &str, why: &str) -> String {
+    format!(
+        "The cluster configuration file {file} is damaged ({damage}) and cannot be restored from {file}.previous: {why}"
+    )
+}
+
 pub fn cannot_read(file: &str, why: &str) -> String {
     format!("Loading the cluster node config from {file}: {why}")
 }

@@ -52,7 +52,7 @@ pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
 
 use crate::server::Server;
-use crate::world::World;
+use crate::world::{LogLevel, World};
 
 /// It is told no more often.
 const COMPLAINT_MS: i64 = 30_000;
@@ -108,12 +108,29 @@ impl ClusterNode {
         }
         let file = NodesFile::open(world.disk.clone(), config)?;
         let copies = file.read()?;
-        let saved = Saved { newest: copies.newest.as_deref(), previous: copies.previous.as_deref() };
-        let mut outbox = Outbox::new();
-        let now = UnixMillis(world.clock.unix_millis());
-        let machine = Cluster::new(settings(config), saved, world.host.entropy(), now, &mut outbox);
+        let (now, seed) = (UnixMillis(world.clock.unix_millis()), world.host.entropy());
+        let start = |newest: Option<&[u8]>| {
+            let mut outbox = Outbox::new();
+            let machine = Cluster::new(settings(config), Saved { newest, previous: None }, seed, now, &mut outbox)?;
+            Ok::<_, String>((machine, outbox))
+        };
         let name = String::from_utf8_lossy(&config.cluster.config_file);
-        let machine = machine.map_err(|why| log_text::cluster_node::refused(&name, &why))?;
+        let refused = |why: &str| log_text::cluster_node::refused(&name, why);
+        let started = match (&copies.newest, &copies.previous) {
+            (None, Some(_)) => Err("the file is empty".to_owned()),
+            (newest, _) => start(newest.as_deref()),
+        };
+        let (machine, outbox) = match (started, &copies.previous) {
+            (Ok(started), _) => started,
+            (Err(why), None) => return Err(refused(&why)),
+            (Err(why), Some(previous)) => {
+                let started = start(Some(previous)).map_err(|_| refused(&why))?;
+                let damage = why.rsplit_once("config file: ").map_or(&*why, |(_, damage)| damage);
+                let warning = file.restore(copies.newest.as_deref().unwrap_or_default(), previous, damage)?;
+                world.host.log(LogLevel::Warning, &warning);
+                started
+            }
+        };
         Ok(Self::new(machine, outbox, file))
     }
 

@@ -1,7 +1,7 @@
 //! The file in which a node keeps what it knows of its cluster.
 //!
-//! Two copies: the newest, and the one before it under the same name with `.previous` behind. The machine reads the second
-//! when the first is damaged. The newest is written aside and renamed, so that there is always one that is whole; and it is
+//! Two copies: the newest, and the one before it under the same name with `.previous` behind. When the first is damaged, it is
+//! kept under `.damaged` and the second takes its place. The newest is written aside and renamed, so that there is always one that is whole; and it is
 //! guarded by a lock in a file beside it, so that two processes that were given the same file do not become one node.
 //!
 //! Its name may be relative: when the working directory changes it moves there, and the lock with it.
@@ -87,6 +87,17 @@ impl NodesFile {
         Ok(Copies { newest: read(disk, &place.path)?, previous: read(disk, &beside(&place.path, ".previous"))? })
     }
 
+    /// Keeps the damaged newest copy beside the file, and puts the `previous` one in its place, so that the next save does not
+    /// overwrite the only good copy with the damaged one. Returns the warning for the log.
+    pub fn restore(&self, damaged: &[u8], previous: &[u8], why: &str) -> Result<String, String> {
+        let place = self.place.lock();
+        let (path, shown) = (&place.path, place.path.display().to_string());
+        let kept = self.disk.replace_copy(&beside(path, ".damaged"), path, damaged);
+        let restored = kept.and_then(|()| self.disk.replace(path, previous));
+        restored.map_err(|e| log_text::cluster_node::cannot_restore(&shown, why, &e.text))?;
+        Ok(log_text::cluster_node::restored(&shown, why))
+    }
+
     /// Replaces the newest copy; with `keep`, what was the newest is the previous one afterwards. Without `fsync` the system
     /// may take its time.
     pub fn save(&self, bytes: &[u8], fsync: bool, keep: bool) -> Result<(), String> {
@@ -130,12 +141,41 @@ fn node_name(file: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
+    use ::cluster::Cluster;
+
     use super::*;
+    use crate::cluster::ClusterNode;
+    use crate::testing::{Node, TestClock};
+    use crate::world::World;
 
     #[test]
     fn a_node_is_known_by_the_line_about_itself() {
         let file = b"aaa 1.2.3.4:1@2 master - 0 0 1 connected\nbbb :0@0 myself,master - 0 0 0 connected\nvars 1\n";
         assert_eq!(node_name(file), Some(&b"bbb"[..]));
         assert_eq!(node_name(b"vars currentEpoch 0\n"), None);
+    }
+
+    #[test]
+    fn a_damaged_file_is_kept_and_never_displaces_the_good_copy() {
+        let node = Node::start("");
+        let (config, disk) = (Config::default(), &node.disk);
+        let clock = Arc::new(TestClock::default());
+        let world = World { disk: Arc::new(disk.clone()), clock, host: node.server.host.clone() };
+        let good = ClusterNode::join(&config, &world).unwrap().ask(Cluster::saved_config);
+        for damaged in [&good[..60], b"", &[0; 200]] {
+            disk.put("nodes.conf", damaged);
+            disk.put("nodes.conf.previous", &good);
+            let member = ClusterNode::join(&config, &world).unwrap();
+            let saved = member.ask(Cluster::saved_config);
+            assert_eq!(node_name(&saved), node_name(&good));
+            member.save(&saved, true).unwrap();
+            assert_eq!(disk.get("nodes.conf.damaged").unwrap(), damaged);
+            assert_eq!(disk.get("nodes.conf.previous").unwrap(), &good[..]);
+            assert!(node.notes.log.lock().pop().unwrap().contains("nodes.conf is damaged"));
+        }
+        disk.put("nodes.conf", &good[..60]);
+        disk.put("nodes.conf.previous", &good[..70]);
+        assert!(ClusterNode::join(&config, &world).is_err_and(|why| why.contains("nodes.conf")));
+        assert_eq!(disk.get("nodes.conf").unwrap(), &good[..60]);
     }
 }
