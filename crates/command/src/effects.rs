@@ -178,6 +178,7 @@ impl Effects {
             && !self.forced
             && self.events.is_empty()
             && self.ready.is_empty()
+            && self.memory.is_none()
     }
 
     /// Leaves the reply for later; the handler has written none.

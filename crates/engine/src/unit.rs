@@ -65,6 +65,16 @@ impl Scratch {
         self.later = None;
     }
 
+    /// Releases the memory that large units have needed. No unit is in progress.
+    pub fn trim(&mut self) {
+        const KEPT: usize = 256;
+        self.events.shrink_to(KEPT);
+        self.ready.shrink_to(KEPT);
+        self.effects.events.shrink_to(KEPT);
+        self.effects.ready.shrink_to(KEPT);
+        self.effects.unit.clear();
+    }
+
     /// What is left of the last command's reply. It needs no shard.
     #[inline]
     pub fn take_later(&mut self) -> Option<Later> {

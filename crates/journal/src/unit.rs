@@ -20,6 +20,7 @@
 use bytes::Bytes;
 use resp::args::{Args, SHARE_MIN, part_of};
 use resp::encode;
+use structures::trim::Trim;
 use units::DbIndex;
 
 /// What readers do with a record.
@@ -76,9 +77,11 @@ impl Unit {
 
     fn forget(&mut self) {
         self.records.clear();
+        self.records.shrink_to(KEPT / size_of::<Record>());
         self.bytes.clear();
         self.bytes.shrink_to(KEPT);
         self.links.clear();
+        self.links.trim();
     }
 
     /// Adds a command. Long words that lie in `memory` are not copied.

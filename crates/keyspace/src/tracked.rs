@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use smallvec::SmallVec;
 
 use structures::hash::Map;
+use structures::trim::Trim;
 
 /// Ids of clients that have read a key.
 pub type Readers = SmallVec<[u64; 2]>;
@@ -103,6 +104,8 @@ impl Tracked {
         {
             moved.at = entry.at;
         }
+        table.keys.trim();
+        table.order.trim();
         if table.keys.is_empty() {
             self.table = None;
         }

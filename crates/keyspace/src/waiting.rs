@@ -14,6 +14,7 @@ use resp::args::OwnedArgs;
 use resp::reply::Proto;
 
 use structures::hash::Map;
+use structures::trim::Trim;
 
 use crate::{DbIndex, UnixMillis};
 
@@ -139,8 +140,10 @@ impl Waiting {
         let at = (db, key.into());
         let Some(queue) = self.keys.get_mut(&at) else { return Vec::new() };
         queue.retain(|e| e.is_waiting());
+        queue.trim();
         if queue.is_empty() {
             self.keys.remove(&at);
+            self.keys.trim();
             return Vec::new();
         }
         queue.iter().cloned().collect()
@@ -153,6 +156,7 @@ impl Waiting {
             queue.retain(|e| !std::ptr::eq(&**e, entry));
             if queue.is_empty() {
                 self.keys.remove(&at);
+                self.keys.trim();
             }
         }
     }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use smallvec::SmallVec;
 
 use structures::hash::Map;
+use structures::trim::Trim;
 
 use crate::{DbIndex, Tracked};
 
@@ -94,6 +95,7 @@ impl Watched {
             watches.retain(|w| !Arc::ptr_eq(&w.flag, flag));
             if watches.is_empty() {
                 self.keys.remove(&at);
+                self.keys.trim();
             }
         }
         self.count.store(self.keys.len(), Ordering::Relaxed);

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use resp::reply::{Proto, Reply};
 use structures::glob;
 use structures::hash::Map;
+use structures::trim::Trim;
 
 pub use line::{Line, Post, What};
 pub use push::{Push, Unheard};
@@ -167,8 +168,10 @@ impl PubSub {
         let Some(list) = map.get_mut(name) else { return false };
         let Some(at) = list.iter().position(|who| who.client == client) else { return false };
         list.remove(at);
+        list.trim();
         if list.is_empty() {
             map.remove(name);
+            map.trim();
         }
         self.subscriptions.fetch_sub(1, Ordering::SeqCst);
         true
@@ -227,7 +230,8 @@ impl PubSub {
     /// Takes out the shard channels that `is_lost` names, with everybody who listened to them.
     pub fn take_shard_channels(&self, is_lost: impl Fn(&[u8]) -> bool) -> Vec<(Arc<[u8]>, Subscriber)> {
         let mut lost = Vec::new();
-        self.tables.lock().shard.retain(|name, listeners| {
+        let mut tables = self.tables.lock();
+        tables.shard.retain(|name, listeners| {
             if !is_lost(name) {
                 return true;
             }
@@ -235,6 +239,7 @@ impl PubSub {
             lost.extend(listeners.iter().map(|who| (name.clone(), who.clone())));
             false
         });
+        tables.shard.trim();
         self.subscriptions.fetch_sub(lost.len(), Ordering::SeqCst);
         lost
     }

@@ -32,6 +32,8 @@ const LARGE_BLOCK: usize = 256 * 1024;
 const MOST: usize = 1024 * 1024;
 /// Shared bytes that are fewer than this are copied, which costs less than a block of their own.
 const LEAST_LINK: usize = 512;
+/// An idle chain keeps room for this many blocks in its queue.
+const KEPT_BLOCKS: usize = 128;
 
 /// See the head of this file.
 #[derive(Clone, Debug, Default)]
@@ -230,6 +232,9 @@ impl Chain {
             if first.is_empty() {
                 self.full.pop_front();
             }
+        }
+        if self.full.is_empty() {
+            self.full.shrink_to(KEPT_BLOCKS);
         }
         if n == self.open.len() && n > 0 {
             self.is_busy = n > SMALL;

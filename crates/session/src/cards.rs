@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use structures::trim::Trim;
 
 use crate::ClientCard;
 
@@ -37,6 +38,7 @@ impl Cards {
     pub fn remove(&self, id: u64) {
         let mut connected = self.connected.lock();
         let Some(card) = connected.cards.remove(&id) else { return };
+        connected.cards.trim();
         if let Some(address) = address(&card) {
             one_less(&mut connected.addresses, &address);
         }
@@ -96,6 +98,7 @@ fn one_less<K: Hash + Eq>(counts: &mut HashMap<K, usize>, key: &K) {
         *count -= 1;
         if *count == 0 {
             counts.remove(key);
+            counts.trim();
         }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use structures::trim::Trim;
 
 /// Wakes a thread out of its poll. Implemented by the runtime.
 pub trait Notify: Send + Sync {
@@ -125,7 +126,9 @@ impl Mailbox {
     /// Takes all letters, in the order in which they came.
     pub fn take(&self, into: &mut VecDeque<Letter>) {
         if self.full.swap(false, Ordering::AcqRel) {
-            into.append(&mut self.letters.lock());
+            let mut letters = self.letters.lock();
+            into.append(&mut letters);
+            letters.trim();
         }
     }
 }

@@ -17,6 +17,7 @@
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
+//! - [`trim`]: releases the spare capacity of standard collections after a burst.
 //! - [`vector`]: dot products that are bit-identical on every platform.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
@@ -47,4 +48,5 @@ pub mod runs;
 pub mod sealed;
 mod shortest;
 pub mod table;
+pub mod trim;
 pub mod vector;

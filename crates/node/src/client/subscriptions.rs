@@ -8,6 +8,7 @@ use bytes::Bytes;
 use pubsub::{Kind, Message, Post, What};
 use resp::reply::Proto;
 use session::{Client, Flag};
+use structures::trim::Trim;
 
 use super::tracking;
 use crate::run::Executor;
@@ -19,8 +20,9 @@ pub(crate) fn index(kind: Kind) -> usize {
     kind as usize
 }
 
-/// Others may read how many subscriptions a client has.
+/// A client's subscriptions have changed: publishes their number to other threads, and releases spare memory.
 pub(crate) fn note(client: &mut Client, kind: Kind) {
+    client.subscriptions[index(kind)].trim();
     client.card.subscriptions[index(kind)].store(client.subscriptions[index(kind)].len() as u32, Ordering::Relaxed);
     client.card.set(Flag::PubSub, client.is_subscribed());
 }

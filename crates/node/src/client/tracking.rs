@@ -25,6 +25,7 @@ use pubsub::{Push, Unheard, What};
 use resp::args::Args;
 use session::{Choice, Client, ClientCard, Flag, Tracks, Waiting};
 use structures::hash::Map;
+use structures::trim::Trim;
 
 use crate::client::owed::Changed;
 use crate::run::{Executor, OwnTask};
@@ -99,6 +100,7 @@ impl Tracking {
         list.retain(|card| card.id != id);
         if list.is_empty() {
             clients.remove(prefix);
+            clients.trim();
             if let Some(count) = lengths.get_mut(&prefix.len()) {
                 *count -= 1;
                 if *count == 0 {
@@ -223,11 +225,15 @@ impl Executor<'_> {
         }
     }
 
-    /// Lets tracked names give way that are too many, by the clock.
+    /// Forgets tracked keys by the clock: those beyond the limit, or all once no client has tracking on.
     pub(crate) fn trim_tracked(&mut self) {
-        let max = self.control().config.clients.tracking_table_max_keys;
+        let max = match self.control().config.clients.tracking_table_max_keys {
+            _ if self.server.clients.tracking.clients.load(Ordering::SeqCst) == 0 => 0,
+            0 => u64::MAX,
+            max => max,
+        };
         let paused = self.server.life.switches.cron_paused.load(Ordering::Relaxed);
-        if max == 0 || paused || self.server.engine.tracked().keys() as u64 <= max {
+        if paused || self.server.engine.tracked().keys() as u64 <= max {
             return;
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);

@@ -1,0 +1,57 @@
+//! Releases the spare capacity that a burst has left in a long-lived collection.
+//!
+//! Spare capacity counts against `maxmemory`, so a table that once held a million subscriptions would evict keys forever.
+//! A collection shrinks to twice its length when it is less than a quarter full. Calling [`Trim::trim`] after every removal
+//! therefore costs amortized constant time. Small collections keep their memory for reuse.
+
+use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
+use std::hash::{BuildHasher, Hash};
+
+/// A collection with room for at most this many elements is left alone.
+const SMALL: usize = 256;
+
+/// A collection that can release spare capacity.
+pub trait Trim {
+    /// Shrinks the collection if it is large and mostly empty.
+    fn trim(&mut self);
+}
+
+macro_rules! trim {
+    ($([$($generics:tt)*] $collection:ty;)+) => {$(
+        impl<$($generics)*> Trim for $collection {
+            #[inline]
+            fn trim(&mut self) {
+                if self.capacity() > SMALL && self.len() < self.capacity() / 4 {
+                    self.shrink_to(2 * self.len());
+                }
+            }
+        }
+    )+};
+}
+
+trim! {
+    [T] Vec<T>;
+    [T] VecDeque<T>;
+    [T: Ord] BinaryHeap<T>;
+    [K: Eq + Hash, V, S: BuildHasher] HashMap<K, V, S>;
+    [K: Eq + Hash, S: BuildHasher] HashSet<K, S>;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn capacity_follows_the_length_down_in_few_steps() {
+        let mut list: Vec<u32> = (0..100_000).collect();
+        let mut reallocations = 0;
+        while list.pop().is_some() {
+            let before = list.capacity();
+            list.trim();
+            reallocations += usize::from(list.capacity() != before);
+            assert!(list.capacity() <= SMALL.max(4 * list.len() + 3));
+        }
+        assert!(reallocations <= 10, "{reallocations}");
+        assert!(list.capacity() > 0, "a small collection keeps its memory");
+    }
+}
