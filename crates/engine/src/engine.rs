@@ -159,6 +159,11 @@ impl Engine {
         all.into_iter().filter(|(_, tally)| tally.expires > 0 || tally.timed > 0)
     }
 
+    /// What a shard holds in all databases, without a lock.
+    pub fn tally_of_shard(&self, shard: ShardId) -> Tally {
+        self.counts[shard.index()].all().into_iter().map(|(_, tally)| tally).sum()
+    }
+
     /// The time, one for all threads: it does not go back, unless the clock was set back by more than a second.
     pub fn now(&self) -> UnixMillis {
         UnixMillis(self.latest.follow(self.clock.unix_millis(), SMALL_STEP_MS))

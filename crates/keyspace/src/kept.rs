@@ -6,6 +6,8 @@
 
 use structures::hash::Map;
 
+use crate::ShardMap;
+
 /// See the head of this file.
 #[derive(Default, Debug)]
 pub struct Kept {
@@ -21,6 +23,11 @@ impl Kept {
     /// Who keeps a key, if anybody does.
     pub fn keeper(&self, hash: u64) -> Option<u64> {
         self.keys.get(&hash).copied()
+    }
+
+    /// Whether the key with this name is kept.
+    pub(crate) fn has(&self, map: ShardMap, name: &[u8]) -> bool {
+        !self.is_empty() && self.keys.contains_key(&map.hash(name))
     }
 
     /// Anyone but `me` who keeps some.

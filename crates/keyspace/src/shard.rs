@@ -167,10 +167,11 @@ impl Shard {
 
     /// Collects keys whose time has come, going on from `cursor` (0 at first), about `budget` buckets' worth of work.
     /// Answers the next cursor, 0 at the end. The caller deletes all that it got.
+    /// Keys that a long script has locked are left out, and stay due.
     pub fn due(&mut self, db: DbIndex, now: UnixMillis, cursor: u64, budget: usize, out: &mut Vec<Box<[u8]>>) -> u64 {
         let tables = &mut self.dbs[db.index()].tables;
         tables.next_flagged(cursor, now.0.max(0) as u64, budget, |entry| match entry.expire() {
-            Some(at) if now.is_past(at) => {
+            Some(at) if now.is_past(at) && !self.kept.has(self.map, entry.key()) => {
                 out.push(entry.key().into());
                 u64::MAX
             }

@@ -139,7 +139,7 @@ impl Shard {
     ) -> u64 {
         let Some(due) = &mut self.dbs[db.index()].timed.due else { return 0 };
         due.next_flagged(cursor, now.0.max(0) as u64, budget, |entry| match entry.expire() {
-            Some(at) if now.is_past(at) => {
+            Some(at) if now.is_past(at) && !self.kept.has(self.map, entry.key()) => {
                 out.push(entry.key().into());
                 u64::MAX
             }

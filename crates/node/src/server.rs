@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use command::registry::{Mode, Registry, RowId};
+use config::Config;
 use engine::Engine;
 use engine::control::Published;
 use engine::ticket::Wake;
@@ -19,6 +20,8 @@ use session::{ClientCard, Flag, Letter};
 use crate::client::Clients;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
+use crate::data::eviction::Pressure;
+use crate::data::expiry::Missed;
 use crate::data::functions::Functions;
 use crate::life::Life;
 use crate::migrate::Frozen;
@@ -80,6 +83,12 @@ pub struct Server {
     pub scripts: Scripts,
     /// Units that run for long.
     pub busy: Busy,
+    /// What the threads share to enforce `maxmemory`.
+    pub pressure: Pressure,
+    /// Shards whose active expiry is overdue.
+    pub missed_expiry: Missed,
+    /// The configuration at startup.
+    pub startup_config: Arc<Config>,
     /// Keys on their way to another server.
     pub frozen: Frozen,
     /// Its start, its place among others, and its end.
@@ -145,6 +154,9 @@ impl Server {
             functions: Functions::new(scripting.clone()),
             scripts: Scripts::new(scripting),
             busy: Busy::default(),
+            pressure: Pressure::default(),
+            missed_expiry: Missed::new(map.shards()),
+            startup_config: config.clone(),
             frozen: Frozen::default(),
             life: Life::new(started, run_id, executors),
             complaints: Complaints::default(),

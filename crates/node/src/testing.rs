@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use acl::Users;
@@ -47,6 +47,7 @@ pub const CONFIG_FILE: &str = "redis.conf";
 pub const START_MS: i64 = 1_700_000_000_000;
 
 /// A clock that stands still until it is moved, or goes on a little at every look.
+#[derive(Default)]
 pub struct TestClock(AtomicI64, AtomicI64);
 
 impl Clock for TestClock {
@@ -66,6 +67,12 @@ pub struct Notes {
     pub log: Mutex<Vec<String>>,
     /// What `used_memory` answers.
     pub memory: AtomicUsize,
+    /// Computes bytes that are added to `memory`.
+    pub data_memory: Mutex<Option<Box<dyn Fn() -> usize + Send>>>,
+    /// What `pending_garbage` returns.
+    pub garbage: AtomicUsize,
+    /// Whether the control thread was woken.
+    pub control_woken: AtomicBool,
     /// The directive of which `config_changed` is to say that it fails.
     pub refuse: Mutex<Option<&'static str>>,
     /// How long the host was to sleep.
@@ -115,7 +122,7 @@ impl Process for TestHost {
     }
 
     fn used_memory(&self) -> usize {
-        self.notes.memory.load(Ordering::Relaxed)
+        self.notes.memory.load(Ordering::Relaxed) + self.notes.data_memory.lock().as_ref().map_or(0, |bytes| bytes())
     }
 
     fn memory(&self) -> MemoryFacts {
@@ -146,7 +153,13 @@ impl Background for TestHost {
         drop(dbs);
     }
 
-    fn wake_control(&self) {}
+    fn pending_garbage(&self) -> usize {
+        self.notes.garbage.load(Ordering::Relaxed)
+    }
+
+    fn wake_control(&self) {
+        self.notes.control_woken.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Sockets for TestHost {
@@ -405,6 +418,13 @@ impl<'s> Node<'s> {
     /// Moves the clock; no thread runs.
     pub fn pass_idle(&self, millis: i64) {
         self.clock.0.fetch_add(millis, Ordering::Relaxed);
+    }
+
+    /// Moves the clock and runs the workers' timers, but not the periodic work of the control thread.
+    pub fn run_timers(&mut self, millis: i64) {
+        self.clock.0.fetch_add(millis, Ordering::Relaxed);
+        self.workers.iter_mut().flatten().for_each(|worker| worker.timeout(&mut NoTurn));
+        self.settle();
     }
 
     /// Moves the clock and lets happen what is due.

@@ -156,6 +156,8 @@ pub struct Client {
     pub replicated: bool,
     /// Its attempts to get locks, while its command is parked.
     pub attempt: Attempt,
+    /// When its parked command runs again, if it waits for eviction.
+    pub retry_at: Option<UnixMillis>,
     /// Its scripts are debugged.
     pub debugs: bool,
     /// What its script lacked the last time: it is run again from the start.
@@ -207,6 +209,7 @@ impl Client {
             asking: false,
             replicated: false,
             attempt: Attempt::new(card_id),
+            retry_at: None,
             debugs: false,
             rerun: None,
             unpacked: None,
@@ -280,8 +283,7 @@ impl Client {
     fn silence(&mut self, start: usize) {
         self.out.bytes.cut(start);
         self.out.is_cut = false;
-        self.out.raw(&self.pushed);
-        self.pushed.clear();
+        self.out.raw(&std::mem::take(&mut self.pushed));
     }
 
     /// Shows in its card how much of its input buffer is in use, in bytes, and answers how much of it was free before, and is.

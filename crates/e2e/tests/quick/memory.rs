@@ -86,3 +86,49 @@ fn a_database_costs_nothing_until_it_has_a_key() {
     assert!(server.info("db77").starts_with("keys=1,"));
     assert_eq!(server.info("db9999"), "");
 }
+
+#[test]
+fn large_values_do_not_outrun_the_eviction_of_small_ones() {
+    // The shortest time slices: a write needs many of them.
+    let limits = ["--maxmemory", "10mb", "--maxmemory-policy", "allkeys-random", "--maxmemory-eviction-tenacity", "0"];
+    for threads in ["1", "3"] {
+        let server = Server::start(&[&limits[..], &["--threads", threads]].concat());
+        let mut client = server.connect();
+        client.expect("DEBUG POPULATE 30000 small 200", "OK");
+        let value = "x".repeat(200_000);
+        let sets: Vec<Vec<String>> = (0..100).map(|i| vec!["SET".into(), format!("large{i}"), value.clone()]).collect();
+        assert!(client.pipeline(&sets).expect("replies").iter().all(|reply| reply.to_string() == "OK"));
+        let (used, peak) = (number(&server, "used_memory"), number(&server, "used_memory_peak"));
+        assert!(used < 12 << 20 && peak < 15 << 20, "{threads} threads: {used} bytes in use, {peak} at the peak");
+    }
+}
+
+#[test]
+fn the_memory_of_a_burst_is_released() {
+    let server = Server::start(&["--threads", "1", "--notify-keyspace-events", "KEA", "--appendonly", "yes"]);
+    server.run("CONFIG SET repl-backlog-size 16kb commandlog-request-larger-than -1 slowlog-log-slower-than -1");
+    let mut client = server.connect();
+    let names = |first: &str, last: &str| -> Vec<String> {
+        let names = (0..20_000).map(|i| format!("n{i}"));
+        first.split(' ').map(String::from).chain(names).chain(last.split_terminator(' ').map(String::from)).collect()
+    };
+    let line = |text: &str| text.split(' ').map(String::from).collect::<Vec<_>>();
+    let bursts = [
+        vec![names("WATCH", ""), line("UNWATCH")],
+        vec![names("BLPOP", "0.001")],
+        vec![names("MSET", ""), names("DEL", "")],
+        vec![line("CLIENT TRACKING ON"), names("EXISTS", ""), line("CLIENT TRACKING OFF")],
+        vec![line("SET taken 1"), vec!["SETNX".into(), "taken".into(), "x".repeat(4 << 20)]],
+    ];
+    client.run("MSET warm 1 up 2");
+    let before = number(&server, "used_memory");
+    let is_released = |what: &str| wait::until(what, || number(&server, "used_memory") < before + (400 << 10));
+    for burst in bursts {
+        client.pipeline(&burst).expect("replies");
+        is_released(&burst[0][0]);
+    }
+    client.send(&names("SUBSCRIBE", "")).expect("it is sent");
+    client.send(&["UNSUBSCRIBE"]).expect("it is sent");
+    (0..40_000).for_each(|_| drop(client.receive().expect("a confirmation")));
+    is_released("SUBSCRIBE");
+}

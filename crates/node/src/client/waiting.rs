@@ -23,6 +23,7 @@ pub fn deadline(client: &Client) -> Option<UnixMillis> {
         | Waiting::Durable { deadline, .. }
         | Waiting::Replicated { deadline, .. } => *deadline,
         Waiting::Reader(until) => Some(*until),
+        Waiting::Parked(_) => client.retry_at,
         _ => None,
     }
 }
@@ -102,6 +103,7 @@ pub(crate) fn entry(
 /// The time has come at which a command that waits for keys is to be run again: true if it is parked for that now.
 pub fn run_again(executor: &mut Executor<'_>, client: &mut Client) -> bool {
     let entry = match &client.waiting {
+        Waiting::Parked(_) => return true,
         Waiting::Keys(entry) if entry.begins_again && entry.end(WaitState::TimedOut) => entry.clone(),
         _ => return false,
     };

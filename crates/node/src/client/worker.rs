@@ -13,11 +13,13 @@ use keyspace::{UnixMillis, WaitState};
 use session::{Client, ClientCard, Flag, Letter, Waiting};
 
 use structures::hash::Map;
+use structures::trim::Trim;
 
 use crate::client::{certificate, limits, memory, subscriptions, waiting};
-use crate::run::Executor;
+use crate::data::expiry::Sweep;
 use crate::run::ahead::Ahead;
 use crate::run::busy::{NoTurn, Turn};
+use crate::run::{Executor, OwnTask};
 use crate::{server::Server, stats::add};
 
 /// How often clients are looked after, while there are some that need it: idle ones, large buffers, soft limits.
@@ -49,6 +51,8 @@ pub struct Worker<'s> {
     resumed: VecDeque<usize>,
     /// Memory of looks ahead.
     ahead: Ahead,
+    /// Active expiry in the shards that the control thread has missed.
+    expiry: Sweep,
 }
 
 impl<'s> Worker<'s> {
@@ -69,6 +73,7 @@ impl<'s> Worker<'s> {
             care_due: None,
             resumed: VecDeque::new(),
             ahead: Ahead::default(),
+            expiry: Sweep::default(),
         }
     }
 
@@ -206,6 +211,7 @@ impl<'s> Worker<'s> {
         if self.executor.server.is_mute() {
             self.touched.clear();
         }
+        self.touched.trim();
         into.append(&mut self.touched);
     }
 
@@ -300,10 +306,37 @@ impl<'s> Worker<'s> {
         self.executor.account_turn();
         self.executor.lease.release();
         self.executor.end_migrations();
+        let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
+        self.expiry.catch_up(&mut self.executor, &mut attempt);
+        self.executor.lease.abandon(&mut attempt);
         self.executor.flush_and_deliver();
         self.touch_replicas();
         self.executor.make_changes();
         self.executor.sweep();
+        self.trim();
+    }
+
+    /// Releases the memory that a burst has left in this thread's queues.
+    fn trim(&mut self) {
+        self.executor.scratch.trim();
+        self.executor.tombstones.trim();
+        self.executor.stale_watches.trim();
+        self.drop_stale_timers();
+        self.timers.trim();
+        self.tokens.trim();
+        self.letters.trim();
+        self.paused.trim();
+        self.resumed.trim();
+    }
+
+    /// Forgets the timers of waits that have ended, if they are many. Clients that are served at once, again and again, would
+    /// otherwise fill the memory with them.
+    fn drop_stale_timers(&mut self) {
+        if self.timers.len() > STALE_TIMERS + 4 * self.tokens.len() {
+            let (clients, tokens) = (&self.clients, &self.tokens);
+            let known = |id: &u64| clients.get(*tokens.get(id)?)?.as_deref().and_then(waiting::deadline);
+            self.timers.retain(|Reverse((at, id))| known(id).is_some_and(|due| due <= *at));
+        }
     }
 
     fn read(&mut self, letter: Letter, turn: &mut dyn Turn<'s>) {
@@ -444,6 +477,7 @@ impl<'s> Worker<'s> {
             return;
         }
         client.attempt.wait_for(0);
+        client.retry_at = None;
         let Waiting::Parked(args) = std::mem::take(&mut client.waiting) else { return };
         client.card.set(Flag::Blocked, false);
         client.card.set(Flag::Paused, false);
@@ -508,12 +542,7 @@ impl<'s> Worker<'s> {
     /// Sets the timer of a client that waits, and remembers who waits for the end of a pause.
     fn note_wait(&mut self, client: &Client) {
         if let Some(at) = waiting::deadline(client) {
-            if self.timers.len() > STALE_TIMERS + 4 * self.tokens.len() {
-                // Most are of waits that have ended: who is served at once, again and again, must not fill the memory.
-                let (clients, tokens) = (&self.clients, &self.tokens);
-                let known = |id: &u64| clients.get(*tokens.get(id)?)?.as_deref().and_then(waiting::deadline);
-                self.timers.retain(|Reverse((at, id))| known(id).is_some_and(|due| due <= *at));
-            }
+            self.drop_stale_timers();
             self.timers.push(Reverse((at, client.id())));
         }
         if matches!(
@@ -522,7 +551,7 @@ impl<'s> Worker<'s> {
         ) {
             client.card.set(Flag::Blocked, true);
         }
-        if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_queued() {
+        if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_queued() && client.retry_at.is_none() {
             client.card.set(Flag::Paused, true);
             client.card.set(Flag::Blocked, true);
             self.paused.push_back(client.id());

@@ -11,16 +11,29 @@
 //! them goes, unless it was used since: then it takes its new place among the others. Only shards that nobody has are taken,
 //! one at a time, so nobody is waited for, and each eviction is a unit of its own: other threads run in between.
 //!
-//! A command is refused (-OOM) only when nothing can be evicted. When `maxmemory-eviction-tenacity`'s time is over it runs
-//! although memory is short: the next one goes on, or the clock. Values that are freed in the background count as freed already.
+//! Eviction runs in time slices of `maxmemory-eviction-tenacity`. What happens when a slice ends above the limit depends on where
+//! the excess came from:
+//!
+//! | excess | commands that need memory | who evicts |
+//! |---|---|---|
+//! | added by writes | wait, and evict another slice in each iteration of their event loop | those commands |
+//! | a *backlog*: the limit was lowered, or a larger data set was loaded | run, as long as the backlog does not grow | every command, and the control thread without rest |
+//!
+//! So writes of any size cannot outrun eviction, and no thread is blocked for longer than a slice. A command is refused (-OOM) only
+//! when the policy allows no key to go and no memory is about to be freed. A locked shard, a key that a script has locked and a
+//! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use command::row::{Flags, Row};
+use command::traits::Traits;
 use config::directives::memory::MaxmemoryPolicy;
 use engine::id::ShardId;
 use engine::lease::Taken;
-use engine::unit::Unit;
-use keyspace::{AccessClock, Among, DbIndex, Key, View};
+use engine::unit::{Hooks, Unit};
+use keyspace::{AccessClock, Among, DbIndex, Key, UnixMillis, View};
+use session::Client;
+use value::Value;
 
 use crate::control::Control;
 use crate::data::memory::counted;
@@ -44,12 +57,82 @@ const TRIES: usize = 3;
 /// Evictions between two looks at the clock.
 const PER_CLOCK: usize = 16;
 
-/// What became of an attempt.
+/// Evicted values that are still being freed in the background may take this fraction of `maxmemory`, or be one value.
+const FREEING_SHARE: u64 = 16;
+
+/// Whether a command may use more memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Room {
+    /// It may.
+    Enough,
+    /// Not yet: it tries again after so many milliseconds.
+    Later(i64),
+    /// It is refused.
+    None,
+}
+
+impl Room {
+    /// Whether a command with these flags has to wait for eviction. If so, its client knows when to run it again.
+    pub(crate) fn delays(self, server: &Server, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {
+        let Room::Later(millis) = self else { return false };
+        let flags = match &client.multi {
+            Some(multi) if row.is(Traits::RUNS_QUEUE) => multi.flags,
+            Some(_) => return false,
+            None => flags.unwrap_or(row.flags),
+        };
+        // A script that declares no flags may write anything.
+        let may_be_script = row.is(Traits::RUNS_SCRIPT) || row.is(Traits::RUNS_QUEUE);
+        let waits = flags.contains(Flags::DENYOOM) || may_be_script && flags.contains(Flags::MAY_REPLICATE);
+        client.retry_at = waits.then(|| UnixMillis(server.engine.now().0 + millis));
+        waits
+    }
+}
+
+/// What the threads share to enforce `maxmemory`.
+#[derive(Debug)]
+pub struct Pressure {
+    /// Writes wait while memory use is above this. It is `maxmemory` plus the backlog, and only falls until the backlog is gone.
+    ceiling: AtomicU64,
+    /// Estimated bytes of evicted values that were handed to the background since it was last seen idle.
+    freeing: AtomicU64,
+}
+
+impl Default for Pressure {
+    fn default() -> Self {
+        Pressure { ceiling: AtomicU64::new(u64::MAX), freeing: AtomicU64::new(0) }
+    }
+}
+
+impl Pressure {
+    fn set_ceiling(&self, bytes: u64) {
+        if self.ceiling.load(Ordering::Relaxed) != bytes {
+            self.ceiling.store(bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The bytes of evicted values that count as freed already.
+fn freeing(server: &Server) -> u64 {
+    let bytes = server.pressure.freeing.load(Ordering::Relaxed);
+    if bytes == 0 || server.host.pending_garbage() > 0 {
+        return bytes;
+    }
+    let _ = server.pressure.freeing.compare_exchange(bytes, 0, Ordering::Relaxed, Ordering::Relaxed);
+    0
+}
+
+/// The memory use that eviction brings down to `maxmemory`.
+fn level(server: &Server) -> u64 {
+    let freeing = freeing(server);
+    counted(server).saturating_sub(freeing)
+}
+
+/// The result of trying to evict one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Attempt {
-    /// A key is gone, and so many bytes more will be freed in the background.
-    Gone(u64),
-    /// Somebody else has the shards.
+    /// A key is gone.
+    Gone,
+    /// The keys that may go are locked.
     Busy,
     /// No key may go.
     Nothing,
@@ -145,41 +228,77 @@ pub(crate) fn tell_refusal(server: &Server, control: &Control) {
 const SAMPLES_OF_GARBAGE: usize = 5;
 
 impl Executor<'_> {
-    /// Makes room if the data take more than they may. True when they still do and nothing can give way, so that what
-    /// needs memory is to be refused. The lease has entered the gate; the shards that it held it may have no more.
-    pub(crate) fn is_out_of_memory(&mut self, control: &Control) -> bool {
-        let memory = &control.config.memory;
-        let left_to_primary = control.is_replica() && control.config.replication.replica_ignore_maxmemory;
-        if memory.maxmemory == 0 || left_to_primary {
-            return false;
-        }
-        let (exceeded, now) = (&self.server.stats.exceeded, || self.server.engine.now().0);
-        let used = self.server.host.used_memory() as u64;
-        if used <= memory.maxmemory || counted(self.server) <= memory.maxmemory {
-            exceeded.note(false, now);
-            return false;
-        }
-        let may_evict = memory.maxmemory_policy != MaxmemoryPolicy::Noeviction
-            && !control.config.replication.import_mode
-            && !control.keeps_still()
-            && !control.loading;
-        let refuses = !may_evict || !self.evict(control);
-        let exceeds = refuses || counted(self.server) > memory.maxmemory;
-        self.server.stats.exceeded.note(exceeds, || self.server.engine.now().0);
-        refuses
+    /// Evicts for one time slice if memory use is above `maxmemory`. The lease has entered the gate, and may lose the shards that
+    /// it holds.
+    #[inline]
+    pub(crate) fn make_room(&mut self, control: &Control) -> Room {
+        if control.config.memory.maxmemory == 0 { Room::Enough } else { self.enforce_limit(control) }
     }
 
-    /// Makes room when no command does: after `maxmemory` was lowered, or behind one whose time was over.
-    pub(crate) fn make_room(&mut self) {
-        let control = self.control();
-        if control.config.memory.maxmemory == 0 || counted(self.server) <= control.config.memory.maxmemory {
+    fn enforce_limit(&mut self, control: &Control) -> Room {
+        let server = self.server;
+        let (memory, pressure) = (&control.config.memory, &server.pressure);
+        let limit = memory.maxmemory;
+        let note = |exceeds| server.stats.exceeded.note(exceeds, || server.engine.now().0);
+        if limit == 0 || control.loading || control.is_replica() && control.config.replication.replica_ignore_maxmemory
+        {
+            pressure.set_ceiling(u64::MAX);
+            note(false);
+            return Room::Enough;
+        }
+        if server.host.used_memory() as u64 <= limit || level(server) <= limit {
+            pressure.set_ceiling(limit);
+            note(false);
+            return Room::Enough;
+        }
+        if control.keeps_still() {
+            // Writes are held back or refused for that reason, and are checked again afterwards.
+            note(true);
+            return Room::Enough;
+        }
+        let may_evict =
+            memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.import_mode;
+        let stopped = if may_evict { self.evict(control) } else { Some(Attempt::Nothing) };
+        let is_freeing = server.host.pending_garbage() > 0;
+        // Once the data have fit, what other threads have written since is theirs to make room for.
+        let excess = stopped.map(|last| (last, level(server))).filter(|(_, level)| *level > limit);
+        note(excess.is_some());
+        let Some((last, level)) = excess else {
+            pressure.set_ceiling(limit);
+            return Room::Enough;
+        };
+        match last {
+            Attempt::Nothing if is_freeing => Room::Later(1),
+            Attempt::Nothing => {
+                // If a change of policy makes keys evictable, the excess is a backlog.
+                pressure.set_ceiling(u64::MAX);
+                Room::None
+            }
+            _ if level > pressure.ceiling.fetch_min(level, Ordering::Relaxed) => {
+                Room::Later(i64::from(last == Attempt::Busy))
+            }
+            Attempt::Gone => {
+                server.host.wake_control();
+                Room::Enough
+            }
+            Attempt::Busy => Room::Enough,
+        }
+    }
+
+    /// Evicts for one time slice on the control thread, which wakes itself for the next while it makes progress.
+    pub(crate) fn evict_in_background(&mut self) {
+        let limit = self.control().config.memory.maxmemory;
+        if limit == 0 || level(self.server) <= limit {
+            self.server.pressure.set_ceiling(if limit == 0 { u64::MAX } else { limit });
             self.server.stats.exceeded.note(false, || self.server.engine.now().0);
             return;
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);
         if self.lease.enter(&mut attempt) == Taken::Yes {
             let control = self.control();
-            self.is_out_of_memory(&control);
+            if self.make_room(&control) == Room::Later(0) {
+                self.server.host.wake_control();
+            }
             self.lease.release();
         } else {
             // It tries again by the clock, and perhaps need not: a pass that nobody redeems would shut world units out.
@@ -187,49 +306,47 @@ impl Executor<'_> {
         }
     }
 
-    /// Evicts until the data fit or the time is over. False when there was nothing to evict.
-    fn evict(&mut self, control: &Control) -> bool {
+    /// Evicts for one time slice. Returns `None` if the data fit, and otherwise the result of the last attempt.
+    fn evict(&mut self, control: &Control) -> Option<Attempt> {
         let limit = control.config.memory.maxmemory;
         let budget = patience(control.config.memory.maxmemory_eviction_tenacity);
         let begin = self.server.engine.clock().nanos();
-        let (mut later, mut evicted, mut tries) = (0, 0, 0);
-        let mut found = true;
-        while counted(self.server).saturating_sub(later) > limit {
+        let (mut evicted, mut tries) = (0, 0);
+        let stopped = loop {
+            if level(self.server) <= limit {
+                break None;
+            }
             match self.evict_one(control) {
-                Attempt::Gone(bytes) => {
-                    (later, evicted, tries) = (later + bytes, evicted + 1, 0);
+                Attempt::Gone => {
+                    (evicted, tries) = (evicted + 1, 0);
                     let elapsed = || self.server.engine.clock().nanos() - begin;
                     if evicted % PER_CLOCK == 0 && budget.is_some_and(|most| elapsed() > most) {
-                        break;
+                        break Some(Attempt::Gone);
                     }
                 }
                 Attempt::Busy if tries < TRIES => tries += 1,
-                other => {
-                    found = other == Attempt::Busy;
-                    break;
-                }
+                last => break Some(last),
             }
-        }
+        };
         self.candidates.best.retain(|candidate| candidate.name.len() <= LONG_NAME);
         if self.server.stats.latency.is_on() {
             let took = self.server.engine.clock().nanos() - begin;
             self.server.stats.latency.note("eviction-cycle", took, self.server.engine.now());
         }
-        found
+        stopped
     }
 
     /// Evicts the best candidate, after another look.
     fn evict_one(&mut self, control: &Control) -> Attempt {
         let policy = control.config.memory.maxmemory_policy;
-        let mut busy = self.look(control);
+        let busy = self.look(control);
+        let had_candidates = !self.candidates.best.is_empty();
         while let Some(mut candidate) = self.candidates.best.pop() {
             if !self.lease.try_take(candidate.shard) {
-                busy = true;
                 continue;
             }
             let hash = self.server.engine.map.key(&candidate.name).hash;
             if self.lease.shard_mut(candidate.shard).is_some_and(|shard| shard.kept.keeper(hash).is_some()) {
-                busy = true;
                 continue;
             }
             let sink = self.sink(control);
@@ -252,18 +369,37 @@ impl Executor<'_> {
                 // It is gone, and perhaps another one is there in its place.
                 continue;
             }
-            let later = unit.space.garbage.iter().map(|value| value.memory(SAMPLES_OF_GARBAGE) as u64).sum();
+            let garbage = std::mem::take(&mut unit.space.garbage);
             add(&self.counters.evicted, u64::from(evicted));
             let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: 0 };
             let committed = unit.commit(&mut hooks);
             self.hold(committed.hold);
-            return Attempt::Gone(later);
+            if !garbage.is_empty() {
+                self.free_evicted(control, garbage);
+            }
+            return Attempt::Gone;
         }
-        if busy { Attempt::Busy } else { Attempt::Nothing }
+        // The candidates were locked or have vanished. The next look may find others.
+        if busy || had_candidates { Attempt::Busy } else { Attempt::Nothing }
+    }
+
+    /// Frees large values in the background, or here if the background has fallen behind.
+    fn free_evicted(&mut self, control: &Control, garbage: Vec<Value>) {
+        let bytes: u64 = garbage.iter().map(|value| value.memory(SAMPLES_OF_GARBAGE) as u64).sum();
+        let pending = freeing(self.server);
+        if pending == 0 || pending + bytes <= control.config.memory.maxmemory / FREEING_SHARE {
+            NodeHooks { server: self.server, control, counters: self.counters, actor: 0 }.free(garbage);
+            self.server.pressure.freeing.fetch_add(bytes, Ordering::Relaxed);
+        } else {
+            if self.lease.world().is_none() {
+                self.lease.drop_shards();
+            }
+            drop(garbage);
+        }
     }
 
     /// Looks at keys from some shard on, until there were as many as the configuration asks for and no candidate is lacking.
-    /// True when a shard could not be had.
+    /// Returns whether a shard with evictable keys was locked.
     fn look(&mut self, control: &Control) -> bool {
         let memory = &control.config.memory;
         let (policy, samples) = (memory.maxmemory_policy, memory.maxmemory_samples as usize);
@@ -281,7 +417,8 @@ impl Executor<'_> {
             }
             let id = ShardId(((first + n) % shards) as u16);
             if !self.lease.try_take(id) {
-                busy = true;
+                let tally = self.server.engine.tally_of_shard(id);
+                busy |= (if among == Among::All { tally.keys } else { tally.expires }) > 0;
                 continue;
             }
             let clock = self.server.engine.access_clock(self.lease.now());
@@ -334,11 +471,12 @@ fn score(policy: MaxmemoryPolicy, clock: &AccessClock, view: &View<'_>, luck: u6
 mod tests {
     use std::sync::atomic::Ordering;
 
-    use engine::background::Sleeper;
+    use engine::background::{Background, Sleeper};
     use engine::id::ExecutorId;
     use engine::lease::{Attempt as LeaseAttempt, Lease};
 
     use super::*;
+    use crate::drive::control::ServerCron;
     use crate::testing::{Node, Peer};
 
     fn short_of_memory(policy: &str) -> (Node<'static>, Peer) {
@@ -456,6 +594,126 @@ mod tests {
         node.pass(100);
         assert_eq!(node.say(a, "DBSIZE"), ":0\r\n");
         assert_eq!(node.server.journal.end(), end, "the journal is the primary's");
+    }
+
+    const OK: &str = "+OK\r\n";
+
+    /// A cache of 200 keys that is exactly full. Each key takes 100 bytes, `notes.memory` is added to that, and a time slice
+    /// ends after 16 evictions.
+    fn full_cache(policy: &str, shards: usize) -> (Node<'static>, Peer) {
+        let mut node = Node::with_threads(&format!("maxmemory 20000\nmaxmemory-policy {policy}"), 2, shards);
+        let server = node.server;
+        *node.notes.data_memory.lock() = Some(Box::new(move || 100 * server.engine.keys(DbIndex(0))));
+        let a = node.connect();
+        (0..200).for_each(|n| assert_eq!(node.say(a, &format!("SET k{n} v")), OK));
+        (node, a)
+    }
+
+    fn keys(node: &Node) -> usize {
+        node.server.engine.keys(DbIndex(0))
+    }
+
+    /// Lets the event loop turn until the client has a reply.
+    fn reply(node: &mut Node, who: Peer) -> String {
+        (0..50)
+            .map(|_| {
+                node.run_timers(1);
+                node.heard(who)
+            })
+            .find(|heard| !heard.is_empty())
+            .expect("a reply")
+    }
+
+    #[test]
+    fn writes_wait_until_eviction_has_caught_up_and_reads_do_not() {
+        for shards in [1, 8] {
+            for (before, write) in [
+                ("PING", "SET x y"),
+                ("PING", "EVAL \"return redis.call('SET', 'x', 'y')\" 0"),
+                ("PING", "EVAL \"#!lua\\nreturn redis.call('SET', 'x', 'y')\" 0"),
+                ("MULTI\r\nSET x y", "EXEC"),
+            ] {
+                let (mut node, a) = full_cache("allkeys-lru", shards);
+                let b = node.connect();
+                node.say(a, before);
+                node.notes.memory.store(15_000, Ordering::Relaxed);
+                node.looks_take(1);
+                assert_eq!(node.say(a, write), "", "{write}");
+                assert_eq!(node.say(b, "GET x"), "$-1\r\n");
+                assert!(node.say(b, "INFO clients").contains("blocked_clients:0\r\n"));
+                assert!(reply(&mut node, a).ends_with(OK), "{write}");
+                assert_eq!(keys(&node), 51, "{write}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_lowered_limit_is_reached_without_commands_and_without_stopping_writes() {
+        let (mut node, a) = full_cache("allkeys-lru", 8);
+        let mut cron = ServerCron::new(node.server, 2, Sleeper::new());
+        node.say(a, "CONFIG SET maxmemory 2000");
+        node.looks_take(1);
+        assert_eq!(node.say(a, "SET x y"), OK);
+        assert!(keys(&node) > 150);
+        while node.notes.control_woken.swap(false, Ordering::Relaxed) {
+            cron.woken();
+        }
+        assert_eq!(keys(&node), 20);
+    }
+
+    #[test]
+    fn a_write_waits_for_the_end_of_a_pause_and_is_not_refused() {
+        let (mut node, a) = full_cache("allkeys-lru", 1);
+        let b = node.connect();
+        node.say(b, "CLIENT PAUSE 10000 WRITE");
+        node.notes.memory.store(1000, Ordering::Relaxed);
+        assert_eq!(node.say(a, "SET x y"), "");
+        assert_eq!(keys(&node), 200);
+        node.say(b, "CLIENT UNPAUSE");
+        assert_eq!(node.heard(a), OK);
+    }
+
+    #[test]
+    fn a_write_waits_for_memory_that_is_being_freed() {
+        for policy in ["noeviction", "volatile-lru"] {
+            let (mut node, a) = full_cache(policy, 1);
+            node.notes.memory.store(1000, Ordering::Relaxed);
+            node.notes.garbage.store(1, Ordering::Relaxed);
+            assert_eq!(node.say(a, "SET x y"), "");
+            node.notes.memory.store(0, Ordering::Relaxed);
+            node.notes.garbage.store(0, Ordering::Relaxed);
+            assert_eq!(reply(&mut node, a), OK);
+        }
+    }
+
+    #[test]
+    fn a_locked_shard_delays_the_refusal_only_if_it_has_evictable_keys() {
+        for (policy, at_once) in [("volatile-lru", "-OOM"), ("allkeys-lru", "")] {
+            let (mut node, a) = full_cache(policy, 2);
+            let engine = &node.server.engine;
+            let key = (0..).map(|n| format!("x{n}")).find(|key| engine.map.of_key(key.as_bytes()) == ShardId(0));
+            let mut background = Background::new(&engine.gate, &engine.shards, ExecutorId(2), 1 << 40);
+            let locked = background.lock(ShardId(1));
+            node.notes.memory.store(19_000, Ordering::Relaxed);
+            let heard = node.say(a, &format!("SET {} y", key.expect("half of all keys")));
+            assert_eq!(heard.split(' ').next(), Some(at_once), "{policy}");
+            drop(locked);
+            if at_once.is_empty() {
+                assert_eq!(reply(&mut node, a), OK);
+            }
+        }
+    }
+
+    #[test]
+    fn a_value_that_is_being_freed_is_not_paid_for_twice() {
+        let (mut node, a) = full_cache("volatile-lru", 1);
+        node.say(a, "DEL k0 k1");
+        node.say(a, &format!("SADD big {}", (0..1000).map(|n| format!("m{n} ")).collect::<String>()));
+        node.say(a, "EXPIRE big 100");
+        node.notes.memory.store(5000, Ordering::Relaxed);
+        node.notes.garbage.store(1, Ordering::Relaxed);
+        assert_eq!(node.say(a, "SET k2 v EX 100"), OK);
+        assert_eq!(node.say(a, "EXISTS big k2"), ":1\r\n");
     }
 
     #[test]

@@ -2,26 +2,33 @@
 //!
 //! Every segment of a table knows a lower bound of its earliest expiry, so the cycle visits only segments in which
 //! something is due, and never samples: a key is deleted at most one cycle after its time, whatever share of the keys
-//! expires. It goes shard by shard and deletes a bounded number of keys per lock hold. It runs on the control thread, which
-//! must not sleep behind a slow unit: a shard that stays taken is passed over until the next cycle.
+//! expires. It goes shard by shard and deletes a bounded number of keys per lock hold. Keys that a long script has locked
+//! are skipped, and stay due.
+//!
+//! The cycle runs on the control thread, which never queues for a shard. A shard that it cannot get is marked in [`Missed`]:
+//! scripts that run back to back leave it free only for microseconds. The I/O threads then sweep the marked shards between two
+//! iterations of their event loops, for at most a quarter of their time ([`Sweep::catch_up`]).
 //!
 //! Fields of hashes end in the same way: the keyspace knows the hashes that have fields with a time, and when the first of each
 //! is due.
 
 use std::ops::Bound;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use command::context::Random;
 use command::row::Row;
 use engine::background::Background;
 use engine::id::ExecutorId;
+use engine::lease::{Attempt, Taken};
 use engine::unit::{Scratch, Unit};
-use keyspace::{DbIndex, Key, OnExpired, ShardId, Space};
+use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
 use resp::args::Args;
 use smallvec::smallvec;
 
+use crate::run::Executor;
 use crate::run::hooks::NodeHooks;
 use crate::server::Server;
+use crate::stats::Counters;
 
 /// Buckets looked at in one lock hold: a fraction of a millisecond even if all of their keys are due.
 const PER_HOLD: usize = 16;
@@ -31,6 +38,10 @@ const FIELDS_PER_HOLD: usize = 512;
 
 /// How often a cycle comes back to shards that are taken, all together, with 50 µs in between.
 const NAPS: u32 = 100;
+
+/// The shortest and the longest time slice for missed shards, in nanoseconds.
+const SHORTEST_SLICE: u64 = 1_000_000;
+const LONGEST_SLICE: u64 = 25_000_000;
 
 /// How many keys of a replica's own clients are looked at in one cycle.
 const MOST_OWN: usize = 64;
@@ -45,23 +56,185 @@ pub(crate) fn note_own(server: &Server, space: &Space<'_>, row: &Row, args: Args
     }
 }
 
+/// The shards that the control thread could not get, and that no thread has swept since.
+pub struct Missed {
+    count: AtomicUsize,
+    shards: Box<[AtomicBool]>,
+}
+
+impl Missed {
+    /// None of so many shards is marked.
+    pub fn new(shards: usize) -> Self {
+        Missed { count: AtomicUsize::new(0), shards: (0..shards).map(|_| AtomicBool::new(false)).collect() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.count.load(Ordering::Relaxed) == 0
+    }
+
+    fn has(&self, shard: usize) -> bool {
+        self.shards[shard].load(Ordering::Relaxed)
+    }
+
+    fn set(&self, shard: usize, missed: bool) {
+        if self.has(shard) != missed && self.shards[shard].swap(missed, Ordering::Relaxed) != missed {
+            match missed {
+                true => self.count.fetch_add(1, Ordering::Relaxed),
+                false => self.count.fetch_sub(1, Ordering::Relaxed),
+            };
+        }
+    }
+}
+
 /// What a step looks for.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum What {
+    #[default]
     Keys,
     Fields,
 }
 
-/// The cycle's place in the keyspace.
+/// Where a pass over the keyspace continues.
+#[derive(Clone, Copy, Default)]
+struct Position {
+    shard: usize,
+    table: (u16, What),
+    cursor: u64,
+}
+
+/// Runs a function on a shard if that can be locked, and returns its result.
+type Lock<'l> = &'l mut dyn FnMut(ShardId, &mut dyn FnMut(&mut Shard) -> bool) -> Option<bool>;
+
+/// A pass over the keyspace that deletes what is due, in time slices.
+pub struct Sweep {
+    at: Position,
+    scratch: Scratch,
+    random: Random,
+    /// When the last slice for missed shards ended, in nanoseconds; `None` once no shard is marked.
+    caught_up_at: Option<u64>,
+}
+
+impl Default for Sweep {
+    fn default() -> Self {
+        // Deleting a key draws no number that a client could see.
+        Sweep { at: Position::default(), scratch: Scratch::default(), random: Random::new(1), caught_up_at: None }
+    }
+}
+
+impl Sweep {
+    /// Sweeps the missed shards for one time slice, if there are any. The executor holds no lock. If the barrier is closed,
+    /// `attempt` stays queued there: the caller abandons it, or calls again when it is woken.
+    pub(crate) fn catch_up(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt) {
+        let (server, counters, lease) = (executor.server, executor.counters, &mut executor.lease);
+        if server.missed_expiry.is_empty() {
+            self.caught_up_at = None;
+            return lease.abandon(attempt);
+        }
+        let clock = server.engine.clock();
+        let budget = self.caught_up_at.map_or(SHORTEST_SLICE, |at| clock.nanos().saturating_sub(at) / 3);
+        if budget < SHORTEST_SLICE {
+            return lease.abandon(attempt);
+        }
+        if lease.enter(attempt) != Taken::Yes {
+            return;
+        }
+        self.run(server, counters, budget.min(LONGEST_SLICE), true, &mut |id, step| {
+            let more = if lease.try_take(id) { lease.shard_mut(id).map(step) } else { None };
+            lease.drop_shards();
+            more
+        });
+        lease.release();
+        self.caught_up_at = Some(clock.nanos());
+    }
+
+    /// Continues the pass until it ends or about `budget_nanos` are spent.
+    fn run(&mut self, server: &Server, counters: &Counters, budget_nanos: u64, only_missed: bool, lock: Lock<'_>) {
+        let (clock, missed) = (server.engine.clock(), &server.missed_expiry);
+        let is_on = server.life.switches.active_expire.load(Ordering::Relaxed);
+        let began = clock.nanos();
+        while self.at.shard < server.engine.map.shards() {
+            let id = ShardId(self.at.shard as u16);
+            if !only_missed || missed.has(id.index()) {
+                // Nearly every table is empty, and a lock for each of them would keep an idle server awake.
+                let tables = server.engine.expiring(id).filter(|_| is_on).flat_map(|(db, tally)| {
+                    [
+                        (tally.expires > 0).then_some((db.0, What::Keys)),
+                        (tally.timed > 0).then_some((db.0, What::Fields)),
+                    ]
+                });
+                let mut is_missed = false;
+                for table in tables.flatten() {
+                    if table < self.at.table {
+                        continue;
+                    }
+                    if table > self.at.table {
+                        (self.at.table, self.at.cursor) = (table, 0);
+                    }
+                    loop {
+                        let more = lock(id, &mut |shard| self.step(server, counters, shard));
+                        is_missed |= more.is_none();
+                        if more != Some(true) {
+                            break;
+                        }
+                        if clock.nanos() - began > budget_nanos {
+                            return;
+                        }
+                    }
+                }
+                missed.set(id.index(), is_missed);
+            }
+            self.at = Position { shard: id.index() + 1, ..Position::default() };
+        }
+        self.at = Position::default();
+    }
+
+    /// One lock hold. Returns whether more may be due in the same table.
+    fn step(&mut self, server: &Server, counters: &Counters, shard: &mut Shard) -> bool {
+        // The control value cannot change while the shard is held.
+        let control = server.control.load();
+        if control.is_replica() || control.config.replication.import_mode || control.keeps_still() || control.loading {
+            return false;
+        }
+        let Position { table: (db, what), cursor, .. } = self.at;
+        let (id, db, now) = (ShardId(self.at.shard as u16), DbIndex(db), server.engine.now());
+        let mut due = Vec::new();
+        self.at.cursor = match what {
+            What::Keys => shard.due(db, now, cursor, PER_HOLD, &mut due),
+            What::Fields => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
+        };
+        if due.is_empty() {
+            return self.at.cursor != 0;
+        }
+        let mut space = Space::new(server.engine.map, smallvec![(id, shard)], db, now);
+        space.tells_all = server.engine.tells_all();
+        let mut unit = Unit::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
+        unit.unframed();
+        let mut left = FIELDS_PER_HOLD;
+        let mut more = false;
+        for key in &due {
+            let key = unit.space.key(key);
+            match what {
+                What::Keys => _ = unit.expire(&key, &control.env),
+                What::Fields => more |= unit.expire_fields(&key, &control.env, &mut left),
+            }
+        }
+        if !control.config.lazyfree.lazy_expire {
+            unit.space.garbage.clear();
+        }
+        unit.commit(&mut NodeHooks { server, control: &control, counters, actor: 0 });
+        if more {
+            self.at.cursor = cursor;
+        }
+        more || self.at.cursor != 0
+    }
+}
+
+/// The cycle of the control thread.
 pub struct Expirer<'s> {
     server: &'s Server,
     me: usize,
-    background: Background<'s, keyspace::Shard>,
-    scratch: Scratch,
-    random: Random,
-    due: Vec<Box<[u8]>>,
-    /// Where the next cycle begins: behind the shard in which one has run out of time, so that none is always last.
-    first: usize,
+    background: Background<'s, Shard>,
+    sweep: Sweep,
     /// What is left of this cycle's naps.
     naps: u32,
     /// The last key of a replica's own clients that was looked at.
@@ -76,10 +249,7 @@ impl<'s> Expirer<'s> {
             server,
             me,
             background: Background::new(&server.engine.gate, &server.engine.shards, ExecutorId(me as u16), ticket),
-            scratch: Scratch::default(),
-            random: Random::new(server.host.entropy()),
-            due: Vec::new(),
-            first: 0,
+            sweep: Sweep { random: Random::new(server.host.entropy()), ..Sweep::default() },
             naps: 0,
             own_at: None,
         }
@@ -92,24 +262,10 @@ impl<'s> Expirer<'s> {
         }
         self.naps = NAPS;
         self.own_keys();
-        let began = self.server.engine.clock().nanos();
-        for shard in (self.first..self.server.engine.map.shards()).chain(0..self.first) {
-            let shard = ShardId(shard as u16);
-            // Nearly every place is empty, and a lock for each of them would keep an idle server awake.
-            for (db, tally) in self.server.engine.expiring(shard) {
-                for (what, _) in
-                    [(What::Keys, tally.expires), (What::Fields, tally.timed)].iter().filter(|(_, n)| *n > 0)
-                {
-                    let mut cursor = 0;
-                    while self.step(shard, db, *what, &mut cursor) {
-                        if self.server.engine.clock().nanos() - began > budget_nanos {
-                            self.first = shard.index() + 1;
-                            return;
-                        }
-                    }
-                }
-            }
-        }
+        let Expirer { server, me, background, sweep, naps, .. } = self;
+        sweep.run(server, &server.stats.counters[*me], budget_nanos, false, &mut |id, step| {
+            background.try_lock(id, naps).map(|mut shard| step(&mut shard))
+        });
     }
 
     /// Deletes what is due of the keys that clients of this replica have given an expiry, and forgets the others that will
@@ -145,56 +301,95 @@ impl<'s> Expirer<'s> {
             return true;
         }
         space.on_expired = OnExpired::Delete;
-        let mut unit = Unit::begin(space, &self.server.quiet, &mut self.scratch, &mut self.random);
+        let mut unit = Unit::begin(space, &self.server.quiet, &mut self.sweep.scratch, &mut self.sweep.random);
         unit.expire(key, &control.env);
         let counters = &self.server.stats.counters[self.me];
         unit.commit(&mut NodeHooks { server: self.server, control: &control, counters, actor: 0 });
         false
     }
+}
 
-    /// One lock hold: true when more may be due in the same place, and can be had.
-    fn step(&mut self, id: ShardId, db: DbIndex, what: What, cursor: &mut u64) -> bool {
-        let Some(mut shard) = self.background.try_lock(id, &mut self.naps) else { return false };
-        if !shard.kept.is_empty() {
-            return false;
+#[cfg(test)]
+mod tests {
+    use engine::background::Sleeper;
+    use engine::lease::Lease;
+
+    use super::*;
+    use crate::drive::control::ServerCron;
+    use crate::run::OwnTask;
+    use crate::testing::Node;
+
+    /// A server with 100 keys and the fields of 100 hashes due.
+    fn with_due_keys() -> Node<'static> {
+        let mut node = Node::with_threads("", 2, 1);
+        let a = node.connect();
+        for n in 0..100 {
+            node.say(a, &format!("SET k{n} v PX 10"));
+            node.say(a, &format!("HSETEX h{n} PX 10 FIELDS 1 f v"));
         }
-        // Behind the gate: what it says now holds until the shard is given back.
-        let control = self.server.control.load();
-        if control.is_replica() || control.config.replication.import_mode || control.keeps_still() || control.loading {
-            return false;
-        }
-        let now = self.server.engine.now();
-        self.due.clear();
-        let from = *cursor;
-        *cursor = match what {
-            What::Keys => shard.due(db, now, from, PER_HOLD, &mut self.due),
-            What::Fields => shard.due_hashes(db, now, from, PER_HOLD, &mut self.due),
-        };
-        if self.due.is_empty() {
-            return *cursor != 0;
-        }
-        let mut space = Space::new(self.server.engine.map, smallvec![(id, &mut *shard)], db, now);
-        space.tells_all = self.server.engine.tells_all();
-        let mut unit = Unit::begin(space, &*self.server.journal, &mut self.scratch, &mut self.random);
-        unit.unframed();
-        let mut left = FIELDS_PER_HOLD;
-        let mut more = false;
-        for key in &self.due {
-            let key = unit.space.key(key);
-            match what {
-                What::Keys => _ = unit.expire(&key, &control.env),
-                What::Fields => more |= unit.expire_fields(&key, &control.env, &mut left),
-            }
-        }
-        if !control.config.lazyfree.lazy_expire {
-            unit.space.garbage.clear();
-        }
-        let counters = &self.server.stats.counters[self.me];
-        let mut hooks = NodeHooks { server: self.server, control: &control, counters, actor: 0 };
-        unit.commit(&mut hooks);
-        if more {
-            *cursor = from;
-        }
-        more || *cursor != 0
+        node.pass(20);
+        assert_eq!(keys(&node), 200);
+        node
+    }
+
+    fn keys(node: &Node) -> usize {
+        node.server.engine.keys(DbIndex(0))
+    }
+
+    fn with_shard(node: &Node, f: impl FnOnce(&mut Shard)) {
+        let engine = &node.server.engine;
+        f(&mut Background::new(&engine.gate, &engine.shards, ExecutorId(1), 1 << 40).lock(ShardId(0)));
+    }
+
+    #[test]
+    fn only_the_keys_of_a_long_script_wait_for_its_end() {
+        let node = with_due_keys();
+        let mut expirer = Expirer::new(node.server, 2);
+        let locked = [b"k1", b"h1"].map(|name| node.server.engine.map.key(name).hash);
+        with_shard(&node, |shard| locked.iter().for_each(|hash| shard.kept.keep(*hash, 7)));
+        expirer.cycle(u64::MAX);
+        assert_eq!(keys(&node), 2);
+        with_shard(&node, |shard| shard.kept.release(7));
+        expirer.cycle(u64::MAX);
+        assert_eq!(keys(&node), 0);
+    }
+
+    #[test]
+    fn an_io_thread_sweeps_the_shard_that_the_control_thread_cannot_get() {
+        let mut node = with_due_keys();
+        with_shard(&node, |_| Expirer::new(node.server, 2).cycle(u64::MAX));
+        assert_eq!(keys(&node), 200);
+        node.end_turn(0);
+        assert_eq!(keys(&node), 0);
+        assert!(node.server.missed_expiry.is_empty());
+    }
+
+    #[test]
+    fn keys_expire_between_commands_that_take_the_global_lock_back_to_back() {
+        let node = with_due_keys();
+        let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
+        let mut lease = Lease::new(&node.server.engine, ExecutorId(0), Sleeper::new());
+        let mut other = Executor::stand_in(node.server, 0);
+        let (mut first, mut second) = (Attempt::new(1 << 40), other.new_attempt(OwnTask::Apply));
+        assert_eq!(lease.take_world(&mut first), Taken::Yes);
+        assert_eq!(other.lease.take_world(&mut second), Taken::Parked);
+        cron.tick();
+        lease.release();
+        cron.woken();
+        assert_eq!(keys(&node), 0);
+        assert_eq!(other.lease.take_world(&mut second), Taken::Yes);
+    }
+
+    #[test]
+    fn a_pass_continues_where_its_time_ran_out() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        (0..20_000).for_each(|n| drop(node.say(a, &format!("SET lasting{n} v EX 1000"))));
+        node.say(a, "HSETEX h PX 10 FIELDS 1 f v");
+        node.pass(20);
+        node.looks_take(1);
+        let mut expirer = Expirer::new(node.server, 1);
+        (0..200).for_each(|_| expirer.cycle(0));
+        assert_eq!(keys(&node), 20_000);
     }
 }

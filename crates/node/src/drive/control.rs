@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   every 100 ms   pauses, room, rates ─► expiry ─► snapshots ─► replicas ─► append-only file
-//!   a wake         failover ─► the end ─► snapshots ─► replicas
+//!   a wake         expiry, eviction ─► failover ─► the end ─► snapshots ─► replicas
 //!   always after   the cluster's bus, by whoever has its sockets
 //! ```
 //!
@@ -16,7 +16,7 @@ use engine::lease::Attempt;
 use engine::ticket::Wake;
 
 use super::cron;
-use crate::data::expiry::Expirer;
+use crate::data::expiry::{Expirer, Sweep};
 use crate::life::failover;
 use crate::life::shutdown::{self, Wish};
 use crate::persistence::saving;
@@ -43,6 +43,8 @@ pub struct ServerCron<'s> {
     /// Its place in the queue for the world, for what the cluster wants done.
     pub cluster_attempt: Attempt,
     expirer: Expirer<'s>,
+    /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
+    missed: (Sweep, Attempt),
     replicas: ReplicationCron,
     next_tick: u64,
     next_sync: u64,
@@ -55,6 +57,7 @@ impl<'s> ServerCron<'s> {
         let mut cron = ServerCron {
             server,
             cluster_attempt: executor.new_attempt(OwnTask::Cluster),
+            missed: (Sweep::default(), executor.new_attempt(OwnTask::Expire)),
             executor,
             expirer: Expirer::new(server, first + 1),
             replicas: ReplicationCron::default(),
@@ -91,6 +94,9 @@ impl<'s> ServerCron<'s> {
         let budget = EXPIRY_NANOS + (effort - 1) * EXPIRY_STEP_NANOS;
         let expiring = clock.nanos();
         self.expirer.cycle(budget);
+        if self.server.engine.gate.world_wanted() {
+            self.expire_missed();
+        }
         let expired = clock.nanos();
         saving::tick(&mut self.executor);
         self.replicas.tick(&mut self.executor);
@@ -100,6 +106,11 @@ impl<'s> ServerCron<'s> {
         }
         let expiry = expired - expiring;
         self.executor.account_tick(clock.nanos() - began, expiry, expiry > budget);
+    }
+
+    /// Queues at the barrier for expiry: commands that take the global lock back to back never leave it open.
+    fn expire_missed(&mut self) {
+        self.missed.0.catch_up(&mut self.executor, &mut self.missed.1);
     }
 
     /// Writes what no client's turn has written (expiry), and syncs once a second.
@@ -120,6 +131,10 @@ impl<'s> ServerCron<'s> {
     /// Somebody has woken the thread: something may be due at once.
     pub fn woken(&mut self) {
         let _working = self.server.life.activity[self.executor.me].begin(0);
+        if self.missed.1.is_queued() {
+            self.expire_missed();
+        }
+        self.executor.evict_in_background();
         failover::tick(&mut self.executor);
         shutdown::tick(&mut self.executor);
         saving::tick(&mut self.executor);

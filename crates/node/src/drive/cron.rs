@@ -15,7 +15,7 @@ pub fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     crate::life::watched::tick(executor, now);
     crate::life::failover::tick(executor);
     crate::life::shutdown::tick(executor);
-    executor.make_room();
+    executor.evict_in_background();
     executor.trim_tracked();
     executor.limit_clients();
     crate::cluster::aside::tick(executor);

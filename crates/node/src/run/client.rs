@@ -205,8 +205,9 @@ impl Executor<'_> {
     /// Judges a command behind the gate, which is left again if it may not run now.
     pub(super) fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
         let Ready { id, row, args, .. } = *ready;
+        let room = self.make_room(control);
         let how = Circumstances {
-            out_of_memory: self.is_out_of_memory(control),
+            out_of_memory: room == eviction::Room::None,
             bus_is_deaf: (row.has(Flags::WRITE) || client.multi.is_some())
                 && self.server.cluster.as_ref().is_some_and(|node| node.is_deaf(self.server.engine.now())),
             in_exec: false,
@@ -218,9 +219,9 @@ impl Executor<'_> {
             crate::client::subscriptions::hear_last(self, client);
         }
         match judge(self.server, control, client, id, row, args, &how) {
-            Admission::Run => Ok(()),
+            Admission::Run if !room.delays(self.server, client, row, how.flags) => Ok(()),
             // A command that was parked before may have a place in a queue, which it gives up.
-            Admission::Pause => {
+            Admission::Run | Admission::Pause => {
                 self.lease.abandon(&mut client.attempt);
                 self.lease.end_unit();
                 Err(Outcome::Parked)

@@ -144,6 +144,8 @@ pub enum OwnTask {
     Failover,
     /// The hand-over to a replica at shutdown.
     Shutdown,
+    /// Active expiry while the barrier is closed.
+    Expire,
     /// What is given up at once when it cannot be had.
     InPassing,
 }
