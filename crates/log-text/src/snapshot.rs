@@ -162,3 +162,10 @@ pub fn loaded_in(seconds: f64) -> String {
 pub fn cannot_rename(target: &str, dir: &str, why: &str) -> String {
     format!("Failed trying to rename the temp DB into {target} (in server root dir {dir}): {why}")
 }
+
+pub const SPILLING: &str =
+    "The old values kept for the running snapshot exceed snapshot-memory-limit. Moving them to a temporary file.";
+
+pub fn cannot_spill(why: &str) -> String {
+    format!("Cannot write the temporary file for snapshot-memory-limit: {why}. The old values stay in memory.")
+}

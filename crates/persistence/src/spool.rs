@@ -125,6 +125,11 @@ impl Spool {
         self.waiting.load(Ordering::Relaxed) + self.orphaned.load(Ordering::Relaxed)
     }
 
+    /// Bytes of chunks that are queued or on their way into the file.
+    pub fn waiting(&self) -> usize {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
     /// The most bytes that have waited at a time.
     pub fn peak(&self) -> usize {
         self.most.load(Ordering::Relaxed)

@@ -101,6 +101,17 @@ pub fn sync_directory(dir: &Path) -> io::Result<()> {
     }
 }
 
+/// Creates a directory and its missing parents, and syncs the parent of each new one, so that it survives a power failure.
+pub fn create_directory(dir: &Path) -> io::Result<()> {
+    let new: Vec<&Path> = dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
+    std::fs::create_dir_all(dir)?;
+    new.into_iter().rev().try_for_each(|dir| match sync_directory(directory(dir)) {
+        // A directory that may be written but not read cannot be synced.
+        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        result => result,
+    })
+}
+
 /// Locks a file against other processes for as long as the result lives. `Ok(None)`: another process has it.
 pub fn lock(path: &Path) -> io::Result<Option<File>> {
     let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;

@@ -68,9 +68,9 @@ section! {
     rdb_del_sync_files: bool = false => "rdb-del-sync-files", YES_NO;
     /// Fsync every few megabytes while writing a snapshot.
     rdb_save_incremental_fsync: bool = true => "rdb-save-incremental-fsync", YES_NO;
-    /// Reserved for a limit on the memory of a running snapshot.
-    snapshot_memory_limit: u64 = 64 * MB => "snapshot-memory-limit", memory(MB, super::SIZE_MAX),
-        accepted "Old values of keys changed during a snapshot stay in memory until written, without a limit.";
+    /// Memory for the old values of keys that change while a snapshot runs. Beyond this limit they move to an unnamed
+    /// temporary file in `dir`, or stay in memory if that file cannot be written.
+    snapshot_memory_limit: u64 = 64 * MB => "snapshot-memory-limit", memory(MB, super::SIZE_MAX);
     /// Validate RDB files and `RESTORE` payloads in depth.
     sanitize_dump_payload: SanitizeDumpPayload = SanitizeDumpPayload::No => "sanitize-dump-payload", choice(),
         accepted "Payloads are always fully validated.";

@@ -5,3 +5,4 @@ pub mod assemble;
 pub mod control;
 pub mod cron;
 pub mod snapshot;
+mod spill;

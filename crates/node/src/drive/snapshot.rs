@@ -21,6 +21,7 @@ use persistence::records::Records;
 use persistence::snapshot::Consumer;
 use rdb::encode::{Checksum, Form};
 
+use super::spill::Spill;
 use crate::persistence::aof::load::delay_micros;
 use crate::persistence::jobs::Job;
 use crate::persistence::saving::{self, Cancelled, SaveJob, Target};
@@ -116,6 +117,8 @@ struct Output<'a> {
     checksum: Checksum,
     buffer: Vec<u8>,
     pace: Pace,
+    /// `None` once the walk is over.
+    spill: Option<Spill<'a>>,
     stand_in: Option<Box<dyn StandIn>>,
     /// `rdb-key-save-delay` as it was at the beginning.
     delay: i32,
@@ -181,8 +184,25 @@ impl Output<'_> {
         }
     }
 
+    fn limit_memory(&mut self) {
+        if let Some(spill) = &mut self.spill {
+            spill.relieve(self.server);
+        }
+    }
+
+    /// Appends the records that were moved to disk. Returns whether all of them were taken.
+    fn replay_spilled(&mut self) -> bool {
+        let replayed = self.spill.take().map_or(Ok(true), |spill| spill.replay(|bytes| self.take(bytes)));
+        replayed.unwrap_or_else(|e| {
+            self.failure.get_or_insert_with(|| log_text::snapshot::write_failed(&e.text));
+            false
+        })
+    }
+
     fn flush(&mut self) {
+        self.limit_memory();
         while !self.file.has_room() {
+            self.limit_memory();
             self.ask_stand_in();
             if !self.goes_on() {
                 return self.buffer.clear();
@@ -209,6 +229,7 @@ impl Consumer for Output<'_> {
         let micros = delay_micros(self.delay, keys);
         let began = now(self.server);
         loop {
+            self.limit_memory();
             if !self.goes_on() {
                 return false;
             }
@@ -254,6 +275,7 @@ fn write(
         }
     };
     let config = server.control.load().config.clone();
+    let spool = job.snapshot.spool();
     let mut output = Output {
         server,
         cancelled: &job.cancelled,
@@ -262,6 +284,7 @@ fn write(
         checksum: Checksum::new(job.checksum),
         buffer: Vec::new(),
         pace: Pace { began: now(server), turns: turns(server) },
+        spill: Some(Spill::new(&spool, config.snapshot.snapshot_memory_limit)),
         stand_in,
         delay: config.snapshot.rdb_key_save_delay,
         failure: None,
@@ -270,8 +293,8 @@ fn write(
     output.put(&job.snapshot.head(&aux));
     // Replicas that read along see at once that something comes.
     output.flush();
-    let complete = job.snapshot.walk(background, shards, &mut output);
-    let missing = job.snapshot.spool().missing();
+    let complete = job.snapshot.walk(background, shards, &mut output) && output.replay_spilled();
+    let missing = spool.missing();
     if complete && let Records::Rdb(form) = job.snapshot.form {
         let mut end = Vec::new();
         missing.write(form, &mut end);

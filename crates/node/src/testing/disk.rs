@@ -9,20 +9,25 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::world::disk::{
-    AppendFile, Disk, DiskError, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
+    AppendFile, Disk, DiskError, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
 };
 
 type Bytes = Arc<Mutex<Vec<u8>>>;
 
 /// See the head of this file.
 #[derive(Clone, Default)]
-pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>);
+pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<Option<usize>>>);
 
 fn name(path: &Path) -> PathBuf {
     path.components().filter(|part| *part != Component::CurDir).collect()
 }
 
 impl MemoryDisk {
+    /// Files without a name cannot grow beyond this size.
+    pub fn limit_scratch_files(&self, bytes: usize) {
+        *self.1.lock() = Some(bytes);
+    }
+
     /// A file that somebody has written.
     pub fn put(&self, path: &str, bytes: &[u8]) {
         self.0.lock().insert(PathBuf::from(path), Arc::new(Mutex::new(bytes.to_vec())));
@@ -63,6 +68,10 @@ impl Disk for MemoryDisk {
 
     fn create(&self, path: &Path, _: Making<'_>) -> Result<Box<dyn NewFile>> {
         Ok(Box::new(Fresh { disk: self.clone(), path: name(path), bytes: Vec::new() }))
+    }
+
+    fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
+        Ok(Box::new(Scratch { bytes: Vec::new(), room: self.1.lock().unwrap_or(usize::MAX) }))
     }
 
     fn len(&self, path: &Path) -> Option<u64> {
@@ -141,6 +150,28 @@ impl AppendFile for Open {
 
     fn syncer(&self) -> Result<Box<dyn Syncer>> {
         Ok(Box::new(Synced))
+    }
+}
+
+struct Scratch {
+    bytes: Vec<u8>,
+    room: usize,
+}
+
+impl ScratchFile for Scratch {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        if offset as usize + bytes.len() > self.room {
+            let (kind, text) = (ErrorKind::StorageFull, "No space left on device".to_owned());
+            return Err(DiskError { operation: Operation::Write, path: PathBuf::from("."), kind, text });
+        }
+        self.bytes.truncate(offset as usize);
+        self.bytes.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()> {
+        into.copy_from_slice(&self.bytes[offset as usize..][..into.len()]);
+        Ok(())
     }
 }
 

@@ -91,6 +91,11 @@ pub trait Disk: Send + Sync {
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>>;
     /// Begins a file that will take the place of another, or of none, when it is complete.
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>>;
+    /// Creates a file without a name, which disappears when it is dropped. Its users manage without if that fails.
+    fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
+        let (kind, text) = (ErrorKind::Unsupported, "Operation not supported".to_owned());
+        Err(DiskError { operation: Operation::Open, path: PathBuf::from("."), kind, text })
+    }
     /// The length of a file; `None` when there is no such file.
     fn len(&self, path: &Path) -> Option<u64>;
     /// How much later a file was written than another; zero where it was not, or nobody can say.
@@ -171,6 +176,14 @@ pub trait ReadFile: Send + Sync {
     fn read_at(&self, offset: u64, into: &mut [u8]) -> Result<usize>;
     /// How long it is.
     fn size(&self) -> Result<u64>;
+}
+
+/// A temporary file without a name.
+pub trait ScratchFile: Send {
+    /// Writes all of `bytes` at an offset.
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()>;
+    /// Fills `into` from an offset.
+    fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()>;
 }
 
 /// A file on its way to its place. One that is dropped leaves nothing.

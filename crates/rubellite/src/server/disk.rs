@@ -2,10 +2,13 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::world::disk::{AppendFile, Disk, DiskError, Lock, Making, NewFile, Operation, ReadFile, Result, Syncer};
+use node::world::disk::{
+    AppendFile, Disk, DiskError, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
+};
 use runtime::files::{CommitError, Replacement, Step};
 use runtime::{errno, files, source};
 
@@ -22,7 +25,7 @@ fn failed(operation: Operation, path: &Path) -> impl Fn(io::Error) -> DiskError 
 
 impl Disk for SystemDisk {
     fn make_folder(&self, path: &Path) -> Result<PathBuf> {
-        fs::create_dir_all(path).and_then(|()| fs::canonicalize(path)).map_err(failed(Operation::Open, path))
+        files::create_directory(path).and_then(|()| fs::canonicalize(path)).map_err(failed(Operation::Open, path))
     }
 
     fn share_like(&self, path: &Path, model: &Path) {
@@ -51,6 +54,11 @@ impl Disk for SystemDisk {
             file = file.shared_like(model);
         }
         Ok(Box::new(Fresh { file: BufWriter::new(file), path: path.to_owned() }))
+    }
+
+    fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
+        let dir = Path::new(".");
+        Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?)))
     }
 
     fn len(&self, path: &Path) -> Option<u64> {
@@ -170,6 +178,18 @@ impl ReadFile for Opened {
 
     fn size(&self) -> Result<u64> {
         self.file.metadata().map(|meta| meta.len()).map_err(failed(Operation::Read, &self.path))
+    }
+}
+
+struct Unnamed(File);
+
+impl ScratchFile for Unnamed {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        self.0.write_all_at(bytes, offset).map_err(failed(Operation::Write, Path::new(".")))
+    }
+
+    fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()> {
+        self.0.read_exact_at(into, offset).map_err(failed(Operation::Read, Path::new(".")))
     }
 }
 
