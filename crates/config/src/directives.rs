@@ -102,6 +102,12 @@ pub fn in_vain(config: &Config) -> Vec<&'static str> {
     all().filter(in_vain).map(|directive| directive.name).collect()
 }
 
+/// The directives that need a restart and differ between the configuration at startup and the `current` one.
+pub fn pending_restart(startup: &Config, current: &Config) -> Vec<&'static str> {
+    let is_pending = |directive: &&Directive| directive.effect == Effect::Restart && !directive.same(startup, current);
+    all().filter(is_pending).map(|directive| directive.name).collect()
+}
+
 /// Directives of the past that are read with one value and forgotten, as the peers do. They are not shown.
 pub const OBSOLETE: &[&str] =
     &["list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands", "events-per-io-thread"];

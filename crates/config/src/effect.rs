@@ -12,6 +12,8 @@ pub enum Effect {
     Read,
     /// Nothing ever does, for this reason. It is checked, shown and kept; the log says at the start that it was set in vain.
     None(&'static str),
+    /// The value is stored, and takes effect at the next start. `CONFIG SET` logs that, and `INFO` lists the directive.
+    Restart,
     /// Addresses and ports that the server listens on.
     Listeners,
     /// Certificates, keys and ciphers of TLS, and who speaks it.

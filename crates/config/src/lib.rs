@@ -49,7 +49,7 @@ mod words;
 pub use change::{Origin, Refusal, SetError, Update, set};
 pub use command_line::CommandLine;
 pub use directive::{Directive, Flags};
-pub use directives::{Config, in_vain};
+pub use directives::{Config, in_vain, pending_restart};
 pub use effect::Effect;
 pub use kind::{Endpoint, OutputBufferLimit, OutputBufferLimits, SavePoint, Seed, Share, ShutdownFlags, parse_bytes};
 pub use line::{Line, LineError, Place};

@@ -12,7 +12,8 @@
 //! ```
 //!
 //! The last line of a directive wins, but for those that gather: `save`, `client-output-buffer-limit`, `user`,
-//! `rename-command`. A user or a primary that an included file declares may be declared again by the file that includes it:
+//! `rename-command`. The `save` lines that follow an `include` replace all earlier ones.
+//! A user or a primary that an included file declares may be declared again by the file that includes it:
 //! that is how CONFIG REWRITE, which writes no included file, keeps what has changed.
 //!
 //! Modules cannot be loaded: `loadmodule` and settings of modules (`name.setting`) stop the start instead of leaving
@@ -21,7 +22,7 @@
 use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
 use crate::reason::{self, Reason};
-use crate::sources::Sources;
+use crate::sources::{Dialect, Sources};
 use crate::{suggest, words};
 use std::collections::BTreeMap;
 
@@ -68,6 +69,19 @@ pub struct Loaded {
     pub renames: Vec<Line>,
     /// `sentinel …`, in order. Empty for a server.
     pub sentinel: Vec<Line>,
+    /// The directives that a line has set.
+    given: Vec<&'static str>,
+}
+
+impl Loaded {
+    /// Applies the defaults that depend on the name under which the program was started.
+    pub fn started_as(&mut self, program: &str) {
+        let dialect = Dialect::of_program(program);
+        self.config.sources.dialect = dialect;
+        if !self.given.contains(&Dialect::REPORTS_REDIS) {
+            self.config.general.extended_redis_compatibility = dialect == Dialect::Redis;
+        }
+    }
 }
 
 /// Reads the text of a configuration file over the defaults. `surroundings` are asked when a line needs them.
@@ -86,7 +100,7 @@ pub fn load_all(
         loaded.config.network.port = 26379;
         loaded.config.network.protected_mode = false;
     }
-    let mut loader = Loader { loaded, mode, surroundings, seen: Vec::new(), included: Vec::new() };
+    let mut loader = Loader { loaded, mode, surroundings, follows_include: false, included: Vec::new() };
     for (place, text) in texts {
         loader.text(text, place)?;
     }
@@ -120,8 +134,8 @@ struct Loader<'a> {
     loaded: Loaded,
     mode: Mode,
     surroundings: &'a mut dyn Surroundings,
-    /// Directives that a line has set.
-    seen: Vec<&'static str>,
+    /// An `include` has ended since the last `save` line.
+    follows_include: bool,
     /// What each `include` line has brought.
     included: Vec<(Vec<u8>, Vec<Included>)>,
 }
@@ -153,7 +167,9 @@ impl Loader<'_> {
         let files = self.surroundings.include(&line.words[1]).map_err(|why| line.refuse(why))?;
         self.included.push((line.words[1].clone(), files.clone()));
         for file in files {
+            self.follows_include = false;
             self.text(&file.text, &Place::Included { path: file.path.into(), depth })?;
+            self.follows_include = true;
         }
         Ok(())
     }
@@ -161,7 +177,8 @@ impl Loader<'_> {
     fn line(&mut self, line: &Line) -> Result<(), Reason> {
         let [name, values @ ..] = line.words.as_slice() else { return Ok(()) };
         if let Some(directive) = directives::find(name) {
-            let again = self.seen.contains(&directive.name);
+            let again = self.loaded.given.contains(&directive.name);
+            let replaces = directive.name == "save" && std::mem::take(&mut self.follows_include);
             let split;
             let values = match values {
                 // Several words in one pair of quotes are what a generated command line gives.
@@ -171,9 +188,9 @@ impl Loader<'_> {
                 }
                 _ => values,
             };
-            directive.setting.set(&mut self.loaded.config, values, again)?;
+            directive.setting.set(&mut self.loaded.config, values, again && !replaces)?;
             if !again {
-                self.seen.push(directive.name);
+                self.loaded.given.push(directive.name);
             }
             if directive.name == "dir" {
                 let general = &mut self.loaded.config.general;

@@ -24,7 +24,7 @@ use crate::directives::{self, Config};
 use crate::kind::RewriteLine;
 use crate::line::{self, Place};
 use crate::load::{self, Mode};
-use crate::sources::{Remembered, Sources};
+use crate::sources::{Dialect, Remembered, Sources};
 use crate::words;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
@@ -52,6 +52,11 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
         let stands = elsewhere.as_ref().map_or(Stands::Nowhere, |elsewhere| elsewhere.look_up(directive, config));
         match stands {
             _ if mode == Mode::Sentinel && directive.name == "save" => page.put(option, Vec::new(), every),
+            // Redis does not know this directive: it is added only if the program's name does not imply its value.
+            Stands::Nowhere if directive.name == Dialect::REPORTS_REDIS => {
+                let forced = config.general.extended_redis_compatibility != (sources.dialect == Dialect::Redis);
+                page.put(option, vec![RewriteLine::new(name, &directive.show(config), forced)], every);
+            }
             Stands::Nowhere => page.put(option, directive.setting.lines(name, config), every),
             Stands::AsItIs => page.keep(option),
             Stands::Otherwise => page.put_behind(option, directive.setting.overriding(name, config)),

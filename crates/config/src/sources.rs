@@ -79,6 +79,9 @@ const OF_REDIS: &[(&str, &str)] = &[
 ];
 
 impl Dialect {
+    /// The directive whose default is `yes` in [`Dialect::Redis`] and `no` otherwise.
+    pub(crate) const REPORTS_REDIS: &str = "extended-redis-compatibility";
+
     /// The dialect of a program that was started under this name.
     pub fn of_program(name: &str) -> Dialect {
         let name = Path::new(name).file_name().and_then(|name| name.to_str()).unwrap_or(name);

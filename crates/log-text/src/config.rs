@@ -14,3 +14,11 @@ pub fn in_vain(names: &[&str]) -> String {
 pub fn rewrite_failed(why: &str) -> String {
     format!("CONFIG REWRITE failed: {why}")
 }
+
+/// `CONFIG SET` has changed directives that are read only at startup.
+pub fn needs_restart(names: &[&str]) -> String {
+    format!(
+        "The new value of {} takes effect only after a restart. Run CONFIG REWRITE or edit the configuration file to keep it.",
+        names.join(", ")
+    )
+}

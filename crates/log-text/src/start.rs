@@ -101,3 +101,6 @@ pub fn sentinel_file(path: &str, why: &str) -> String {
 pub fn config_file(path: &str, why: &str) -> String {
     format!("Fatal error, can't open config file '{path}': {why}")
 }
+
+/// The last line on standard error when a server fails to start after `daemonize yes` has taken effect.
+pub const DAEMON_FAILED: &str = "The server failed to start.";

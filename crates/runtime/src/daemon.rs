@@ -1,22 +1,43 @@
 //! Leaving the terminal, the file that says who we are, and whoever supervises us.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::UnixDatagram;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::{alloc, errno};
 
-/// Goes on in the background: the calling process ends with status 0, its child becomes the leader of a session of its
-/// own, and standard input, output and error are `/dev/null`. To be called before any thread is started.
+/// How long the foreground process waits for the start. Loading a large data set takes longer than init systems wait.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Ends the report of a successful start. It cannot occur in the UTF-8 text before it.
+const STARTED: u8 = 0xff;
+
+/// The connection to the foreground process, while that waits for the start.
+static FOREGROUND: Mutex<Option<UnixStream>> = Mutex::new(None);
+
+/// Continues in a child process that leads its own session, with `/dev/null` as standard input, output and error. Must be
+/// called before any thread is started.
+///
+/// The calling process exits with status 0 when the child calls [`report_started`]. If the child exits first, the calling
+/// process prints the child's warnings to standard error and exits with status 1.
 pub fn daemonize() -> io::Result<()> {
+    let (from_child, to_parent) = UnixStream::pair()?;
     // SAFETY: there is one thread, so the child's memory is consistent.
     let pid = errno::check(unsafe { libc::fork() })?;
     if pid != 0 {
+        drop(to_parent);
+        let (status, message) = await_start(from_child, START_TIMEOUT);
+        let _ = io::stderr().write_all(message.as_bytes());
         // SAFETY: ends the process without running what belongs to the child now.
-        unsafe { libc::_exit(0) };
+        unsafe { libc::_exit(status) };
     }
+    drop(from_child);
+    *FOREGROUND.lock() = Some(to_parent);
     // SAFETY: takes no pointers. A child is no process group's leader, so it does not fail.
     unsafe { libc::setsid() };
     // SAFETY: the path is a C string.
@@ -32,6 +53,42 @@ pub fn daemonize() -> io::Result<()> {
     // Threads are not inherited, the allocator's neither.
     alloc::set_background_thread(true);
     Ok(())
+}
+
+/// Waits for the child's report. Returns the exit status and the text for standard error.
+fn await_start(mut child: UnixStream, timeout: Duration) -> (i32, String) {
+    let deadline = Instant::now() + timeout;
+    let (mut warnings, mut buffer) = (Vec::new(), [0; 4096]);
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+        // Some systems refuse this once the child is gone; the read does not block then.
+        let _ = child.set_read_timeout(Some(left));
+        match child.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(n) if buffer[n - 1] == STARTED => return (0, String::new()),
+            Ok(n) => warnings.extend_from_slice(&buffer[..n]),
+            Err(e) if e.kind() == ErrorKind::Interrupted => {}
+            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                return (0, "The server is still starting in the background. Its log reports the result.\n".to_owned());
+            }
+            Err(_) => break,
+        }
+    }
+    (1, format!("{}{}\n", String::from_utf8_lossy(&warnings), log_text::start::DAEMON_FAILED))
+}
+
+/// Passes a warning to the foreground process, if one waits for the start.
+pub(crate) fn report_warning(text: &str) {
+    if let Some(parent) = &mut *FOREGROUND.lock() {
+        let _ = parent.write_all(format!("{text}\n").as_bytes());
+    }
+}
+
+/// Lets the foreground process exit with status 0, if one waits for the start.
+pub fn report_started() {
+    if let Some(mut parent) = FOREGROUND.lock().take() {
+        let _ = parent.write_all(&[STARTED]);
+    }
 }
 
 /// The file with our process id. It is locked for as long as we live, so that another server leaves it alone.
@@ -141,5 +198,21 @@ mod tests {
         fs::write(&path, "1\n").unwrap();
         drop(file);
         assert!(path.exists());
+    }
+
+    #[test]
+    fn the_foreground_process_reports_how_the_start_went() {
+        let outcome = |sent: &[u8], exits: bool| {
+            let (parent, mut child) = UnixStream::pair().unwrap();
+            child.write_all(sent).unwrap();
+            if exits {
+                child.shutdown(std::net::Shutdown::Both).unwrap();
+            }
+            await_start(parent, Duration::ZERO)
+        };
+        assert_eq!(outcome(b"harmless\n\xff", false), (0, String::new()));
+        assert_eq!(outcome(b"port in use\n", true), (1, "port in use\nThe server failed to start.\n".to_owned()));
+        let (status, message) = outcome(b"harmless\n", false);
+        assert!(status == 0 && message.contains("still starting"), "{message}");
     }
 }

@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU8, Ordering};
 use parking_lot::RwLock;
 use units::LogLevel;
 
-use crate::clock;
+use crate::{clock, daemon};
 
 /// Who speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -146,6 +146,9 @@ pub fn hides_user_data() -> bool {
 
 /// Writes a line.
 pub fn line(level: LogLevel, text: impl Display) {
+    if level == LogLevel::Warning {
+        daemon::report_warning(&text.to_string());
+    }
     if is_on(level) {
         write(level, &text.to_string(), false);
     }

@@ -38,7 +38,7 @@ pub fn start(node: &Node, files: &Files) -> Result<(), String> {
     let _ = std::fs::remove_file(&files.pid);
     let failed = |error: std::io::Error| format!("{} cannot be started: {}", node.name, os_text(&error));
     let program = std::env::current_exe().map_err(failed)?;
-    // `daemonize yes` lets the process that we start end at once with the server left behind.
+    // `daemonize yes` makes the process that we start exit when the server has started, or has failed to.
     let output = Command::new(program)
         .arg0("rubellite")
         .args([program_of(node).as_ref(), files.config.as_os_str()])
@@ -48,6 +48,10 @@ pub fn start(node: &Node, files: &Files) -> Result<(), String> {
         .map_err(failed)?;
     if output.status.success() {
         return Ok(());
+    }
+    if output.stderr.trim_ascii_end().ends_with(log_text::start::DAEMON_FAILED.as_bytes()) {
+        let (log, words) = (files.log.display(), files.last_words(LAST_WORDS));
+        return Err(format!("{} has ended. The end of {log}:\n{words}", node.name));
     }
     let said = [output.stderr, output.stdout].concat();
     Err(format!("{} does not start:\n{}", node.name, String::from_utf8_lossy(&said).trim_end()))

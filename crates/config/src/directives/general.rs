@@ -81,7 +81,8 @@ section! {
     /// Locale for comparisons in `SORT ALPHA`.
     locale_collate: Vec<u8> = Vec::new() => "locale-collate", text(anything),
         accepted "Strings are compared as bytes, so that the order is the same on every host.";
-    /// Report the server name as `redis` in `HELLO` and `LOLWUT`, for clients that check it.
+    /// Report the server name as `redis` in `HELLO` and `LOLWUT`, for clients that check it. The default is `yes` when the
+    /// program is started as `redis-server` or `redis-sentinel`.
     extended_redis_compatibility: bool = false => "extended-redis-compatibility", YES_NO;
 }
 

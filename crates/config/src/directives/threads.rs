@@ -14,11 +14,11 @@ section! {
     /// Threads.
     Threads in threads;
 
-    /// Threads that execute commands; 0 means one per available CPU. A change takes effect at the next start.
-    threads: u32 = 0 => "threads", int(0, 1024);
+    /// Threads that execute commands; 0 means one per available CPU, up to 8. A change takes effect at the next start.
+    threads: u32 = 0 => "threads", int(0, 1024), takes Restart;
     /// Same as `threads`, and used only while `threads` is 0. Shown as 1 when not set. A change takes effect at the next
     /// start.
-    io_threads: Option<u32> = None => "io-threads", optional_int(1, 256, 1);
+    io_threads: Option<u32> = None => "io-threads", optional_int(1, 256, 1), takes Restart;
     /// Use I/O threads for reads.
     io_threads_do_reads: bool = false => "io-threads-do-reads", YES_NO, accepted ALL_THREADS;
     /// Keep all I/O threads active.
@@ -44,6 +44,10 @@ section! {
         accepted "Vector set commands always run on the client's thread.";
 }
 
+/// The default never starts more threads. A container without a CPU limit sees every CPU of its host, and each thread costs
+/// memory for its shards and buffers.
+const MOST_BY_DEFAULT: u32 = 8;
+
 const ALL_THREADS: &str = "Every thread reads, executes and writes for its own clients.";
 const NO_COPY: &str = "Zero-copy replies depend on a fixed size threshold.";
 
@@ -51,7 +55,7 @@ impl Threads {
     /// How many threads to start, `cores` being those that the operating system lets us use. At least 1.
     pub fn count(&self, cores: u32) -> u32 {
         let given = if self.threads == 0 { self.io_threads.unwrap_or(0) } else { self.threads };
-        if given == 0 { cores.max(1) } else { given }
+        if given == 0 { cores.clamp(1, MOST_BY_DEFAULT) } else { given }
     }
 }
 
@@ -68,5 +72,7 @@ mod tests {
         assert_eq!(given(3, Some(4)), 3);
         assert_eq!(given(3, None), 3);
         assert_eq!(Threads::default().count(0), 1);
+        assert_eq!(Threads::default().count(96), 8);
+        assert_eq!(given(32, None), 32);
     }
 }

@@ -258,3 +258,38 @@ proptest! {
         let _ = load(line.as_bytes(), Mode::Server, &mut Files(&[]));
     }
 }
+
+#[test]
+fn save_lines_after_an_include_replace_earlier_ones() {
+    const FILES: &[(&str, &str)] = &[("a.conf", "save 100 1"), ("b.conf", "save 5 5"), ("other", "port 1")];
+    for (text, expected) in [
+        ("include a.conf\nsave 200 2", "200 2"),
+        ("include a.conf\nsave 200 2\nsave 300 3", "200 2 300 3"),
+        ("save 200 2\ninclude a.conf", "200 2 100 1"),
+        ("include a.conf\ninclude b.conf", "100 1 5 5"),
+        ("include *.conf\nsave 200 2", "200 2"),
+        ("save 1 1\ninclude other\nsave 200 2", "200 2"),
+        ("save 1 1\ninclude none*\nsave 200 2", "1 1 200 2"),
+    ] {
+        let config = load(text.as_bytes(), Mode::Server, &mut Files(FILES)).unwrap().config;
+        assert_eq!(crate::query::get(&config, &[b"save"])[0].1, expected.as_bytes(), "{text}");
+    }
+}
+
+#[test]
+fn the_name_of_the_program_decides_whether_it_reports_redis_unless_a_line_does() {
+    for (program, text, expected) in [
+        ("/usr/bin/redis-server", "", true),
+        ("redis-server", "extended-redis-compatibility no", false),
+        ("valkey-server", "", false),
+        ("rubellite", "extended-redis-compatibility yes", true),
+    ] {
+        let mut loaded = read(text).unwrap();
+        loaded.started_as(program);
+        assert_eq!(loaded.config.general.extended_redis_compatibility, expected, "{program}: {text}");
+        let written = crate::rewrite(b"", &loaded.config, &[], Mode::Server, false);
+        let written = String::from_utf8(written).unwrap();
+        let line = written.lines().find(|line| line.starts_with("extended-redis")).unwrap_or_default();
+        assert_eq!(line, text, "CONFIG REWRITE writes only what the name does not imply");
+    }
+}

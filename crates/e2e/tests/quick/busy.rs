@@ -46,7 +46,7 @@ fn others_are_answered_and_the_unit_can_be_killed() {
             other.expect("DISCARD", "OK");
         }
         let mut late = server.connect();
-        assert!(late.run("HELLO 3 SETNAME late").to_string().contains("rubellite"));
+        assert!(late.run("HELLO 3 SETNAME late").to_string().contains("standalone"));
         late.expect("GET before", BUSY);
         others[5].expect("SCRIPT KILL", "OK");
         assert_eq!(spinner.receive().unwrap().to_string(), "(error) ERR Script killed by user with SCRIPT KILL.");

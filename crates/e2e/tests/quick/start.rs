@@ -272,3 +272,26 @@ fn the_list_of_processes_names_the_port_that_is_listened_on() {
     let title = std::fs::read(format!("/proc/{}/cmdline", server.process_id())).expect("it runs");
     assert!(String::from_utf8_lossy(&title).contains(&format!(":{port}")), "{title:?}");
 }
+
+#[test]
+fn a_daemon_that_fails_to_start_says_why_and_exits_with_an_error() {
+    let (running, damaged) = (Server::start(&[]), Server::prepare(&Program::ours(), &[]));
+    std::fs::write(damaged.file("dump.rdb"), "REDIS0010 cut short").unwrap();
+    for (port, why) in [(running.port(), "Address already in use"), (damaged.port(), "dump.rdb")] {
+        let mut command = Program::ours().server();
+        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--daemonize", "yes", "--pidfile", "pid"]);
+        command.current_dir(damaged.folder());
+        let output = Output::of(command);
+        assert_eq!(output.status.code(), Some(1));
+        assert!(output.stderr.contains(why), "{}", output.stderr);
+    }
+}
+
+#[test]
+fn started_as_redis_server_it_reports_redis_unless_configured_otherwise() {
+    for (arguments, name) in [(&[][..], "redis"), (&["--extended-redis-compatibility", "no"], "rubellite")] {
+        let server = Server::start(arguments);
+        assert_eq!(server.run("HELLO 2").items()[1].text(), name);
+        assert_eq!(server.info("server_name"), "rubellite");
+    }
+}

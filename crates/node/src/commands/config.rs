@@ -65,6 +65,11 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     if !in_vain.is_empty() {
         server.host.log(LogLevel::Notice, &log_text::config::in_vain(&in_vain));
     }
+    let mut pending = config::pending_restart(&server.startup_config, &update.config);
+    pending.retain(|name| update.touches(name));
+    if !pending.is_empty() {
+        server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
+    }
     let config = Arc::new(update.config);
     call.executor.publish_control(|control| *control = control.with_config(config.clone()));
     for directive in update.changed {
@@ -118,6 +123,7 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
             }
         }
         Effect::Read
+        | Effect::Restart
         | Effect::None(_)
         | Effect::Listeners
         | Effect::Tls
@@ -179,6 +185,25 @@ mod tests {
         assert_eq!(node.say(a, "CONFIG SET hz 10 maxmemory"), "-ERR syntax error\r\n");
         assert!(node.say(a, "CONFIG SET nope 1").starts_with("-ERR Unknown option or number of arguments"));
         assert_eq!(node.say(a, "CONFIG GET hz"), "*2\r\n$2\r\nhz\r\n$2\r\n20\r\n");
+    }
+
+    #[test]
+    fn a_change_that_needs_a_restart_is_logged_and_listed() {
+        let mut node = Node::start("threads 1");
+        let a = node.connect();
+        for (change, pending, lines) in [
+            ("hz 20", "", 0),
+            ("threads 4", "threads", 1),
+            ("io-threads 2", "threads,io-threads", 2),
+            ("threads 1", "io-threads", 2),
+        ] {
+            assert_eq!(node.say(a, &format!("CONFIG SET {change}")), "+OK\r\n");
+            assert!(
+                node.say(a, "INFO server").contains(&format!("\r\nconfig_pending_restart:{pending}\r\n")),
+                "{change}"
+            );
+            assert_eq!(node.notes.log.lock().iter().filter(|line| line.contains("after a restart")).count(), lines);
+        }
     }
 
     #[test]

@@ -50,6 +50,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     }
     page.field("threads", server.clients.mailboxes.len());
     page.field("shards", server.engine.map.shards());
+    page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
 }
 
 /// Each kind of listener has a number of its own, as with the peers.

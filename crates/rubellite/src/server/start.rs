@@ -12,7 +12,7 @@ use acl::Declared;
 use cluster::Cluster;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::process::Supervised;
-use config::{CommandLine, Config, Dialect, Included, LineError, Loaded, Mode, Reason, Surroundings};
+use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
 use node::drive::assemble::{self, Parts};
 use node::drive::snapshot;
 use node::info::report;
@@ -126,7 +126,7 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
     let refused = |e: config::LineError| e.message(VERSION);
     let read_as = if is_sentinel { Mode::Sentinel } else { Mode::Server };
     let mut loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut Files).map_err(refused)?;
-    loaded.config.sources.dialect = Dialect::of_program(name);
+    loaded.started_as(name);
     let whole = |reason| refused(LineError::whole(reason));
     // A file without the directive is rewritten with it, and may be used from elsewhere then.
     loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
@@ -369,6 +369,7 @@ fn serve(
         }
         if let Some(watch) = server.sentinel.get() {
             outside.tell_supervisor("READY=1\n");
+            daemon::report_started();
             std::thread::Builder::new().name("sentinel".to_owned()).stack_size(STACK).spawn_scoped(
                 scope,
                 move || {
@@ -429,6 +430,7 @@ fn recover_data(server: &Server, config: &Config, executor: usize, outside: &Out
         log::notice(log_text::start::ready("tls"));
     }
     outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
+    daemon::report_started();
     true
 }
 
