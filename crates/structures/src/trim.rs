@@ -7,8 +7,10 @@
 use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, Hash};
 
-/// A collection with room for at most this many elements is left alone.
+/// A sequence with room for at most this many elements is left alone.
 const SMALL: usize = 256;
+/// The same for hash tables, of which every shard has several.
+const SMALL_TABLE: usize = 16;
 
 /// A collection that can release spare capacity.
 pub trait Trim {
@@ -17,11 +19,11 @@ pub trait Trim {
 }
 
 macro_rules! trim {
-    ($([$($generics:tt)*] $collection:ty;)+) => {$(
+    ($([$($generics:tt)*] $collection:ty, $small:expr;)+) => {$(
         impl<$($generics)*> Trim for $collection {
             #[inline]
             fn trim(&mut self) {
-                if self.capacity() > SMALL && self.len() < self.capacity() / 4 {
+                if self.capacity() > $small && self.len() < self.capacity() / 4 {
                     self.shrink_to(2 * self.len());
                 }
             }
@@ -30,11 +32,11 @@ macro_rules! trim {
 }
 
 trim! {
-    [T] Vec<T>;
-    [T] VecDeque<T>;
-    [T: Ord] BinaryHeap<T>;
-    [K: Eq + Hash, V, S: BuildHasher] HashMap<K, V, S>;
-    [K: Eq + Hash, S: BuildHasher] HashSet<K, S>;
+    [T] Vec<T>, SMALL;
+    [T] VecDeque<T>, SMALL;
+    [T: Ord] BinaryHeap<T>, SMALL;
+    [K: Eq + Hash, V, S: BuildHasher] HashMap<K, V, S>, SMALL_TABLE;
+    [K: Eq + Hash, S: BuildHasher] HashSet<K, S>, SMALL_TABLE;
 }
 
 #[cfg(test)]

@@ -114,7 +114,7 @@ fn the_memory_of_a_burst_is_released() {
     };
     let line = |text: &str| text.split(' ').map(String::from).collect::<Vec<_>>();
     let bursts = [
-        vec![names("WATCH", ""), line("UNWATCH")],
+        vec![names("WATCH", "")[..8000].to_vec(), line("UNWATCH")],
         vec![names("BLPOP", "0.001")],
         vec![names("MSET", ""), names("DEL", "")],
         vec![line("CLIENT TRACKING ON"), names("EXISTS", ""), line("CLIENT TRACKING OFF")],

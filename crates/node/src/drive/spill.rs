@@ -89,7 +89,8 @@ mod tests {
         for (limit, room, logged) in
             [("64mb", usize::MAX, ""), ("1mb", usize::MAX, "Moving"), ("1mb", 500_000, "stay in memory")]
         {
-            let mut node = Node::start(&format!("rdbcompression no\nsnapshot-memory-limit {limit}"));
+            let mut node =
+                Node::start(&format!("enable-debug-command yes\nrdbcompression no\nsnapshot-memory-limit {limit}"));
             node.disk.limit_scratch_files(room);
             let a = node.connect();
             let old = |n: usize| format!("<{n}{}>", "o".repeat(10_000));
