@@ -31,6 +31,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("shutdown_in_milliseconds", "During shutdown: time left to wait for replicas."),
         ("threads", "Threads that execute commands."),
         ("shards", "Number of keyspace shards (lock partitions, unrelated to cluster shards)."),
+        ("config_pending_restart", "Comma-separated directives that `CONFIG SET` has changed and that need a restart."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),
     ("tls", &[
@@ -196,7 +197,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("cmdstat_<command>", "Calls, total and average microseconds, rejected calls and failed calls."),
     ]),
     ("errorstats", &[
-        ("errorstat_<code>", "Error replies with that code."),
+        ("errorstat_<code>", "Error replies with that code. Bytes that are not UTF-8 appear as `\\xNN`."),
     ]),
     ("latencystats", &[
         ("latency_percentiles_usec_<command>", "Latency percentiles in microseconds."),
