@@ -11,7 +11,7 @@
 //! | every data command has a handler file and a spec, and no spec describes what does not exist | `commands.rs` |
 //! | every directive is read, or says that it does nothing | `directives.rs` |
 //! | every link, anchor and path to the manual resolves | `links.rs` |
-//! | every file of tests belongs to a program that runs | `programs.rs` |
+//! | every test runs in the quick or the slow tier | `programs.rs` |
 //!
 //! A rule that must be broken is broken in one place: a row of the rule's own table of exceptions, with the reason.
 

@@ -3,17 +3,15 @@
 //!
 //! Rows say what Valkey's say. Redis describes some of the same commands otherwise, and has commands and options that Valkey has not:
 //! `docs/reference/compatibility.md` lists both, and is compared here, too.
-//!
-//! `RUBELLITE_PEERS` names a folder with `bin/valkey-server` and `bin/redis-server`; without it the tests that need one say so and pass.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use command::row::{Arg, ArgKind, Group};
 use command::{Lookup, Mode, Registry, Row};
+use e2e::Program;
 use resp::{Decoder, OwnedArgs, Value, encode};
 
 struct Peer {
@@ -25,23 +23,15 @@ struct Peer {
 }
 
 impl Peer {
-    fn start() -> Option<Peer> {
+    fn start() -> Peer {
         Peer::start_as(Mode::Server)
     }
 
-    fn start_as(mode: Mode) -> Option<Peer> {
-        Peer::start_program("valkey-server", mode)
+    fn start_as(mode: Mode) -> Peer {
+        Peer::start_program(&Program::valkey(), mode)
     }
 
-    fn start_program(name: &str, mode: Mode) -> Option<Peer> {
-        let Some(peers) = std::env::var_os("RUBELLITE_PEERS").map(PathBuf::from) else {
-            println!("RUBELLITE_PEERS is not set: nothing compared");
-            return None;
-        };
-        if !peers.join("bin").join(name).exists() {
-            println!("RUBELLITE_PEERS has no {name}: nothing compared");
-            return None;
-        }
+    fn start_program(program: &Program, mode: Mode) -> Peer {
         let folder = tempfile::tempdir().expect("a folder");
         let socket = folder.path().join("peer.sock");
         let mut text = format!("port 0\nunixsocket {}\n", socket.display());
@@ -53,7 +43,8 @@ impl Peer {
             text += "save \"\"\n";
         }
         std::fs::write(folder.path().join("peer.conf"), text).expect("a file");
-        let mut child = Command::new(peers.join("bin").join(name))
+        let mut child = program
+            .server()
             .arg("peer.conf")
             .args(word)
             .current_dir(folder.path())
@@ -64,7 +55,7 @@ impl Peer {
         let ready = stdout.lines().map_while(Result::ok).any(|line| line.contains(says));
         assert!(ready, "the peer did not start");
         let stream = UnixStream::connect(&socket).expect("a connection");
-        Some(Peer { child, stream, decoder: Decoder::default(), unread: Vec::new(), _folder: folder })
+        Peer { child, stream, decoder: Decoder::default(), unread: Vec::new(), _folder: folder }
     }
 
     fn send(&mut self, request: &[impl AsRef<[u8]>]) {
@@ -251,8 +242,9 @@ fn the_page_of_differences_tells_which_commands_of_redis_are_here() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Redis"]
 fn rows_say_what_redis_says_but_for_those_that_are_listed() {
-    let Some(mut peer) = Peer::start_program("redis-server", Mode::Server) else { return };
+    let mut peer = Peer::start_program(&Program::redis(), Mode::Server);
     let mut theirs = BTreeSet::new();
     collect(&peer.ask(&["COMMAND"]), &mut theirs);
     let registry = Registry::new(Mode::Server);
@@ -277,7 +269,7 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
     let info = text(&peer.ask(&["INFO", "server"]));
     let is_release = |release: &str| info.contains(&format!("redis_version:{release}."));
     let Some(release) = ["8.0", "8.8"].into_iter().find(|release| is_release(release)) else {
-        return println!("the rows of this release of Redis are not listed: not compared");
+        e2e::require::missing("Redis 8.0 or 8.8, the releases whose differences are documented");
     };
     let listed: BTreeSet<String> = documented("rows of Redis")
         .iter()
@@ -293,7 +285,7 @@ fn rows_say_what_redis_says_but_for_those_that_are_listed() {
 }
 
 fn compare_rows(mode: Mode) {
-    let Some(mut peer) = Peer::start_as(mode) else { return };
+    let mut peer = Peer::start_as(mode);
     let mut theirs = BTreeSet::new();
     collect(&peer.ask(&["COMMAND"]), &mut theirs);
     let ours: BTreeSet<String> = Registry::new(mode)
@@ -306,11 +298,13 @@ fn compare_rows(mode: Mode) {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn rows_say_what_the_peer_says() {
     compare_rows(Mode::Server);
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn rows_of_a_sentinel_say_what_the_peers_sentinel_says() {
     compare_rows(Mode::Sentinel);
 }
@@ -389,7 +383,7 @@ fn collect_docs(registry: &Registry, docs: &Value, ours: &mut BTreeSet<String>, 
 const WITH_WORDS_OF_OUR_OWN: &[&str] = &["sentinel|failover"];
 
 fn compare_grammars(mode: Mode) {
-    let Some(mut peer) = Peer::start_as(mode) else { return };
+    let mut peer = Peer::start_as(mode);
     let (mut ours, mut theirs) = (BTreeSet::new(), BTreeSet::new());
     collect_docs(&Registry::new(mode), &peer.ask(&["COMMAND", "DOCS"]), &mut ours, &mut theirs);
     let differences: Vec<_> = ours.symmetric_difference(&theirs).collect();
@@ -397,11 +391,13 @@ fn compare_grammars(mode: Mode) {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn grammars_say_what_the_peer_says() {
     compare_grammars(Mode::Server);
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn grammars_of_a_sentinel_say_what_the_peers_sentinel_says() {
     compare_grammars(Mode::Sentinel);
 }
@@ -417,6 +413,7 @@ impl Dice {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn keys_are_found_where_the_peer_finds_them() {
     const WORDS: &[&str] = &[
         "0",
@@ -446,7 +443,7 @@ fn keys_are_found_where_the_peer_finds_them() {
         "weights",
         "",
     ];
-    let Some(mut peer) = Peer::start() else { return };
+    let mut peer = Peer::start();
     let registry = Registry::new(Mode::Server);
     let mut dice = Dice(42);
     let mut requests = Vec::new();

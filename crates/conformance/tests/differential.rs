@@ -96,11 +96,13 @@ fn sorted(reply: &Reply) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn in_step_with_valkey_in_resp2() {
     in_step(21, 2, 8000);
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn in_step_with_valkey_in_resp3() {
     in_step(22, 3, 8000);
 }
@@ -115,6 +117,7 @@ fn uses(client: &mut Connection) -> Vec<Option<i64>> {
 
 /// What counts as a use of a key is what eviction goes by: also a write that does not come about, but no look from outside.
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn the_same_commands_use_the_same_keys() {
     let valkey = Program::valkey();
     let every_use_counts = ["--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0"];

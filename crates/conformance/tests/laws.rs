@@ -398,19 +398,28 @@ impl Transaction {
     }
 }
 
-/// Strict serializability. Each transaction ends with a mark, so the stream tells in which order they took effect.
-/// One client that runs the same transactions in that order, on a server of its own, gets the very same replies.
 #[test]
 fn transactions_on_several_threads_answer_as_if_one_after_another() {
+    assert_serializable(&Program::ours());
+}
+
+/// Valkey as the model cannot share our bugs.
+#[test]
+#[ignore = "slow tier: needs Valkey"]
+fn transactions_on_several_threads_answer_as_valkey_does_one_after_another() {
+    assert_serializable(&Program::valkey());
+}
+
+/// Strict serializability. Each transaction ends with a mark, so the stream tells in which order they took effect.
+/// One client that runs the same transactions in that order, on a server of its own, gets the very same replies.
+fn assert_serializable(model: &Program) {
     const CLIENTS: usize = 4;
     const TRANSACTIONS: usize = 1500;
     let settings: &[&str] = if Program::ours().is_rubellite() { &["--threads", "3"] } else { &[] };
     let mut court = Court::convene(18, settings);
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
-    // The model is a real Valkey where there is one: it cannot share our errors.
-    let model = Program::find_valkey().unwrap_or_else(Program::ours);
-    let model = Server::start_program(&model, &[]);
+    let model = Server::start_program(model, &[]);
     let mut one_client = model.connect();
     one_client.pipeline(&foundation()).unwrap();
     court.flags.retain(|name, _| dataset::knows(&mut one_client, name));

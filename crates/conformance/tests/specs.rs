@@ -26,11 +26,13 @@ fn the_specs_hold_on_our_server() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn the_specs_hold_on_valkey() {
     run(&Program::valkey(), &all_pages());
 }
 
 #[test]
+#[ignore = "slow tier: needs Redis"]
 fn the_specs_of_what_only_redis_has_hold_on_redis() {
     let redis = Program::redis();
     run(&redis, &all_pages());
@@ -38,6 +40,7 @@ fn the_specs_of_what_only_redis_has_hold_on_redis() {
 
 /// What a Valkey that is a node of a cluster does as the page says, ours does, too.
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn the_specs_hold_on_a_node_of_a_cluster() {
     let valkey = Program::valkey();
     let (mut theirs, mut ours) = (Runner::start_node(&valkey), Runner::start_node(&Program::ours()));
@@ -75,6 +78,7 @@ fn a_difference_is_noticed() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn a_real_server_fills_in_what_is_missing() {
     let valkey = Program::valkey();
     let folder = tempfile::tempdir().unwrap();

@@ -18,10 +18,14 @@
 //! 3. A process ends with the value that owns it, in a test that panics as well.
 //! 4. This crate speaks the protocol with code of its own: an error in the server's reader or writer cannot hide
 //!    behind the same error in the test.
+//! 5. A missing prerequisite fails the test ([`require`]), and a test that hangs ends the run.
 //!
-//! The programs come from the environment: `RUBELLITE_BIN` names a server to be taken for ours (a real Valkey, to
-//! try the tests themselves), `RUBELLITE_PEERS` a folder whose `bin/` holds `valkey-server`, `redis-server` or both;
-//! without it the peers are those on `PATH`.
+//! | variable | meaning |
+//! |---|---|
+//! | `RUBELLITE_BIN` | the server to test in place of the one that cargo built; a real Valkey checks the tests themselves |
+//! | `RUBELLITE_PEERS` | a directory with Valkey and Redis in `bin/`; without it they are looked up on `PATH` |
+//! | `RUBELLITE_SEED` | varies all random workloads; 0 by default |
+//! | `RUBELLITE_TEST_TIMEOUT` | the seconds that one test may take; 600 by default |
 
 #![forbid(unsafe_code)]
 
@@ -38,6 +42,7 @@ pub mod require;
 pub mod sentinels;
 mod server;
 mod shell;
+mod supervise;
 pub mod wait;
 pub mod words;
 pub mod workload;
@@ -51,3 +56,4 @@ pub use reply::Reply;
 pub use require::{ioredis, python};
 pub use server::{Output, Server};
 pub use shell::Shell;
+pub use supervise::children;

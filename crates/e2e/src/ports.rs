@@ -1,11 +1,12 @@
 //! Ports for servers under test.
 //!
 //! A server's port must stay its own over a restart, so it cannot be any free one: the system would lend it to the
-//! next outgoing connection. Ports here lie below the range that the system lends from, each is given once in a
-//! process, and where counting starts depends on the process, so that test programs that run at the same time
-//! rarely look at the same port.
+//! next outgoing connection. Ports here lie below the range that the system lends from, and each is given once in a
+//! process. Test processes that run at the same time reserve ports in blocks, so none takes the port of a server that another
+//! is restarting.
 
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::collections::BTreeMap;
+use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::sync::{Mutex, MutexGuard};
 
@@ -14,6 +15,9 @@ const RANGE: std::ops::Range<u32> = 14_000..22_000;
 
 /// How much higher the port of the cluster bus is.
 const BUS: u16 = 10_000;
+
+/// How many ports a process reserves at a time.
+const BLOCK: u16 = 50;
 
 /// How many ports were looked at. Whoever claims several in a row keeps it until it has them.
 static NEXT: Mutex<u32> = Mutex::new(0);
@@ -52,13 +56,23 @@ fn count() -> MutexGuard<'static, u32> {
     NEXT.lock().expect("whoever counts does not panic before the range is empty")
 }
 
+/// Reserves the block of `port` until this process ends; false if another process has it. The lock is a UDP socket on the block's
+/// first port, which does not affect TCP.
+fn reserve(port: u16) -> bool {
+    static RESERVED: Mutex<BTreeMap<u16, UdpSocket>> = Mutex::new(BTreeMap::new());
+    let first = port - port % BLOCK;
+    let mut reserved = RESERVED.lock().expect("no panic while it is held");
+    reserved.contains_key(&first)
+        || UdpSocket::bind(("127.0.0.1", first)).map(|lock| reserved.insert(first, lock)).is_ok()
+}
+
 fn next(count: &mut u32) -> u16 {
     let start = std::process::id().wrapping_mul(127);
     for _ in RANGE {
         let port = RANGE.start + start.wrapping_add(*count) % (RANGE.end - RANGE.start);
         *count = count.wrapping_add(1);
         let port = u16::try_from(port).expect("the range ends below 65536");
-        if [port, port + BUS].into_iter().all(is_free) {
+        if reserve(port) && [port, port + BUS].into_iter().all(is_free) {
             return port;
         }
     }
@@ -68,6 +82,13 @@ fn next(count: &mut u32) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_claimed_port_is_locked_against_other_processes() {
+        let port = claim();
+        assert!(UdpSocket::bind(("127.0.0.1", port - port % BLOCK)).is_err());
+        assert!(is_free(port));
+    }
 
     #[test]
     fn a_port_is_released_though_its_socket_has_a_copy() {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::require;
+use crate::{require, supervise};
 
 /// A family of programs that belong together: a server, its CLI, its checkers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +20,7 @@ pub struct Program {
 impl Program {
     /// The program that the tests are about: `RUBELLITE_BIN`, or the binary beside the test that runs.
     pub fn ours() -> Program {
+        supervise::current_test();
         static OURS: OnceLock<Program> = OnceLock::new();
         OURS.get_or_init(|| match std::env::var_os("RUBELLITE_BIN") {
             Some(server) => Program::named_by(&PathBuf::from(server)),
@@ -62,6 +63,16 @@ impl Program {
         Program::require(Program::find_redis(), "Redis", (8, 8))
     }
 
+    /// A real Redis 7.0, from `$RUBELLITE_PEERS/redis-7.0/bin`. Panics if there is none.
+    pub fn redis_7_0() -> Program {
+        let peers = PathBuf::from(std::env::var_os("RUBELLITE_PEERS").unwrap_or_default());
+        let redis = Program { name: "Redis", folder: peers.join("redis-7.0/bin"), family: "redis" };
+        if !redis.folder.is_dir() || redis.release() != (7, 0) {
+            require::missing("Redis 7.0 in $RUBELLITE_PEERS/redis-7.0/bin");
+        }
+        redis
+    }
+
     /// A real Redis and a real Valkey. Panics if either is missing.
     pub fn peers() -> Vec<Program> {
         vec![Program::redis(), Program::valkey()]
@@ -85,6 +96,7 @@ impl Program {
     }
 
     fn find(name: &'static str, family: &'static str) -> Option<Program> {
+        supervise::current_test();
         let server = format!("{family}-server");
         let folders: Vec<PathBuf> = match std::env::var_os("RUBELLITE_PEERS").map(PathBuf::from) {
             Some(unpacked) => vec![unpacked.join("bin"), unpacked],

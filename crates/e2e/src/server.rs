@@ -2,6 +2,7 @@
 
 use crate::log::Log;
 use crate::{Connection, Host, Program, Reply, Shell, ports, wait, words};
+use rustix::process::{Pid, Signal, kill_process};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -258,8 +259,20 @@ impl Server {
 
     /// Sends a signal by name (`TERM`, `INT`, `STOP`, `CONT`).
     pub fn signal(&self, name: &str) {
-        let status = Command::new("kill").args([&format!("-{name}"), &self.process_id().to_string()]).status();
-        assert!(status.expect("kill starts").success());
+        let signal = match name {
+            "TERM" => Signal::TERM,
+            "INT" => Signal::INT,
+            "HUP" => Signal::HUP,
+            "QUIT" => Signal::QUIT,
+            "KILL" => Signal::KILL,
+            "STOP" => Signal::STOP,
+            "CONT" => Signal::CONT,
+            "USR1" => Signal::USR1,
+            "USR2" => Signal::USR2,
+            _ => panic!("unknown signal {name}"),
+        };
+        kill_process(Pid::from_child(self.child.as_ref().expect("the server is running")), signal)
+            .expect("a child of ours");
     }
 
     /// Ends the process with `SHUTDOWN` and these words, and returns its status.

@@ -61,14 +61,16 @@ impl Workload {
         Workload::strict(seed, knows).only(|form| !peers_diverge(form))
     }
 
-    /// All forms whose command the server knows.
+    /// All forms whose command the server knows. `RUBELLITE_SEED` is added to `seed`.
     pub fn strict(seed: u64, knows: impl Fn(&str) -> bool) -> Workload {
         let forms = table::FORMS
             .iter()
             .map(|&(comparison, text)| Form { text, comparison, body: grammar::parse(text) })
             .filter(|form| knows(form.name()))
             .collect();
-        Workload { forms, random: SmallRng::seed_from_u64(seed) }
+        let run: u64 =
+            std::env::var("RUBELLITE_SEED").map_or(0, |text| text.parse().expect("RUBELLITE_SEED is a number"));
+        Workload { forms, random: SmallRng::seed_from_u64(seed.wrapping_add(run)) }
     }
 
     /// Leaves out the forms for which the condition does not hold.

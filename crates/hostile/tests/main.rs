@@ -7,7 +7,7 @@ use hostile::TARGETS;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-/// Changed copies that each target takes. `HOSTILE_COPIES` asks for more.
+/// Changed copies that each target takes. `HOSTILE_COPIES` asks for more, `RUBELLITE_SEED` for others.
 const COPIES: usize = 600;
 
 fn seeds(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
@@ -43,6 +43,7 @@ fn change(bytes: &mut Vec<u8>, other: &[u8], random: &mut SmallRng) {
 #[test]
 fn every_reader_survives_seeds_and_what_is_near_them() {
     let copies = std::env::var("HOSTILE_COPIES").map_or(COPIES, |n| n.parse().expect("a number"));
+    let first: u64 = std::env::var("RUBELLITE_SEED").map_or(0, |n| n.parse().expect("a number"));
     std::thread::scope(|scope| {
         for target in TARGETS {
             scope.spawn(move || {
@@ -52,7 +53,7 @@ fn every_reader_survives_seeds_and_what_is_near_them() {
                     let outcome = std::panic::catch_unwind(|| (target.run)(seed));
                     assert!(outcome.is_ok(), "{}", path.display());
                 }
-                for n in 0..copies as u64 {
+                for n in first..first + copies as u64 {
                     let mut random = SmallRng::seed_from_u64(n);
                     let mut bytes = seeds[random.random_range(0..seeds.len())].1.clone();
                     for _ in 0..random.random_range(1..5) {

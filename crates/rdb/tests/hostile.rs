@@ -404,11 +404,10 @@ fn announced_lengths_are_not_believed() {
 
 /// The payloads with which Valkey's own suite tries to break it: texts like "\x0D\x1B…" in its files.
 #[test]
+#[ignore = "slow tier: needs Valkey's source"]
 fn the_payloads_of_the_peers_suite_do_no_harm() {
     confined();
-    let Some(peers) = std::env::var_os("RUBELLITE_PEERS") else { return };
-    let file = std::path::Path::new(&peers).join("suite/tests/integration/corrupt-dump.tcl");
-    let Ok(text) = std::fs::read_to_string(file) else { return };
+    let text = std::fs::read_to_string(e2e::require::valkey_source("tests/integration/corrupt-dump.tcl")).unwrap();
     let mut seen = 0;
     for quoted in text.split('"').filter(|text| text.starts_with("\\x")) {
         let mut payload = Vec::new();

@@ -5,10 +5,8 @@
 
 mod common;
 
-use std::path::PathBuf;
-
 use common::{Plain, entry, read};
-use e2e::{Program, Reply, Server, absent, dataset};
+use e2e::{Program, Reply, Server, dataset};
 use rdb::decode::Options;
 use rdb::{Acceptance, Checksum, Content, Decoder, Event, Form, Meta, Version, dump};
 use structures::entry::{Entry, Payload};
@@ -100,6 +98,7 @@ fn with_file(program: &Program, bytes: &[u8], arguments: &[&str]) -> Server {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn files_of_peers_and_ours_agree() {
     let valkey = Program::valkey();
     for program in Program::peers() {
@@ -139,6 +138,7 @@ fn what_all_tell(reply: &Reply) -> Reply {
 
 /// The groups of streams, which no digest has, go both ways with owners, times and counts.
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn groups_of_streams_agree() {
     let told = |server: &Server| {
         ["s", "empty"].map(|key| what_all_tell(&server.run(&format!("XINFO STREAM {key} FULL COUNT 0"))).to_string())
@@ -183,6 +183,7 @@ fn groups_of_streams_agree() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn fields_that_expire_agree_with_valkey() {
     let valkey = Program::valkey();
     let server = Server::start_program(&valkey, &[]);
@@ -203,15 +204,13 @@ fn fields_that_expire_agree_with_valkey() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn fields_that_expire_are_read_from_redis() {
     let redis = Program::redis();
     let server = Server::start_program(&redis, &[]);
     let mut client = server.connect();
-    if client.run("HSET small a 1 b 2 c 3").is_error()
-        || client.run("HPEXPIREAT small 33177117420000 FIELDS 1 b").is_error()
-    {
-        return absent("this Redis has no fields that expire");
-    }
+    client.expect("HSET small a 1 b 2 c 3", "(integer) 3");
+    client.expect("HPEXPIREAT small 33177117420000 FIELDS 1 b", "1) (integer) 1");
     client.run("CONFIG SET hash-max-listpack-entries 2");
     client.run("HSET big a 1 b 2 c 3");
     client.run("HPEXPIREAT big 33177117420000 FIELDS 1 b");
@@ -238,6 +237,7 @@ fn fields_that_expire_are_read_from_redis() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn payloads_go_both_ways() {
     for program in Program::peers() {
         let server = Server::start_program(&program, &[]);
@@ -266,12 +266,12 @@ fn payloads_go_both_ways() {
     }
 }
 
-fn asset(name: &str) -> Option<Vec<u8>> {
-    let peers = PathBuf::from(std::env::var_os("RUBELLITE_PEERS")?);
-    std::fs::read(peers.join("suite/tests/assets").join(name)).ok()
+fn asset(name: &str) -> Vec<u8> {
+    std::fs::read(e2e::require::valkey_source(&format!("tests/assets/{name}"))).unwrap()
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn old_files_agree() {
     let valkey = Program::valkey();
     for name in [
@@ -285,7 +285,7 @@ fn old_files_agree() {
         "corrupt_empty_keys.rdb",
         "scriptbackup.rdb",
     ] {
-        let Some(bytes) = asset(name) else { return absent("RUBELLITE_PEERS holds no files of old versions") };
+        let bytes = asset(name);
         let server = with_file(&valkey, &bytes, &["--rdb-version-check", "relaxed"]);
         let relaxed = Options { acceptance: Acceptance::Relaxed, ..Options::default() };
         assert_eq!(load(&bytes, relaxed).0, dataset::digest(&server), "{name}");
@@ -293,6 +293,7 @@ fn old_files_agree() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey and Redis"]
 fn damaged_files_are_refused_with_the_place() {
     let relaxed = Options { acceptance: Acceptance::Relaxed, ..Options::default() };
     for (name, damage, offsets) in [
@@ -300,7 +301,7 @@ fn damaged_files_are_refused_with_the_place() {
         ("encodings-rdb75-unknown-types.rdb", rdb::Damage::Foreign(150), 9..100),
         ("encodings-rdb987-unknown-types.rdb", rdb::Damage::Type(150), 9..100),
     ] {
-        let Some(bytes) = asset(name) else { return absent("RUBELLITE_PEERS holds no damaged files") };
+        let bytes = asset(name);
         let error = read(&bytes, 10, relaxed).unwrap_err();
         assert_eq!(error.damage, damage, "{name}");
         assert!(offsets.contains(&error.offset), "{name}: {error}");

@@ -3,14 +3,11 @@
 //!
 //! Every complete request names a command that does not exist, so the peer's whole output is known:
 //! one `unknown command` error per request, then perhaps a protocol error. Doubles are compared, too.
-//!
-//! `RUBELLITE_PEERS` names a folder with `bin/valkey-server`; without it these tests say so and pass.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use resp::error::common;
 use resp::{Args, Decoder, Parsed, Parser, Proto, Reply, RequestLimits, encode};
@@ -21,13 +18,10 @@ struct Peer {
 }
 
 impl Peer {
-    fn start() -> Option<Peer> {
-        let Some(peers) = std::env::var_os("RUBELLITE_PEERS").map(PathBuf::from) else {
-            println!("RUBELLITE_PEERS is not set: nothing compared");
-            return None;
-        };
+    fn start() -> Peer {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut child = Command::new(peers.join("bin/valkey-server"))
+        let mut child = e2e::Program::valkey()
+            .server()
             .args(["--port", "0", "--save", "", "--unixsocket", "peer.sock"])
             .current_dir(folder.path())
             .stdout(Stdio::piped())
@@ -36,7 +30,7 @@ impl Peer {
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
         let ready = stdout.lines().map_while(Result::ok).any(|line| line.contains("eady to accept connections"));
         assert!(ready, "the peer did not start");
-        Some(Peer { child, folder })
+        Peer { child, folder }
     }
 
     fn connect(&self) -> UnixStream {
@@ -103,6 +97,7 @@ impl Dice {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn odd_streams_are_answered_alike() {
     const ODD: &[&[u8]] = &[
         b"*",
@@ -138,7 +133,7 @@ fn odd_streams_are_answered_alike() {
         b"$2\r\nzq\r\n",
         b"\xfe",
     ];
-    let Some(peer) = Peer::start() else { return };
+    let peer = Peer::start();
     let mut dice = Dice(7);
     for _ in 0..4000 {
         let mut input = Vec::new();
@@ -161,8 +156,9 @@ fn odd_streams_are_answered_alike() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn doubles_are_printed_alike() {
-    let Some(peer) = Peer::start() else { return };
+    let peer = Peer::start();
     let mut dice = Dice(3);
     let mut different = 0;
     let mut doubles = Vec::new();

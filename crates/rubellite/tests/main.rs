@@ -1,5 +1,4 @@
-//! The one program: its names, its tools beside the peers', its terminal.
+//! The one program: its names, and its CLI compared with Valkey's.
 
 mod links;
 mod side_by_side;
-mod terminal;

@@ -1,7 +1,4 @@
 //! Our command line client beside Valkey's: the same commands, the same bytes on standard output.
-//!
-//! `RUBELLITE_PEERS` names a folder with `bin/valkey-server` and `bin/valkey-cli`; without it these
-//! tests say so and pass.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -27,14 +24,12 @@ struct Peer {
 }
 
 impl Peer {
-    fn start() -> Option<Peer> {
-        let Some(peers) = std::env::var_os("RUBELLITE_PEERS").map(PathBuf::from) else {
-            println!("RUBELLITE_PEERS is not set: nothing compared");
-            return None;
-        };
+    fn start() -> Peer {
+        let valkey = e2e::Program::valkey();
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("s");
-        let mut server = Command::new(peers.join("bin/valkey-server"))
+        let mut server = valkey
+            .server()
             .args(["--port", "0", "--save", "", "--enable-debug-command", "yes", "--unixsocket"])
             .arg(&socket)
             .current_dir(folder.path())
@@ -44,7 +39,7 @@ impl Peer {
         let log = BufReader::new(server.stdout.take().unwrap());
         let ready = log.lines().map_while(Result::ok).any(|line| line.contains("eady to accept connections"));
         assert!(ready, "the peer did not start");
-        Some(Peer { server, cli: peers.join("bin/valkey-cli"), socket, _folder: folder })
+        Peer { server, cli: valkey.cli().get_program().into(), socket, _folder: folder }
     }
 
     /// Runs a client on an empty server, with `input` on its standard input.
@@ -96,8 +91,9 @@ impl Drop for Peer {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn sessions_print_the_same_bytes() {
-    let Some(peer) = Peer::start() else { return };
+    let peer = Peer::start();
     let commands: Vec<&str> = COMMANDS.lines().filter(|line| !line.is_empty() && !line.starts_with("# ")).collect();
     assert!(commands.len() > 200);
     // A line between commands, so that a difference is shown with the command that made it.
@@ -114,8 +110,9 @@ fn sessions_print_the_same_bytes() {
 }
 
 #[test]
+#[ignore = "slow tier: needs Valkey"]
 fn single_commands_print_the_same_bytes_and_leave_with_the_same_code() {
-    let Some(peer) = Peer::start() else { return };
+    let peer = Peer::start();
     let commands: &[&[&str]] = &[
         &["ping"],
         &["nosuchcommand", "a"],

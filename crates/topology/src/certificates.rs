@@ -85,10 +85,8 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow tier: needs openssl"]
     fn they_are_made_once_and_fit_each_other() {
-        if Command::new("openssl").arg("version").output().is_err() {
-            return eprintln!("there is no openssl here");
-        }
         let dir = tempfile::tempdir().unwrap();
         make(dir.path()).unwrap();
         let file = |name: &str| Some(place(dir.path()).join(name));

@@ -2,7 +2,7 @@
 //! full. Each gets the exact error, a log line with the place, and nothing is lost.
 
 use e2e::{Connection, Output, Program, Server, dataset, wait};
-use std::process::Command;
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 #[test]
 fn broken_protocol_is_refused_and_nobody_else_notices() {
@@ -191,11 +191,9 @@ fn start_limitable(settings: &[&str]) -> Server {
 }
 
 /// Limits the size of the files that a server may write: to it, the disk is full.
-fn limit_files(server: &Server, size: &str) {
-    let status = Command::new("prlimit")
-        .args(["--pid", &server.process_id().to_string(), &format!("--fsize={size}:unlimited")])
-        .status();
-    assert!(status.expect("prlimit starts").success());
+fn limit_files(server: &Server, size: Option<u64>) {
+    let process = Pid::from_raw(server.process_id().cast_signed());
+    prlimit(process, Resource::Fsize, Rlimit { current: size, ..getrlimit(Resource::Fsize) }).expect("a child of ours");
 }
 
 #[test]
@@ -203,7 +201,7 @@ fn writes_are_refused_while_snapshots_cannot_be_saved() {
     let server = start_limitable(&["--save", "3600 1"]);
     dataset::fill(&server);
     let mut client = server.connect();
-    limit_files(&server, "100");
+    limit_files(&server, Some(100));
     assert!(!client.run("BGSAVE").is_error());
     server.wait_for_info("rdb_last_bgsave_status", "err");
     // INFO knows of the end of a save a moment before commands do.
@@ -211,7 +209,7 @@ fn writes_are_refused_while_snapshots_cannot_be_saved() {
     let reply = client.run("SET key value").to_string();
     assert!(reply.starts_with("(error) MISCONF "), "{reply}");
     client.expect("EXISTS key", "(integer) 0");
-    limit_files(&server, "unlimited");
+    limit_files(&server, None);
     assert!(!client.run("BGSAVE").is_error());
     server.wait_for_info("rdb_last_bgsave_status", "ok");
     wait::until("writes to be accepted again", || !client.run("SET probe value").is_error());
@@ -223,7 +221,7 @@ fn writes_are_refused_while_the_append_only_file_cannot_grow() {
     let mut server = start_limitable(&["--appendonly", "yes", "--appendfsync", "everysec"]);
     let mut client = server.connect();
     client.expect("SET before limit", "OK");
-    limit_files(&server, "300");
+    limit_files(&server, Some(300));
     let mut accepted = 0;
     let refused = wait::until_some("a write to be refused", || {
         let reply = client.run(&format!("SET key:{accepted} {}", "x".repeat(50)));
@@ -241,7 +239,7 @@ fn writes_are_refused_while_the_append_only_file_cannot_grow() {
     }
     server.wait_for_log("Error writing to the AOF file");
     assert_eq!(server.log().matches("Error writing to the AOF file").count(), 1);
-    limit_files(&server, "unlimited");
+    limit_files(&server, None);
     server.wait_for_log("AOF write error looks solved.");
     wait::until("writes to be accepted again", || !client.run("SET after limit").is_error());
     server.wait_for_info("aof_last_write_status", "ok");
@@ -294,11 +292,11 @@ fn limits_of_clients() {
 
 #[test]
 fn idle_clients_are_closed_and_subscribers_are_not() {
-    let server = Server::start(&["--timeout", "1"]);
+    let server = Server::start(&[]);
     let mut subscriber = server.connect();
     subscriber.run("SUBSCRIBE news");
     let mut idle = server.connect();
-    idle.expect("PING", "PONG");
+    idle.expect("CONFIG SET timeout 1", "OK");
     assert!(idle.receive().is_err(), "the server closes");
     subscriber.send(&["PING"]).unwrap();
     assert_eq!(subscriber.receive().unwrap().items()[0].text(), "pong");

@@ -77,10 +77,11 @@ fn what_goes_wrong_is_one_line_and_a_code() {
     for (line, expect) in [
         ("-n 10 -c 5 nosuchcommand", "Error from server: ERR unknown command 'nosuchcommand'"),
         ("--user nobody -a wrong -t set", "replied with error:\nWRONGPASS"),
-        ("-c 100 -I", "Error from server: ERR max number of clients reached"),
         ("--nosuch", "Invalid option \"--nosuch\" or option argument missing"),
         ("-n 5 --duration 1", "Options -n and --duration are mutually exclusive."),
         ("--cluster -t set", "Failed to fetch cluster configuration from"),
+        // Last, because the server may still be full when the next run connects.
+        ("-c 100 -I", "Error from server: ERR max number of clients reached"),
     ] {
         let output = benchmark(&server, line);
         assert_eq!(output.status.code(), Some(1), "{line}");

@@ -105,8 +105,9 @@ fn servers_that_are_not_there() {
         let words = [&["-p", &port], mode].concat();
         refused(&words, &format!("Could not connect to Valkey at 127.0.0.1:{port}: Connection refused"));
     }
-    let ended = cli(&["-h", "nowhere.invalid", "ping"]);
-    let begins = "Could not connect to Valkey at nowhere.invalid:6379: ";
+    // The empty label fails without a DNS query.
+    let ended = cli(&["-h", "nowhere..invalid", "ping"]);
+    let begins = "Could not connect to Valkey at nowhere..invalid:6379: ";
     assert!(ended.code == Some(1) && ended.err.starts_with(begins) && ended.err.lines().count() == 1, "{}", ended.err);
     // A session whose input is a pipe goes on without a server, and says so for every command.
     let mut command = tool("valkey-cli");

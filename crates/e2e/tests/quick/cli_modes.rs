@@ -159,6 +159,7 @@ fn views_go_on_until_they_are_left() {
     assert!(ended.out.contains("total runs (avg latency: "), "{}", ended.out);
     // A replica sees what is written while it is there.
     let (text, _) = until_shown(view(&["--replica"]), "\"SET\",\"late\",", || {
+        wait::until("the full sync", || server.info("slave0").contains("state=online"));
         server.run("SET late value");
     });
     assert!(text.contains("\"SELECT\",\"0\"") || text.contains("\"select\",\"0\""), "{text}");

@@ -362,7 +362,7 @@ fn a_view_waits_for_its_server() {
     let mut terminal = Terminal::run(&cli(scene.server.port(), &["--stat", "-i", "0.05"]), scene.home.path());
     terminal.wait_for("(+1)");
     scene.server.kill();
-    terminal.wait_for("Reconnecting... 1");
+    terminal.wait_for("Reconnecting... ");
     scene.server.boot();
     // The new server counts from the beginning, so the difference is negative once.
     terminal.wait_for("(+-");

@@ -91,6 +91,7 @@ fn files_that_only_their_owner_may_read_stay_so() {
 /// A server that cannot start: what it says last.
 fn last_words(folder: &Path, words: &[&str]) -> String {
     let mut command = Program::ours().server();
+    command.args(["--port", &e2e::ports::claim().to_string()]);
     command.args(["--bind", "127.0.0.1", "--save", "", "--dir", folder.to_str().unwrap()]).args(words);
     let output = Output::of(command);
     assert_eq!(output.status.code(), Some(1), "{words:?}: {}{}", output.stdout, output.stderr);

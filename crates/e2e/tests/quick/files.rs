@@ -101,9 +101,13 @@ fn how_a_key_was_used_is_known_after_a_restart_and_at_a_replica() {
             ];
             assert_eq!(client.call(&words).unwrap().text(), "OK");
         }
-        let used =
-            |server: &Server| ["k", "big"].map(|key| server.run(&format!("OBJECT {word} {key}")).integer() / 10 * 10);
-        let wanted = [value.parse().unwrap(); 2];
+        // The idle time keeps growing while the test runs.
+        let value: i64 = value.parse().unwrap();
+        let used = |server: &Server| {
+            ["k", "big"]
+                .map(|key| (value..value + value / 20).contains(&server.run(&format!("OBJECT {word} {key}")).integer()))
+        };
+        let wanted = [true; 2];
         assert_eq!(used(&server), wanted);
         let mut replica = settings.to_vec();
         let primary = format!("127.0.0.1 {}", server.port());

@@ -1,19 +1,8 @@
 //! The harness itself: it must wait for the right thing and notice when a server dies.
 
-use e2e::{Program, Proxy, Server};
+use std::process::Command;
 
-#[test]
-fn a_server_starts_answers_dies_and_comes_back() {
-    let mut server = Server::start(&["--appendonly", "yes", "--appendfsync", "always"]);
-    let mut client = server.connect();
-    client.expect("SET key value", "OK");
-    client.expect("GET key", "\"value\"");
-    server.kill_and_restart();
-    assert!(client.call(&["PING"]).is_err(), "the old connection must be gone");
-    server.connect().expect("GET key", "\"value\"");
-    assert_eq!(server.cli(&["GET", "key"]).stdout, "value\n");
-    assert!(server.shut_down("NOSAVE").success());
-}
+use e2e::{Output, Program, Proxy, Server};
 
 #[test]
 #[should_panic(expected = "the process ended before")]
@@ -32,4 +21,38 @@ fn a_cut_link_is_cut_until_it_is_mended() {
     assert!(e2e::Connection::open(proxy.port()).is_err());
     proxy.mend();
     e2e::Connection::open(proxy.port()).unwrap().expect("PING", "PONG");
+}
+
+/// This test binary, told to run one test.
+fn this_binary(test: &str) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", test, "--include-ignored"]);
+    command
+}
+
+#[test]
+#[ignore = "subprocess: started by a_test_that_hangs_ends_the_run"]
+fn hanging_subprocess() {
+    let _server = Server::start(&[]);
+    loop {
+        std::thread::park();
+    }
+}
+
+#[test]
+fn a_test_that_hangs_ends_the_run() {
+    let mut command = this_binary("harness::hanging_subprocess");
+    command.env("RUBELLITE_TEST_TIMEOUT", "1");
+    let output = Output::of(command);
+    assert_eq!(output.status.code(), Some(101));
+    assert!(output.stderr.contains("test harness::hanging_subprocess did not finish within 1s"), "{output:?}");
+}
+
+#[test]
+fn ctrl_c_reaches_programs_when_the_tests_run_in_the_background() {
+    let test = this_binary("cli_terminal::a_view_waits_for_its_server");
+    let mut command = Command::new("sh");
+    command.args(["-c", "trap '' INT; exec \"$0\" \"$@\""]).arg(test.get_program()).args(test.get_args());
+    let output = Output::of(command);
+    assert!(output.stdout.contains("ok. 1 passed"), "{output:?}");
 }

@@ -29,6 +29,8 @@ mod page;
 mod redis_8_8;
 mod replicas;
 mod saved_files;
+mod sentinel_process;
+mod smoke;
 mod start;
 mod tls;
 mod told;

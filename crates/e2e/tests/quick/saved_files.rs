@@ -124,12 +124,6 @@ fn directives_do_what_they_say_or_the_log_says_that_they_do_nothing() {
     let socket = ["--unixsocket", "s.sock", "--unixsocketgroup"];
     let nobodys = Server::prepare(&Program::ours(), &[&socket[..], &["no such group"]].concat());
     assert!(refused(nobodys).contains("unixsocketgroup: there is no group 'no such group'"));
-    // Only the superuser can give a file to any group.
-    if std::fs::metadata("/proc/self").is_ok_and(|own| std::os::unix::fs::MetadataExt::uid(&own) == 0) {
-        let server = Server::start(&[&socket[..], &["daemon"]].concat());
-        let socket = std::fs::metadata(server.file("s.sock")).unwrap();
-        assert_eq!(std::os::unix::fs::MetadataExt::gid(&socket), 1, "the group `daemon`");
-    }
 }
 
 #[test]

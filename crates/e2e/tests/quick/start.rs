@@ -1,6 +1,7 @@
 //! Starting, configuring and ending a server as users and service managers do.
 
 use e2e::{Connection, Output, Program, Server, Shell, wait};
+use rustix::process::{Pid, Signal, kill_process};
 use std::io::{Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
@@ -190,46 +191,42 @@ fn a_server_begins_anew_as_it_was_started() {
 #[test]
 fn a_save_is_a_process_that_can_be_killed() {
     let mut server = Server::start(&["--save", "3600 1", "--enable-debug-command", "yes"]);
-    let parent = server.process_id().to_string();
+    let parent = server.process_id();
     let children = || {
-        let mut command = Command::new("ps");
-        command.args(["--ppid", &parent, "-o", "pid=,args="]);
-        let output = Output::of(command).stdout;
-        output.trim().split_once(' ').map(|(pid, title)| (pid.to_owned(), title.to_owned()))
+        let pid = *e2e::children(parent).first()?;
+        let title = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
+        Some((pid, title.replace('\0', " ").trim_end().to_owned()))
     };
-    let kill = |signal: &str, title: &str| {
+    let kill = |signal: Signal, title: &str| {
         // Until its exec a child shows the title of the server, and then others before its own.
         let (pid, _) = wait::until_some(
             || format!("the save to show itself as {title:?}, not as {:?}", children()),
             || children().filter(|(_, shown)| shown.starts_with(title) && shown.ends_with(&server.port().to_string())),
         );
-        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+        kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
     };
     let mut client = server.connect();
     client.run("DEBUG POPULATE 100");
     // Nobody lives to see the end of it.
     client.expect("CONFIG SET rdb-key-save-delay 100000000", "OK");
     client.expect("BGSAVE", "Background saving started");
-    kill("-USR1", "redis-rdb-bgsave ");
+    kill(Signal::USR1, "redis-rdb-bgsave ");
     server.wait_for_info("rdb_bgsave_in_progress", "0");
     client.expect("SET key value", "OK");
     client.expect("BGSAVE", "Background saving started");
-    kill("-KILL", "redis-rdb-bgsave ");
+    kill(Signal::KILL, "redis-rdb-bgsave ");
     server.wait_for_info("rdb_last_bgsave_status", "err");
     // INFO knows of the end of a save a moment before commands do.
     wait::until("writes to be refused", || client.run("SET key value").to_string().starts_with("(error) MISCONF "));
     client.expect("BGREWRITEAOF", "Background append only file rewriting started");
-    kill("-KILL", "redis-aof-rewrite ");
+    kill(Signal::KILL, "redis-aof-rewrite ");
     server.wait_for_info("aof_last_bgrewrite_status", "err");
     // It does not outlive the server.
     client.expect("BGSAVE", "Background saving started");
     let (pid, _) = wait::until_some("the save to show itself", children);
     server.kill();
     wait::until("the save to be gone", || {
-        let mut command = Command::new("ps");
-        command.args(["-o", "stat=", "-p", &pid]);
-        let state = Output::of(command).stdout;
-        state.is_empty() || state.starts_with('Z')
+        std::fs::read_to_string(format!("/proc/{pid}/stat")).ok().is_none_or(|stat| stat.contains(") Z "))
     });
 }
 

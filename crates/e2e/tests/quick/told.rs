@@ -194,24 +194,7 @@ fn a_new_connection_is_the_same_or_sends_nothing() {
 }
 
 #[test]
-fn an_argument_that_the_server_would_not_take_is_not_sent() {
-    let server = Server::start(&["--proto-max-bulk-len", "2mb"]);
-    let run = |length: usize| {
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(&vec![b'x'; length]).unwrap();
-        std::io::Seek::rewind(&mut file).unwrap();
-        let mut command = tool("redis-cli");
-        command.args(["-p", &server.port().to_string(), "-x", "SET", "key"]).stdin(file);
-        let output = command.output().unwrap();
-        (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
-    };
-    assert_eq!(run(2 << 20), (Some(0), "OK\n".to_owned(), String::new()));
-    let complaint = "Not sent: argument 2 has 2097153 bytes, and the server's proto-max-bulk-len is 2097152.\n";
-    assert_eq!(run((2 << 20) + 1), (Some(1), String::new(), complaint.to_owned()));
-}
-
-#[test]
-fn the_whole_suite_runs_against_a_server_that_lacks_a_command() {
+fn the_default_benchmark_suite_runs_to_its_end() {
     let server = Server::start(&[]);
     let run = |words: &[&str]| {
         let mut command = tool("redis-benchmark");
@@ -221,12 +204,7 @@ fn the_whole_suite_runs_against_a_server_that_lacks_a_command() {
     let whole = run(&[]);
     assert!(whole.status.success(), "{}", whole.stderr);
     assert!(whole.stdout.contains("MGET (10 keys):"), "{}", whole.stdout);
-    if server.run("XADD").to_string().contains("unknown command") {
-        assert_eq!(whole.stderr, "");
-        assert!(whole.stdout.contains("XADD: passed over, the server does not have the command."), "{}", whole.stdout);
-        // Who asks for it by name is to know that it was not measured.
-        assert_eq!(run(&["-t", "xadd"]).status.code(), Some(1));
-    }
+    assert_eq!(whole.stderr, "");
 }
 
 #[test]

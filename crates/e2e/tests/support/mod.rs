@@ -9,6 +9,7 @@ pub mod doctor;
 pub mod http;
 pub mod migrate;
 pub mod redis_8_8;
+pub mod sentinel;
 pub mod terminal;
 pub mod tls;
 pub mod topology;

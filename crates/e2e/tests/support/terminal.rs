@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A program gets a controlling terminal by asking for it in a session of its own, between fork and exec. That would
-//! take `unsafe` here, so the test program runs itself: [`become_the_program`] does the asking and then becomes the
+//! take `unsafe` here, so the test program runs itself: [`exec_subprocess`] does the asking and then becomes the
 //! program.
 
 use std::fs::{File, OpenOptions};
@@ -60,7 +60,7 @@ impl Terminal {
         let words: Vec<&str> = words.map(|word| word.to_str().unwrap()).collect();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
-            .args(["--exact", "support::terminal::become_the_program", "--nocapture"])
+            .args(["--exact", "support::terminal::exec_subprocess", "--ignored", "--nocapture"])
             .env(SLAVE, slave)
             .env(PROGRAM, words.join(SEPARATOR))
             .env("TERM", "xterm-256color")
@@ -158,10 +158,11 @@ fn show(mut master: File, screen: &Mutex<vt100::Parser>) {
     }
 }
 
-/// Not a test: what the child of [`Terminal::run`] does. Called by the test runner, it does nothing.
+/// Not a test: what the child of [`Terminal::run`] does.
 #[test]
-fn become_the_program() {
-    let (Some(slave), Ok(program)) = (std::env::var_os(SLAVE), std::env::var(PROGRAM)) else { return };
+#[ignore = "subprocess: started by Terminal::run"]
+fn exec_subprocess() {
+    let [slave, program] = [SLAVE, PROGRAM].map(|name| std::env::var(name).expect("set by Terminal::run"));
     process::setsid().unwrap();
     let slave = OpenOptions::new().read(true).write(true).open(slave).unwrap();
     // Where opening it was not enough already.

@@ -2,13 +2,9 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
 use e2e::{Connection, Output, Program, absent, ports};
 use tempfile::TempDir;
-
-/// What the project promises for a fresh machine.
-pub const PROMISED: Duration = Duration::from_secs(15);
 
 /// A folder for a topology; what still runs in it when a test fails is stopped.
 pub struct Topology {

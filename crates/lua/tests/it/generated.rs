@@ -1,7 +1,7 @@
 //! Programs by chance do what PUC Lua does with them: values, messages with names and lines, order of evaluation.
 //!
-//! With `lua5.1` on the path each program is run by both. Without it, what it once printed is known by its hash;
-//! `RUBELLITE_BLESS=1` writes the hashes anew.
+//! The quick tier compares hashes of PUC Lua's recorded output. The slow tier runs each program on `lua5.1` as well; with
+//! `RUBELLITE_BLESS=1` that test rewrites the hashes.
 
 use std::process::Command;
 
@@ -193,17 +193,17 @@ fn ours(program: &str) -> Vec<u8> {
     output_of(program.as_bytes(), "generated", false)
 }
 
-/// What PUC Lua prints. None if it is not installed.
-fn puc(program: &str) -> Option<Vec<u8>> {
+/// What PUC Lua prints.
+fn puc(program: &str) -> Vec<u8> {
     let code = "local f, e = loadstring(io.read('*a'), '=generated') if f then f() else print('lua: ' .. e) end";
     let mut child = Command::new("lua5.1")
         .args(["-e", code])
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::piped())
         .spawn()
-        .ok()?;
-    std::io::Write::write_all(&mut child.stdin.take()?, program.as_bytes()).ok()?;
-    Some(child.wait_with_output().ok()?.stdout)
+        .expect("lua5.1 on PATH");
+    std::io::Write::write_all(&mut child.stdin.take().unwrap(), program.as_bytes()).unwrap();
+    child.wait_with_output().unwrap().stdout
 }
 
 fn hash(output: &[u8]) -> u64 {
@@ -211,29 +211,36 @@ fn hash(output: &[u8]) -> u64 {
 }
 
 #[test]
-fn programs_by_chance_do_what_puc_lua_does() {
-    let known = std::fs::read_to_string(KNOWN).unwrap_or_default();
-    let known: Vec<&str> = known.lines().collect();
-    let mut printed = Vec::new();
+fn random_programs_print_the_recorded_output() {
+    let known = std::fs::read_to_string(KNOWN).unwrap();
+    assert_eq!(known.lines().count() as u64, PROGRAMS);
+    for (seed, known) in (0..).zip(known.lines()) {
+        let program = program(seed);
+        assert_eq!(format!("{:016x}", hash(&ours(&program))), known, "seed {seed}: {program}");
+    }
+}
+
+#[test]
+#[ignore = "slow tier: needs lua5.1"]
+fn random_programs_print_what_puc_lua_prints() {
+    let mut hashes = String::new();
     let scale: u64 = std::env::var("RUBELLITE_SCALE").ok().and_then(|scale| scale.parse().ok()).unwrap_or(1);
     for seed in 0..PROGRAMS * scale {
         let program = program(seed);
-        let ours = ours(&program);
-        if let Some(expected) = puc(&program) {
-            let (ours, expected) = (String::from_utf8_lossy(&ours), String::from_utf8_lossy(&expected));
-            for (number, (ours, expected)) in ours.lines().zip(expected.lines()).enumerate() {
-                assert_eq!(ours, expected, "seed {seed}, line {} of the output of\n{program}", number + 1);
-            }
-            assert_eq!(ours.len(), expected.len(), "seed {seed}: {program}");
-            printed.push(format!("{:016x}", hash(expected.as_bytes())));
-        } else if let Some(&known) = known.get(seed as usize) {
-            assert_eq!(format!("{:016x}", hash(&ours)), known, "seed {seed}: {program}");
+        let (ours, expected) = (ours(&program), puc(&program));
+        let (ours, expected) = (String::from_utf8_lossy(&ours), String::from_utf8_lossy(&expected));
+        for (number, (ours, expected)) in ours.lines().zip(expected.lines()).enumerate() {
+            assert_eq!(ours, expected, "seed {seed}, line {} of the output of\n{program}", number + 1);
+        }
+        assert_eq!(ours.len(), expected.len(), "seed {seed}: {program}");
+        if seed < PROGRAMS {
+            hashes += &format!("{:016x}\n", hash(expected.as_bytes()));
         }
     }
-    printed.truncate(PROGRAMS as usize);
     if std::env::var_os("RUBELLITE_BLESS").is_some() {
-        std::fs::write(KNOWN, printed.join("\n") + "\n").unwrap();
-    } else if !printed.is_empty() {
-        assert!(printed == known, "the programs have changed: run this once with RUBELLITE_BLESS=1");
+        std::fs::write(KNOWN, hashes).unwrap();
+    } else {
+        let known = std::fs::read_to_string(KNOWN).unwrap();
+        assert!(hashes == known, "the programs have changed: run this once with RUBELLITE_BLESS=1");
     }
 }

@@ -150,16 +150,13 @@ mod tests {
 
     use super::*;
 
-    /// A lender that has been asked for this string until it lends. `None` where the system forbids it.
-    fn lender(string: &[u8]) -> Option<Lender> {
+    /// A lender that has been asked for this string until it lends.
+    fn lender(string: &[u8]) -> Lender {
         let (_out, into) = io::pipe().unwrap();
-        if system::pipe_pages(into.as_raw_fd(), b"a").is_err() || !*CAN_DISOWN {
-            eprintln!("left out: this system takes no loans");
-            return None;
-        }
+        assert!(system::pipe_pages(into.as_raw_fd(), b"a").is_ok() && *CAN_DISOWN, "this system forbids vmsplice");
         let mut lender = Lender::default();
         assert!((0..10).any(|_| lender.pages(string, string.len()).is_some()));
-        Some(lender)
+        lender
     }
 
     /// Lends to a new socket: how that has ended, how much it has taken, and its other end.
@@ -179,9 +176,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_was_lent_stays_as_it_was_when_its_addresses_are_used_again() {
         let string = sealed::share(vec![1; 70_000]);
-        let Some(mut lender) = lender(&string) else { return };
+        let mut lender = lender(&string);
         let (result, n, reader) = lend(&mut lender, &string);
         assert!(result.is_ok() && n >= LEAST);
         drop(string);
@@ -190,9 +188,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_a_full_socket_has_not_taken_reaches_no_other() {
         let (long, short) = (sealed::share(vec![1; 2 << 20]), sealed::share(vec![2; 70_000]));
-        let (Some(_), Some(mut lender)) = (lender(&long), lender(&short)) else { return };
+        let (_, mut lender) = (lender(&long), lender(&short));
         let (result, n, reader) = lend(&mut lender, &long);
         assert!(heard(reader) == vec![1; n]);
         // A pipe that could not be widened is emptied at once.
@@ -202,9 +201,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn after_a_refusal_everything_is_copied() {
         let string = sealed::share(vec![1; 70_000]);
-        let Some(mut lender) = lender(&string) else { return };
+        let mut lender = lender(&string);
         let pages = lender.pages(&string, 0).unwrap();
         // Nothing can be spliced to a file that is appended to.
         let file = tempfile::Builder::new().append(true).tempfile().unwrap();

@@ -1,10 +1,8 @@
-//! A real Valkey, if there is one, asked over a socket in a folder of its own.
+//! A real Valkey on a Unix socket in a temporary directory.
 
-use std::env;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use resp::{Decoder, encode};
@@ -18,17 +16,12 @@ pub struct Peer {
 pub struct Connection(UnixStream);
 
 impl Peer {
-    /// Starts the Valkey of `RUBELLITE_PEERS`; `None` if there is none.
-    pub fn start() -> Option<Peer> {
-        let program = PathBuf::from(env::var_os("RUBELLITE_PEERS")?).join("bin/valkey-server");
-        if !program.exists() {
-            return None;
-        }
+    pub fn start() -> Peer {
         let folder = tempfile::tempdir().unwrap();
-        let mut process = Command::new(program);
+        let mut process = e2e::Program::valkey().server();
         process.current_dir(folder.path()).args(["--port", "0", "--unixsocket", "socket", "--save", ""]);
         process.args(["--enable-debug-command", "yes"]).stdout(Stdio::null());
-        Some(Peer { process: process.spawn().unwrap(), folder })
+        Peer { process: process.spawn().unwrap(), folder }
     }
 
     /// Connects as soon as the server listens.

@@ -1,7 +1,7 @@
 //! Scripts and libraries with the replies that a real Valkey gives them (`replies.txt`).
 //!
-//! With `RUBELLITE_BLESS=1` and a peer (`RUBELLITE_PEERS`) the replies in that file are made anew: add scripts, bless, read the
-//! difference. With a peer alone the file is compared with it; our own server may stand in a peer's place.
+//! The slow tier checks the file against Valkey. To add scripts, run that test with `RUBELLITE_BLESS=1`, which rewrites the replies,
+//! and read the diff.
 
 use std::fmt::Write;
 use std::{env, fs};
@@ -145,23 +145,30 @@ fn tell(wrong: &mut String, case: &Case, who: &str, replies: &[String]) {
 }
 
 #[test]
-fn scripts_answer_as_on_a_real_server() {
+#[ignore = "slow tier: needs Valkey"]
+fn valkey_gives_the_recorded_replies() {
     let mut cases = read(&fs::read_to_string(FILE).unwrap());
     let mut wrong = String::new();
-    if let Some(peer) = Peer::start() {
-        let mut peers = [peer.connect("2"), peer.connect("3")];
-        for case in &mut cases {
-            let replies = ask_peer(case, &mut peers);
-            if env::var_os("RUBELLITE_BLESS").is_some() {
-                case.replies = replies;
-            } else if case.replies != replies {
-                tell(&mut wrong, case, "peer", &replies);
-            }
-        }
-        if env::var_os("RUBELLITE_BLESS").is_some() {
-            fs::write(FILE, write(&cases)).unwrap();
+    let peer = Peer::start();
+    let mut peers = [peer.connect("2"), peer.connect("3")];
+    for case in &mut cases {
+        let replies = ask_peer(case, &mut peers);
+        if case.replies != replies {
+            tell(&mut wrong, case, "peer", &replies);
+            case.replies = replies;
         }
     }
+    if env::var_os("RUBELLITE_BLESS").is_some() {
+        fs::write(FILE, write(&cases)).unwrap();
+    } else {
+        assert!(wrong.is_empty(), "\n{wrong}");
+    }
+}
+
+#[test]
+fn scripts_answer_as_on_a_real_server() {
+    let cases = read(&fs::read_to_string(FILE).unwrap());
+    let mut wrong = String::new();
     for case in &cases {
         let ours = ask_us(case);
         if ours != case.replies {

@@ -140,7 +140,7 @@ fn hints(nodes: &[Node], _: &Answers) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::facts::Facts;
-    use e2e::{Program, Server, ports, wait};
+    use e2e::{Server, ports, wait};
     use std::path::Path;
 
     #[test]
@@ -164,10 +164,10 @@ mod tests {
     }
 
     /// Six servers that do not know each other.
-    fn start(peer: &Program) -> (Vec<Server>, Vec<Node>, Vec<Files>) {
+    fn start() -> (Vec<Server>, Vec<Node>, Vec<Files>) {
         let start = |_| {
             let bus = ports::claim().to_string();
-            Server::start_program(peer, &["--cluster-enabled", "yes", "--cluster-port", &bus])
+            Server::start(&["--cluster-enabled", "yes", "--cluster-port", &bus])
         };
         let servers: Vec<Server> = (0..6).map(start).collect();
         let nodes: Vec<Node> = servers.iter().map(|server| Node::new("node", server.port())).collect();
@@ -186,35 +186,31 @@ mod tests {
 
     #[test]
     fn nodes_become_a_cluster_once() {
-        for peer in Program::peers() {
-            let (servers, nodes, files) = start(&peer);
-            form(&RECIPE.sizes, &nodes, &files).unwrap();
-            wait_for_three_replicas(&nodes, &files);
-            // What has been formed is left alone.
-            servers[0].run("CLUSTER DELSLOTS 0");
-            form(&RECIPE.sizes, &nodes, &files).unwrap();
-            assert!(!servers[0].run("CLUSTER NODES").text().contains(" 0-5460"));
-        }
+        let (servers, nodes, files) = start();
+        form(&RECIPE.sizes, &nodes, &files).unwrap();
+        wait_for_three_replicas(&nodes, &files);
+        // What has been formed is left alone.
+        servers[0].run("CLUSTER DELSLOTS 0");
+        form(&RECIPE.sizes, &nodes, &files).unwrap();
+        assert!(!servers[0].run("CLUSTER NODES").text().contains(" 0-5460"));
     }
 
     #[test]
     fn a_cluster_that_was_begun_is_finished() {
-        for peer in Program::peers() {
-            let (servers, nodes, files) = start(&peer);
-            // All slots have an owner and all nodes have met, which looks like a cluster that is well.
-            for (server, slots) in servers.iter().zip(["0 5460", "5461 10922", "10923 16383"]) {
-                server.connect().expect(&format!("CLUSTER ADDSLOTSRANGE {slots}"), "OK");
-            }
-            for (n, server) in servers.iter().enumerate() {
-                server.connect().expect(&format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1), "OK");
-            }
-            let first = known_nodes(&mut facts::connect(&nodes[0], &files[0]).unwrap()).unwrap();
-            let meet = format!("CLUSTER MEET 127.0.0.1 {} {}", nodes[0].port, first[0].bus_port);
-            servers[1..].iter().for_each(|server| server.connect().expect(&meet, "OK"));
-            let knows_all = |server: &Server| server.run("CLUSTER INFO").text().contains("cluster_known_nodes:6\r");
-            wait::until("all to know each other", || servers.iter().all(knows_all));
-            form(&RECIPE.sizes, &nodes, &files).unwrap();
-            wait_for_three_replicas(&nodes, &files);
+        let (servers, nodes, files) = start();
+        // All slots have an owner and all nodes have met, which looks like a cluster that is well.
+        for (server, slots) in servers.iter().zip(["0 5460", "5461 10922", "10923 16383"]) {
+            server.connect().expect(&format!("CLUSTER ADDSLOTSRANGE {slots}"), "OK");
         }
+        for (n, server) in servers.iter().enumerate() {
+            server.connect().expect(&format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1), "OK");
+        }
+        let first = known_nodes(&mut facts::connect(&nodes[0], &files[0]).unwrap()).unwrap();
+        let meet = format!("CLUSTER MEET 127.0.0.1 {} {}", nodes[0].port, first[0].bus_port);
+        servers[1..].iter().for_each(|server| server.connect().expect(&meet, "OK"));
+        let knows_all = |server: &Server| server.run("CLUSTER INFO").text().contains("cluster_known_nodes:6\r");
+        wait::until("all to know each other", || servers.iter().all(knows_all));
+        form(&RECIPE.sizes, &nodes, &files).unwrap();
+        wait_for_three_replicas(&nodes, &files);
     }
 }

@@ -14,7 +14,7 @@ fn a_file_with_streams_can_be_saved_for_redis_7_0() {
     };
     let file = saved(&["XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"]);
     assert!(file.starts_with(b"REDIS0010"));
-    for program in Program::peers() {
+    for program in [Program::redis_7_0(), Program::redis(), Program::valkey()] {
         let mut peer = Server::prepare(&program, &[]);
         std::fs::write(peer.file("dump.rdb"), &file).unwrap();
         peer.boot();

@@ -3,17 +3,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use e2e::dataset::{self, wait_until_equal};
+use e2e::dataset::wait_until_equal;
 use e2e::{Program, Server, wait};
 
-/// Us alone, and with each peer that has FAILOVER in both roles.
+/// Us alone, and with each peer in both roles.
 fn pairs() -> Vec<(Program, Program)> {
     let ours = Program::ours();
-    let knows = |peer: &Program| {
-        let server = Server::start_program(peer, &[]);
-        dataset::knows(&mut server.connect(), "FAILOVER")
-    };
-    let peers = Program::peers().into_iter().filter(knows);
+    let peers = Program::peers().into_iter();
     let beside = peers.flat_map(|peer| [(ours.clone(), peer.clone()), (peer, ours.clone())]);
     [(ours.clone(), ours.clone())].into_iter().chain(beside).collect()
 }

@@ -7,8 +7,7 @@ use e2e::{Program, Server, wait};
 /// Ours beside each peer that knows such fields, either way, and beside itself.
 fn pairs() -> Vec<(Program, Program)> {
     let ours = Program::ours();
-    let knows = |peer: &Program| dataset::knows(&mut Server::start_program(peer, &[]).connect(), "hpexpireat");
-    let peers = Program::peers().into_iter().filter(knows);
+    let peers = Program::peers().into_iter();
     let pairs = peers.flat_map(|peer| [(ours.clone(), peer.clone()), (peer, ours.clone())]);
     pairs.chain([(ours.clone(), ours.clone())]).collect()
 }

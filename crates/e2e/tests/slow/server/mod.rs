@@ -2,5 +2,5 @@
 
 mod commands;
 mod migrate;
-mod mounts;
 mod rewritten_config;
+mod root;

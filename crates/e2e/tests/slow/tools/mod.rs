@@ -3,6 +3,7 @@
 mod adopt;
 mod adopt_cluster;
 mod benchmark;
+mod check;
 mod cli_formats;
 mod cli_modes;
 mod doctor;

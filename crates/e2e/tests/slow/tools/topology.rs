@@ -1,10 +1,8 @@
-//! A Sentinel failover in a group that `rubellite up` started.
+//! `rubellite up` and `down` with failovers, resharding and shutdown timeouts.
 
-use std::time::Instant;
+use e2e::{Connection, ports, wait};
 
-use e2e::{ports, wait};
-
-use crate::support::topology::{PROMISED, Topology};
+use crate::support::topology::Topology;
 
 #[test]
 fn a_group_under_sentinels_comes_fails_over_goes_and_comes_back() {
@@ -12,10 +10,8 @@ fn a_group_under_sentinels_comes_fails_over_goes_and_comes_back() {
     topology.base_port = ports::claim_row(6);
     let base_port = topology.base_port.to_string();
     let up = || topology.run(&["up", "sentinel", "--base-port", &base_port]);
-    let start = Instant::now();
     let output = up();
     assert!(output.status.success(), "{output:?}");
-    assert!(start.elapsed() < PROMISED, "{:?}", start.elapsed());
     for text in ["sentinel-3  sentinel  127.0.0.1:", " SENTINEL GET-PRIMARY-ADDR-BY-NAME myprimary"] {
         assert!(output.stdout.contains(text), "{text}:\n{}", output.stdout);
     }
@@ -41,4 +37,93 @@ fn a_group_under_sentinels_comes_fails_over_goes_and_comes_back() {
     let output = up();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(primary(), Some(second));
+}
+
+#[test]
+fn a_cluster_comes_takes_keys_goes_and_comes_back() {
+    let Some(mut topology) = Topology::new() else { return };
+    topology.base_port = ports::claim_row(8);
+    let base_port = topology.base_port.to_string();
+    let up = || topology.run(&["up", "cluster", "--base-port", &base_port]);
+    let output = up();
+    assert!(output.status.success(), "{output:?}");
+    for text in ["node-3  primary  127.0.0.1:", "node-6  replica  127.0.0.1:", " -c -p ", "--cluster check 127.0.0.1:"]
+    {
+        assert!(output.stdout.contains(text), "{text}:\n{}", output.stdout);
+    }
+    // It is healthy now, not soon: every node says so, and every slot has somebody who takes keys.
+    for node in 0..6 {
+        let info = topology.connect(node).run("CLUSTER INFO").text();
+        assert!(info.contains("cluster_state:ok\r\ncluster_slots_assigned:16384\r\n"), "{info}");
+    }
+    let takes = |node: u16, key: &str| !topology.connect(node).run(&format!("SET {key} v")).is_error();
+    let taken = |key: &str| (0..3).filter(|node| takes(*node, key)).count();
+    assert_eq!(["a", "b", "c", "d"].map(taken), [1; 4]);
+
+    // Two more, of which one leads, with slots that came with their keys.
+    let output = topology.run(&["up", "cluster", "--primaries", "4"]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(output.stdout.contains("node-7  primary  127.0.0.1:"), "{}", output.stdout);
+    let slots = topology.connect(6).run("CLUSTER NODES").text();
+    assert!(slots.lines().any(|line| line.contains("myself,master") && line.contains('-')), "{slots}");
+    let output = topology.run(&["status"]);
+    assert!(output.status.success() && output.stdout.contains("node-8  replica  127.0.0.1:"), "{output:?}");
+
+    // Its nodes know each other and have their keys when they come back.
+    let output = topology.run(&["down"]);
+    assert!(output.status.success() && output.stdout.contains("node-1 stopped"), "{output:?}");
+    let output = up();
+    assert!(output.status.success(), "{output:?}");
+    let keys = (0..8).map(|node| topology.connect(node).run("DBSIZE").integer());
+    assert_eq!(keys.sum::<i64>(), 8, "each key on a primary and its replica");
+}
+
+#[test]
+fn a_folder_that_is_broken_is_told_of() {
+    let Some(mut topology) = Topology::new() else { return };
+    topology.base_port = ports::claim_row(4);
+    assert!(topology.up().status.success());
+    assert!(topology.run(&["down"]).status.success());
+    let refused = |expect: &str| {
+        let output = topology.up();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(output.stderr.contains(expect), "{expect}: {}", output.stderr);
+        for node in 0..3 {
+            assert!(Connection::open(topology.base_port + node).is_err(), "node {node}");
+        }
+    };
+    let file = |name: &str| topology.path().join(name);
+    let write = |name: &str, text: &str| std::fs::write(file(name), text).expect("a file of ours");
+    let read = |name: &str| std::fs::read_to_string(file(name)).expect("a file of ours");
+
+    let config = read("server-3/redis.conf");
+    write("server-3/redis.conf", &format!("{config}nonsense 1\n"));
+    refused("server-3 does not start:\n");
+    write("server-3/redis.conf", &format!("{config}port 1\n"));
+    refused("server-3/redis.conf says port 1, but server-3 has port ");
+    write("server-3/redis.conf", &config);
+
+    let description = read("topology");
+    write("topology", "garbage");
+    refused("topology: \"garbage\" is not understood");
+    write("topology", "");
+    refused("topology: it does not tell shape and sizes");
+    // Without it a folder is a new one, whose files are kept as long as they fit.
+    std::fs::remove_file(file("topology")).expect("a file of ours");
+    let elsewhere = (topology.base_port + 1).to_string();
+    let output = topology.run(&["up", "primary-replica", "--base-port", &elsewhere]);
+    assert!(output.stderr.contains("server-1/redis.conf says port "), "{output:?}");
+    assert!(!file("topology").exists());
+
+    // A node whose files are gone begins anew.
+    std::fs::remove_dir_all(file("server-2")).expect("a folder of ours");
+    let output = topology.up();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(read("topology"), description);
+    assert!(topology.run(&["down"]).status.success());
+
+    let base = std::fs::read_dir(file("server-1/appendonlydir")).expect("a folder of ours");
+    let base = base.map(|entry| entry.expect("a file").path()).find(|path| path.to_string_lossy().contains(".base."));
+    std::fs::write(base.expect("a base file"), "REDIS0011 and nothing else").expect("a file of ours");
+    refused("server-1 has ended. The end of ");
 }

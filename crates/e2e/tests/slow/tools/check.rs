@@ -1,10 +1,9 @@
-//! The lines that scripts look at are those of the real programs.
+//! The file checkers, compared with Valkey's: exit codes and the lines that scripts parse.
 
-use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 
-use e2e::{Program, absent};
+use e2e::{Program, require};
 
 /// Exit code and lines of a program, those that logs interleave left out.
 fn run(mut command: Command, file: &Path) -> (Option<i32>, Vec<String>) {
@@ -13,20 +12,8 @@ fn run(mut command: Command, file: &Path) -> (Option<i32>, Vec<String>) {
     (output.status.code(), text.lines().map(str::to_owned).collect())
 }
 
-/// Our program as a process of its own: this test, called again.
 fn ours(tool: &str) -> Command {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "as_the_program", "--nocapture", "--quiet"]).env("RUBELLITE_CHECK", tool);
-    command
-}
-
-/// Not a test, but the program when it is called as one.
-#[test]
-fn as_the_program() {
-    let Some(tool) = std::env::var_os("RUBELLITE_CHECK") else { return };
-    let args: Vec<OsString> = [OsString::from("check"), std::env::args_os().last().unwrap()].into();
-    let code = if tool == "aof" { check::aof_main(&args) } else { check::rdb_main(&args) };
-    std::process::exit(code);
+    Command::new(Program::ours().folder().join(format!("valkey-check-{tool}")))
 }
 
 /// The lines that begin with one of these.
@@ -67,9 +54,7 @@ fn logs_are_judged_alike() {
 #[test]
 fn snapshots_are_judged_alike() {
     let valkey = Program::valkey();
-    let peers = std::env::var_os("RUBELLITE_PEERS").unwrap_or_default();
-    let assets = Path::new(&peers).join("suite/tests/assets");
-    let Ok(files) = std::fs::read_dir(assets) else { return absent("RUBELLITE_PEERS holds no snapshots") };
+    let files = std::fs::read_dir(require::valkey_source("tests/assets")).unwrap();
     let mut seen = 0;
     for file in files {
         let path = file.unwrap().path();

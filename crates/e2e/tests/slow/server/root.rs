@@ -1,4 +1,4 @@
-//! Files that are mount points, as in a container.
+//! Files that only root can set up: mount points, as in a container, and sockets of another group.
 
 use std::process::Command;
 
@@ -25,4 +25,12 @@ fn a_configuration_file_that_is_a_mount_of_its_own_is_written_in_place() {
     let _ = client.call(&["SHUTDOWN", "NOSAVE"]);
     assert!(process.wait().unwrap().success());
     assert_eq!(std::fs::read_dir(server.folder()).unwrap().count(), 1, "nothing is left over");
+}
+
+#[test]
+fn a_unix_socket_gets_the_configured_group() {
+    e2e::require::root();
+    let server = Server::start(&["--unixsocket", "s.sock", "--unixsocketgroup", "daemon"]);
+    let socket = std::fs::metadata(server.file("s.sock")).unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::gid(&socket), 1, "the group `daemon`");
 }
