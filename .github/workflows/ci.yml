@@ -5,26 +5,78 @@ on:
   pull_request:
   schedule:
     - cron: "17 3 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 jobs:
-  # The same program that runs before a change lands anywhere.
-  all:
-    runs-on: ubuntu-latest
+  # Format, linters, clippy and the quick tier: what must pass before a change lands.
+  quick:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
       - run: .ci/run
-        env:
-          # Every night other universes, though the tree is the same.
-          SEED: ${{ github.event_name == 'schedule' && github.run_id || '' }}
+
+  # Real failovers, real clients, Valkey and Redis, fresh seeds and sanitizers.
+  slow:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    container:
+      # Valkey comes from a Debian mirror, and the partition tests create network namespaces.
+      image: debian:bookworm
+      options: --privileged --init --shm-size 8g
+    steps:
+      - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl git
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: .ci/run slow
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: slow-tier-logs
+          path: target/slow
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup update stable
+      - run: cargo build --release
+      - run: .ci/smoke target/release/rubellite
+
+  alpine:
+    runs-on: ubuntu-latest
+    timeout-minutes: 40
+    container: rust:alpine
+    steps:
+      - run: apk add --no-cache git make musl-dev
+      - uses: actions/checkout@v4
+      - run: cargo build --release
+      - run: .ci/smoke target/release/rubellite
+
+  # Compiles for macOS, musl and aarch64 from x86-64 Linux.
+  cross:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/cross
 
   other:
     strategy:
       matrix:
-        what: [release, runtime, docs]
+        what: [release, docs]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:

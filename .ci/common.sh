@@ -1,0 +1,85 @@
+# shellcheck shell=bash
+# Shared by the scripts in this directory: build settings, and installers for a Debian machine. An installer does nothing, and
+# makes no network request, when what it installs is already there.
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# What is not installed as a Debian package is installed here.
+tools=$target/tools
+
+step() { printf '\n=== %s (%ds)\n' "$1" "$SECONDS"; }
+
+fail() {
+  echo "$*" >&2
+  exit 1
+}
+
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
+
+# Usage: install_packages PACKAGE...
+install_packages() {
+  local package missing=()
+  for package in "$@"; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+  [ ${#missing[@]} != 0 ] || return 0
+  echo "installing ${missing[*]}"
+  as_root apt-get -qq update
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Usage: install_command COMMAND PACKAGE...
+install_command() { command -v "$1" >/dev/null || install_packages "${@:2}"; }
+
+install_rust() {
+  install_command cc gcc libc6-dev
+  install_command make make
+  export PATH=$PATH:${CARGO_HOME:-$HOME/.cargo}/bin
+  if ! command -v cargo >/dev/null; then
+    install_command curl curl ca-certificates
+    curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal -c rustfmt -c clippy
+  fi
+  cargo --version
+}
+
+# Usage: install_npm DIRECTORY PACKAGE@VERSION...
+install_npm() {
+  local directory=$1
+  shift
+  install_command node nodejs
+  install_command npm npm
+  [ "$(cat "$directory/installed" 2>/dev/null)" != "$*" ] || return 0
+  npm install --silent --no-audit --no-fund --prefix "$directory" "$@"
+  echo "$*" >"$directory/installed"
+}
+
+# Compiles our crates with clippy, and as fast as a one-time build allows.
+use_ci_build() {
+  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0
+  # At its usual optimization level, jemalloc takes longer to compile than any crate.
+  export EXTRA_CFLAGS='-g0 -O1'
+  # All cores are busy anyway, and more codegen units compile shared generic code more often.
+  export CARGO_PROFILE_DEV_CODEGEN_UNITS=2
+  export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/rustc
+}
+
+# Puts the tests' temporary directories in memory if there is room and programs may run there. On a busy disk an fsync can take
+# longer than a test's failure timeouts.
+use_memory_for_tests() {
+  [ "$(df --output=avail -BG /dev/shm 2>/dev/null | tr -dc 0-9)" -ge 4 ] 2>/dev/null || return 0
+  scratch=$(mktemp -d -p /dev/shm) || return 0
+  trap 'rm -rf "$scratch"' EXIT
+  if cp /bin/true "$scratch" && "$scratch/true" 2>/dev/null; then export TMPDIR=$scratch; fi
+}
+
+# Usage: bounded DURATION COMMAND...
+# On a terminal there is no limit, because `timeout` would keep Ctrl-C from the command.
+bounded() { if [ -t 0 ]; then "${@:2}"; else timeout --verbose "$@"; fi; }
+
+# Usage: count_tests LOG
+count_tests() {
+  awk '/^test result: / { passed += $4; failed += $6; ignored += $8 }
+    END { printf "%d passed, %d failed, %d ignored", passed, failed, ignored }' "$1"
+}
