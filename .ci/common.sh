@@ -7,6 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # What is not installed as a Debian package is installed here.
+# shellcheck disable=SC2034
 tools=$target/tools
 
 step() { printf '\n=== %s (%ds)\n' "$1" "$SECONDS"; }

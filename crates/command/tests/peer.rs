@@ -244,7 +244,12 @@ fn the_page_of_differences_tells_which_commands_of_redis_are_here() {
 #[test]
 #[ignore = "slow tier: needs Redis"]
 fn rows_say_what_redis_says_but_for_those_that_are_listed() {
-    let mut peer = Peer::start_program(&Program::redis(), Mode::Server);
+    compare_rows_with_redis(&Program::redis());
+    compare_rows_with_redis(&Program::redis_8_8());
+}
+
+fn compare_rows_with_redis(redis: &Program) {
+    let mut peer = Peer::start_program(redis, Mode::Server);
     let mut theirs = BTreeSet::new();
     collect(&peer.ask(&["COMMAND"]), &mut theirs);
     let registry = Registry::new(Mode::Server);

@@ -34,8 +34,9 @@ fn the_specs_hold_on_valkey() {
 #[test]
 #[ignore = "slow tier: needs Redis"]
 fn the_specs_of_what_only_redis_has_hold_on_redis() {
-    let redis = Program::redis();
-    run(&redis, &all_pages());
+    for redis in [Program::redis(), Program::redis_8_8()] {
+        run(&redis, &all_pages());
+    }
 }
 
 /// What a Valkey that is a node of a cluster does as the page says, ours does, too.

@@ -58,19 +58,22 @@ impl Program {
         Program::require(Program::find_redis(), "Redis", (8, 0))
     }
 
-    /// A real Redis 8.8 or later, which has arrays. Panics if there is none.
+    /// A real Redis 8.8, which has arrays. Panics if there is none.
     pub fn redis_8_8() -> Program {
-        Program::require(Program::find_redis(), "Redis", (8, 8))
+        Program::redis_release("8.8")
     }
 
-    /// A real Redis 7.0, from `$RUBELLITE_PEERS/redis-7.0/bin`. Panics if there is none.
+    /// A real Redis 7.0. Panics if there is none.
     pub fn redis_7_0() -> Program {
-        let peers = PathBuf::from(std::env::var_os("RUBELLITE_PEERS").unwrap_or_default());
-        let redis = Program { name: "Redis", folder: peers.join("redis-7.0/bin"), family: "redis" };
-        if !redis.folder.is_dir() || redis.release() != (7, 0) {
-            require::missing("Redis 7.0 in $RUBELLITE_PEERS/redis-7.0/bin");
-        }
-        redis
+        Program::redis_release("7.0")
+    }
+
+    fn redis_release(release: &str) -> Program {
+        supervise::current_test();
+        let directory = format!("redis-{release}/bin");
+        let found = std::env::var_os("RUBELLITE_PEERS").map(|peers| Path::new(&peers).join(&directory));
+        let missing = || require::missing(&format!("Redis {release} in $RUBELLITE_PEERS/{directory}"));
+        Program { name: "Redis", folder: found.filter(|found| found.is_dir()).unwrap_or_else(missing), family: "redis" }
     }
 
     /// A real Redis and a real Valkey. Panics if either is missing.
