@@ -39,6 +39,10 @@ jobs:
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
+      # Playwright needs a newer Node than Debian 12 has.
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
       - run: .ci/run slow
       - if: failure()
         uses: actions/upload-artifact@v4
