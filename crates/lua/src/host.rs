@@ -9,6 +9,7 @@ use crate::debug::Wish;
 use crate::image::Image;
 use crate::library::to_text;
 use crate::limits::{Cause, MOST_MEMORY, NEVER, USUAL_DEPTH};
+use crate::random::Sequence;
 use crate::run::{Arguments, Run, Storage, Thrown};
 use crate::script::{Script, Shelf};
 use crate::value::Value;
@@ -81,12 +82,14 @@ pub struct Task<'t> {
     pub memory: usize,
     /// How many calls may lie inside each other.
     pub depth: usize,
+    /// Where `math.random` draws from. Without one, each run gets the same numbers.
+    pub random: Option<&'t Sequence>,
 }
 
 impl<'t> Task<'t> {
     /// Without a host and without bounds.
     pub fn new(image: &'t Image, script: &'t Script) -> Self {
-        Task { image, script, host: None, interrupt: &NEVER, memory: MOST_MEMORY, depth: USUAL_DEPTH }
+        Task { image, script, host: None, interrupt: &NEVER, memory: MOST_MEMORY, depth: USUAL_DEPTH, random: None }
     }
 }
 

@@ -11,10 +11,10 @@
 //! its text alone, and every server that loads it gets the same functions.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use lua::{Constant, Globals, Image, Native, Run};
+use lua::{Constant, Globals, Image, Native, Sequence};
 
+use crate::json::SharedJson;
 use crate::server_table::{self, COMMON, DEBUGGING, LOG, NO_REGISTER, REGISTER};
 
 /// What the server calls itself towards scripts.
@@ -36,26 +36,10 @@ pub struct Engine {
     versions: [String; 3],
     pub(crate) functions: Image,
     pub(crate) loading: Image,
-    pub(crate) random: Random,
-}
-
-/// Where `math.random` goes on: each script begins where the one before ended, as on the peers, whichever thread runs it.
-#[derive(Default)]
-pub(crate) struct Random(AtomicU64);
-
-impl Random {
-    pub fn begin(&self, run: &mut Run<'_>) {
-        match self.0.load(Relaxed) {
-            0 => {}
-            state => run.random = state,
-        }
-    }
-
-    pub fn end(&self, run: &Run<'_>) {
-        if self.0.load(Relaxed) != run.random {
-            self.0.store(run.random, Relaxed);
-        }
-    }
+    /// Scripts and functions draw from one sequence, as in Redis.
+    pub(crate) random: Sequence,
+    pub(crate) script_json: SharedJson,
+    pub(crate) function_json: SharedJson,
 }
 
 /// The table under its new name; `redis` is the same table.
@@ -77,7 +61,16 @@ impl Engine {
         loading.hide_globals();
         add_server(&mut loading, SERVER, product, &[LOG, REGISTER]);
         loading.forbid_unknown(SERVER);
-        Engine { scripts, open: OnceLock::new(), versions, functions, loading, random: Random::default() }
+        Engine {
+            scripts,
+            open: OnceLock::new(),
+            versions,
+            functions,
+            loading,
+            random: Sequence::default(),
+            script_json: SharedJson::default(),
+            function_json: SharedJson::default(),
+        }
     }
 
     /// What scripts see; `is_open`: with functions by which they can change it.

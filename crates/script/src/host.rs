@@ -22,6 +22,11 @@ pub trait Host {
     /// read one journal. A server that starts again from its file goes on with the data that its replicas have.
     fn log_effects(&mut self, wanted: bool);
 
+    /// The script changes state that all scripts share, which needs the global lock. With `Ended` it runs again under that lock.
+    fn require_global_lock(&mut self) -> Result<(), Ended> {
+        Ok(())
+    }
+
     /// Seconds of processor time, for `os.clock`: scripts take the difference of two.
     fn clock(&mut self) -> f64 {
         0.0

@@ -36,6 +36,7 @@ mod failure;
 mod first_line;
 mod flags;
 mod host;
+mod json;
 mod libraries;
 mod register;
 mod runner;

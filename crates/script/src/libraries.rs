@@ -254,6 +254,7 @@ impl Libraries {
     /// Forgets all libraries.
     pub fn flush(&self) {
         let old = std::mem::take(&mut *self.loaded.write());
+        self.engine.function_json.set(lua::JsonSettings::default());
         drop(old);
     }
 

@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 
-use lua::{Run, Task, Thrown, Value};
+use lua::{JsonSettings, Run, Task, Thrown, Value};
 use resp::error::script;
 use resp::{Args, Proto, Reply};
 
 use crate::debugger::Debugger;
 use crate::failure;
 use crate::host::{Ended, Host};
+use crate::json::SharedJson;
 use crate::libraries::Function;
 use crate::scripts::Script;
 use crate::session::{Buffers, Session};
@@ -51,7 +52,7 @@ pub struct Runner {
 impl Runner {
     /// What it holds between runs.
     pub fn bytes(&self) -> usize {
-        self.memory.bytes()
+        self.memory.bytes() + self.buffers.bytes()
     }
 
     /// Runs a script and appends its reply, whatever it is. With `Ended` there is none.
@@ -88,30 +89,37 @@ impl Runner {
         reply: &mut Reply,
     ) -> Result<Outcome, Ended> {
         let protocol = Cell::new(Proto::Resp2);
-        let known = debugger.as_mut().map(|debugger| &mut debugger.random).and_then(|random| *random);
+        let engine = &script.engine;
+        // Each pass of a debugger gets the same random numbers.
+        let replayed = debugger.as_mut().map(|debugger| *debugger.random.get_or_insert(engine.random.state()));
         let mut session = Session {
             host,
             buffers: &mut self.buffers,
             protocol: &protocol,
             registered: None,
             is_silent: false,
-            debugger: debugger.as_deref_mut(),
+            debugger,
         };
         let task = Task { host: Some(&mut session), ..Task::new(script.image(), &script.program) };
-        let mut first = None;
-        let result = self.memory.run(Task { memory: call.memory, depth: call.depth, ..task }, |run| {
-            script.engine.random.begin(run);
-            run.random = known.unwrap_or(run.random);
-            first = Some(run.random);
-            let (keys, arguments) = call.tables(run);
-            run.set_variable(0, keys);
-            run.set_variable(1, arguments);
-            let result = run.main();
-            script.engine.random.end(run);
-            answer(run, result, &protocol, reply)
+        let task = Task { memory: call.memory, depth: call.depth, random: Some(&engine.random), ..task };
+        let mut json = None;
+        let result = self.memory.run(task, |run| {
+            if let Some(state) = replayed {
+                run.random.replay_from(state);
+            }
+            carry_over(run, &engine.script_json, &mut json, |run| {
+                let (keys, arguments) = call.tables(run);
+                run.set_variable(0, keys);
+                run.set_variable(1, arguments);
+                let result = run.main();
+                answer(run, result, &protocol, reply)
+            })
         });
-        if let Some(debugger) = debugger {
-            debugger.random = first;
+        self.buffers.release();
+        // As in Redis, where the debugger runs in a forked process, a debugged script leaves the settings alone.
+        if let Some(settings) = json.filter(|_| replayed.is_none()) {
+            host.require_global_lock()?;
+            engine.script_json.set(settings);
         }
         result
     }
@@ -140,15 +148,42 @@ impl Runner {
             reply.error(&script::CALL_NOT_ALLOWED);
             return Ok(Outcome::Failed { is_counted: false });
         };
-        memory.go_on(Task { memory: call.memory, depth: call.depth, ..task }, |run| {
-            library.engine.random.begin(run);
-            let (keys, arguments) = call.tables(run);
-            let callback = run.kept_value(function.registered().callback);
-            let result = run.call_function(callback, &[keys, arguments]);
-            library.engine.random.end(run);
-            answer(run, result, &protocol, reply)
-        })
+        let engine = &library.engine;
+        let task = Task { memory: call.memory, depth: call.depth, random: Some(&engine.random), ..task };
+        let mut json = None;
+        let result = memory.go_on(task, |run| {
+            carry_over(run, &engine.function_json, &mut json, |run| {
+                let (keys, arguments) = call.tables(run);
+                let callback = run.kept_value(function.registered().callback);
+                let result = run.call_function(callback, &[keys, arguments]);
+                answer(run, result, &protocol, reply)
+            })
+        });
+        self.buffers.release();
+        if let Some(settings) = json {
+            engine.function_json.set(settings);
+        }
+        result
     }
+}
+
+/// Runs `body` with the state that outlives a run. `changed` gets the settings of `cjson` if the run counts and has changed them.
+fn carry_over(
+    run: &mut Run<'_>,
+    json: &SharedJson,
+    changed: &mut Option<JsonSettings>,
+    body: impl FnOnce(&mut Run<'_>) -> Result<Outcome, Ended>,
+) -> Result<Outcome, Ended> {
+    let before = json.get();
+    run.json = before;
+    let result = body(run);
+    if result.is_ok() {
+        run.random.commit();
+        *changed = Some(run.json).filter(|after| *after != before);
+    } else {
+        run.random.rollback();
+    }
+    result
 }
 
 impl Call<'_> {

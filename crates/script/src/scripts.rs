@@ -309,6 +309,7 @@ impl Scripts {
         // Dropped after the lock is free.
         let entries = std::mem::take(&mut *self.entries.write());
         self.flushes.fetch_add(1, Release);
+        self.engine.script_json.set(lua::JsonSettings::default());
         drop(entries);
     }
 

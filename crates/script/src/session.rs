@@ -18,16 +18,21 @@ const MOST_BYTES: usize = 1 << 30;
 /// Only arguments longer than this can come to so much: a call has some 8,000 at most.
 const LONG: usize = 64 << 10;
 
+/// A larger buffer is freed at the end of a run.
+const KEPT: usize = 64 << 10;
+
 /// Buffers that stay from run to run.
 pub struct Buffers {
     request: Vec<u8>,
     ranges: Vec<ArgRange>,
     reply: Reply,
+    /// The longest reply that `reply` has held.
+    longest_reply: usize,
 }
 
 impl Default for Buffers {
     fn default() -> Self {
-        Buffers { request: Vec::new(), ranges: Vec::new(), reply: Reply::new(Proto::Resp2) }
+        Buffers { request: Vec::new(), ranges: Vec::new(), reply: Reply::new(Proto::Resp2), longest_reply: 0 }
     }
 }
 
@@ -101,7 +106,7 @@ impl Session<'_> {
             let error = table::error_table(run, error.text());
             return if throws { Err(run.throw(error)) } else { run.give(arguments, error) };
         }
-        let Buffers { request, ranges, reply } = &mut *self.buffers;
+        let Buffers { request, ranges, reply, longest_reply } = &mut *self.buffers;
         reply.bytes.clear();
         reply.proto = self.protocol.get();
         let args = Args::new(request, ranges, true);
@@ -109,6 +114,7 @@ impl Session<'_> {
             Some(debugger) => debugger.call(args, self.host, reply),
             None => self.host.call(args, reply),
         };
+        *longest_reply = reply.len().max(*longest_reply);
         if result.is_err() {
             return Err(run.end());
         }
@@ -197,6 +203,19 @@ fn measure(run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
 }
 
 impl Buffers {
+    /// The memory that they hold, roughly.
+    pub fn bytes(&self) -> usize {
+        self.request.capacity() + self.longest_reply
+    }
+
+    /// Frees what a run has grown, and the reference that the last reply may hold to a long value.
+    pub fn release(&mut self) {
+        self.reply.bytes.clear();
+        if self.request.capacity().max(self.longest_reply) > KEPT {
+            *self = Buffers::default();
+        }
+    }
+
     /// Makes a request of the arguments on the stack, straight from there.
     fn take(&mut self, run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
         let Buffers { request, ranges, .. } = self;

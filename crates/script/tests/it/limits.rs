@@ -87,3 +87,13 @@ fn a_run_leaves_nothing_to_the_next() {
     assert_eq!(run(b"return redis.error_reply('x')").1, failed(false));
     assert_eq!(run(b"error('x')").1, failed(false));
 }
+
+#[test]
+fn a_runner_frees_the_buffers_of_a_large_call() {
+    let script = Scripts::new(engine()).evaluate(b"return #redis.call('echo', ('x'):rep(2^22))").unwrap();
+    let (mut runner, mut reply) = (Runner::default(), Reply::new(Proto::Resp2));
+    let arguments = OwnedArgs::from_slices(&["k"]);
+    let call = Call { arguments: arguments.as_args(), keys: 1, memory: 64 << 20, depth: 20_000 };
+    assert_eq!(runner.run(&script, call, &mut Map::default(), &mut reply), Ok(Outcome::Done));
+    assert!(runner.bytes() < 1 << 20, "{} bytes", runner.bytes());
+}
