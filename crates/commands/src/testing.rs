@@ -39,6 +39,7 @@ use resp::value::{Decoder, Value};
 use smallvec::SmallVec;
 
 mod pages;
+mod rollback;
 
 /// Shards of the keyspace under test; enough for the keys of most tests to be in different ones.
 const SHARDS: usize = 4;
@@ -61,6 +62,8 @@ pub(crate) struct Keyspace {
     pub(crate) blocked: Option<Block>,
     /// How many changes the last command has counted.
     pub(crate) dirty: u64,
+    /// The undo log that commands write to, as they do in a script.
+    undo: Option<Box<keyspace::Undo>>,
     registry: Registry,
     random: Random,
     effects: Vec<String>,
@@ -95,6 +98,7 @@ impl Keyspace {
             on_expired: keyspace::OnExpired::Delete,
             blocked: None,
             dirty: 0,
+            undo: None,
             registry: Registry::new(Mode::Server),
             random: Random::new(1),
             effects: Vec::new(),
@@ -146,6 +150,7 @@ impl Keyspace {
         space.clock.lfu = self.env.lfu;
         space.on_expired = self.on_expired;
         space.wanted = self.env.wanted();
+        space.undo = self.undo.take();
         let mut effects = Effects::default();
         let mut ctx = Context {
             row,
@@ -158,6 +163,7 @@ impl Keyspace {
         };
         let done = (binding.handler)(&mut ctx);
         ctx.gather_notes();
+        self.undo = space.undo.take();
         assert_eq!(space.db, self.db, "{} left another database selected", row.fullname);
         match done {
             Ok(()) => effects.later.take().into_iter().for_each(|later| later.answer(&mut reply)),

@@ -175,6 +175,12 @@ impl Engine {
         self.latest_micros.follow(self.clock.unix_micros(), SMALL_STEP_MS * 1000)
     }
 
+    /// The latest time that [`Engine::now_micros`] has returned. It reads no clock.
+    #[inline]
+    pub fn latest_micros(&self) -> i64 {
+        self.latest_micros.0.load(Ordering::Relaxed)
+    }
+
     /// How accesses are counted from now on: under an LFU, an LRM or an LRU policy, with `lfu-log-factor` and `lfu-decay-time`.
     pub fn count_accesses(&self, lfu: bool, lrm: bool, log_factor: u32, decay_minutes: u32) {
         self.access.0.store(lfu, Ordering::Relaxed);

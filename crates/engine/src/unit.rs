@@ -10,6 +10,7 @@
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
 
+mod messages;
 mod undo;
 
 use std::sync::Arc;
@@ -25,12 +26,15 @@ use resp::args::Args;
 use resp::reply::Reply;
 use value::Value;
 
+pub use self::messages::Published;
+
 /// What a unit gathers until it commits. An executor lends it to its units, one after the other; between the commands of
 /// an EXEC it stays open.
 #[derive(Default, Debug)]
 pub struct Scratch {
     effects: Effects,
     events: Vec<Event>,
+    messages: messages::Queue,
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
     /// Bytes that this unit has appended.
@@ -53,7 +57,7 @@ impl Scratch {
         self.effects.unit.clear();
         self.dirty = 0;
         self.logged = 0;
-        if !self.events.is_empty() || !self.ready.is_empty() || self.later.is_some() {
+        if self.has_notifications() || !self.ready.is_empty() || self.later.is_some() {
             self.forget();
         }
     }
@@ -61,6 +65,7 @@ impl Scratch {
     #[cold]
     fn forget(&mut self) {
         self.events.clear();
+        self.messages.truncate(0);
         self.ready.clear();
         self.later = None;
     }
@@ -85,7 +90,7 @@ impl Scratch {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.effects.unit.is_empty()
-            && self.events.is_empty()
+            && !self.has_notifications()
             && self.ready.is_empty()
             && self.dirty == 0
             && self.changes.is_none()
@@ -143,6 +148,12 @@ pub trait Hooks {
     fn now(&mut self) -> UnixMillis;
     /// Publishes keyspace events.
     fn publish(&mut self, events: &[Event], offset: u64);
+    /// Delivers a message that the unit has published.
+    fn deliver(&mut self, _message: &Published, _offset: u64) {}
+    /// The latest time, in microseconds, that any client has been given.
+    fn latest_micros(&self) -> i64 {
+        0
+    }
     /// Counts changes (`rdb_changes_since_last_save`).
     fn dirty(&mut self, changes: u64);
     /// Whether the command of a blocked client may run now, and how. `None`: it goes on waiting.
@@ -398,14 +409,20 @@ impl<'u> Unit<'u> {
         if self.space.undo.is_some() {
             self.keep();
         }
+        // As in Redis, a client's cached copy is invalidated before the client gets the events and messages about the change.
         let mut end = self.append(hooks);
         self.tell_changes(hooks, end, None);
+        self.notify(hooks, end);
         if !self.scratch.ready.is_empty() {
             self.serve(hooks, &mut end);
         }
         self.tidy(hooks);
-        let hold = self.space.shards_mut().map(|(_, shard)| shard.last_offset).max().unwrap_or(0);
-        Committed { hold: hold.max(end.unwrap_or(0)), end, logged: self.scratch.logged }
+        let (mut hold, time) = (end.unwrap_or(0), hooks.latest_micros().max(self.space.now.0.saturating_mul(1000)));
+        for (_, shard) in self.space.shards_mut() {
+            hold = hold.max(shard.last_offset);
+            shard.last_time = time;
+        }
+        Committed { hold, end, logged: self.scratch.logged }
     }
 
     /// Tells what has changed since the last time.
@@ -453,31 +470,27 @@ impl<'u> Unit<'u> {
         if self.scratch.dirty > 0 {
             hooks.dirty(std::mem::take(&mut self.scratch.dirty));
         }
-        if self.scratch.effects.unit.is_empty() && self.scratch.events.is_empty() {
-            return None;
-        }
-        self.log_and_publish(hooks)
+        if self.scratch.effects.unit.is_empty() { None } else { Some(self.append_records()) }
     }
 
     #[inline(never)]
-    fn log_and_publish(&mut self, hooks: &mut dyn Hooks) -> Option<u64> {
+    fn append_records(&mut self) -> u64 {
         let unit = &mut self.scratch.effects.unit;
-        let end = if unit.is_empty() {
-            None
-        } else {
-            let end = self.sink.append(unit);
-            self.scratch.logged += unit.byte_len();
-            unit.clear();
-            for (_, shard) in self.space.shards_mut() {
-                shard.last_offset = end;
-            }
-            Some(end)
-        };
-        if !self.scratch.events.is_empty() {
-            hooks.publish(&self.scratch.events, end.unwrap_or_else(|| self.sink.end()));
-            self.scratch.events.clear();
+        let end = self.sink.append(unit);
+        self.scratch.logged += unit.byte_len();
+        unit.clear();
+        for (_, shard) in self.space.shards_mut() {
+            shard.last_offset = end;
         }
         end
+    }
+
+    /// Sends the events and messages of what has been appended up to `end`.
+    #[inline(always)]
+    fn notify(&mut self, hooks: &mut dyn Hooks, end: Option<u64>) {
+        if self.scratch.has_notifications() {
+            self.scratch.send_notifications(hooks, end.unwrap_or_else(|| self.sink.end()));
+        }
     }
 
     /// Serves blocked clients: key by key in the order in which the keys became ready, for each key the clients in the
@@ -521,6 +534,7 @@ impl<'u> Unit<'u> {
                             }
                         }
                         let own = self.append(hooks);
+                        self.notify(hooks, own);
                         *end = own.or(*end);
                         let offset = own.unwrap_or_else(|| self.sink.end());
                         hooks.served(&waiter, reply, offset);
@@ -534,7 +548,9 @@ impl<'u> Unit<'u> {
             }
         }
         // Keys whose end was met by those who could not be served after all.
-        *end = self.append(hooks).or(*end);
+        let own = self.append(hooks);
+        self.notify(hooks, own);
+        *end = own.or(*end);
         self.tell_changes(hooks, *end, None);
         self.scratch.ready.clear();
         self.space.select(db);

@@ -151,19 +151,16 @@ impl Space<'_> {
     /// Changes a string's bytes. The closure gets the present bytes as a growable buffer; the result is stored as `raw`.
     /// `O(length)` for strings inside the entry, `O(change)` for grown ones. An absent key is made.
     ///
-    /// Of the bytes that are there only those in `part` change.
+    /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
     pub fn edit_string<R>(
         &mut self,
         key: &Key<'_>,
-        part: Range<usize>,
+        parts: impl IntoIterator<Item = Range<usize>>,
         f: impl FnOnce(&mut RawString) -> R,
     ) -> Result<R, Error> {
         if self.drop_expired(key).is_some() {
             let access = self.access(key);
-            if self.undo.is_some() {
-                self.remember(key, Extent::Bytes(part));
-            }
-            let (table, mut observers) = self.show(key);
+            let (table, mut observers) = self.change(key);
             if let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) {
                 access.note(&mut found);
                 let mut grown = match found.get().payload() {
@@ -171,7 +168,10 @@ impl Space<'_> {
                     Payload::Bytes { bytes, .. } => RawString::from_bytes(bytes),
                     Payload::Value(_) => {
                         return match found.into_payload_mut() {
-                            PayloadMut::Value(Value::Raw(raw)) => Ok(f(raw)),
+                            PayloadMut::Value(Value::Raw(raw)) => {
+                                raw.save(parts);
+                                Ok(f(raw))
+                            }
                             _ => Err(error::common::WRONGTYPE),
                         };
                     }
@@ -195,19 +195,16 @@ impl Space<'_> {
     /// Changes a string that lies beside its entry in place, with one probe of the table; `None`, and nothing has happened, when
     /// there is none under the key that `fits`, or it has expired (which the caller's next look at it settles).
     ///
-    /// Of the bytes that are there only those in `part` change.
+    /// `parts` must cover every existing byte that the closure overwrites: the undo log saves those.
     pub fn edit_long<R>(
         &mut self,
         key: &Key<'_>,
-        part: Range<usize>,
+        parts: impl IntoIterator<Item = Range<usize>>,
         fits: impl FnOnce(&[u8]) -> bool,
         f: impl FnOnce(&mut RawString) -> R,
     ) -> Option<R> {
         let (now, policy, access) = (self.now, self.on_expired, self.access(key));
-        if self.undo.is_some() {
-            self.remember(key, Extent::Bytes(part));
-        }
-        let (table, mut observers) = self.show(key);
+        let (table, mut observers) = self.change(key);
         let mut found = table.find_mut(key.hash, key.bytes, &mut observers)?;
         if policy != OnExpired::Obey && found.flag() && found.get().expire().is_some_and(|at| now.is_past(at)) {
             return None;
@@ -218,7 +215,10 @@ impl Space<'_> {
         }
         access.note(&mut found);
         match found.into_payload_mut() {
-            PayloadMut::Value(Value::Raw(raw)) => Some(f(raw)),
+            PayloadMut::Value(Value::Raw(raw)) => {
+                raw.save(parts);
+                Some(f(raw))
+            }
             _ => None,
         }
     }
@@ -289,7 +289,7 @@ impl Space<'_> {
         }
         let mut entry = self.lift(key)?;
         let notes = match entry.payload_mut() {
-            PayloadMut::Value(value) if self.undo.is_some() => value.notes_changes(),
+            PayloadMut::Value(value) if self.undo.is_some() => value.is_recording(),
             _ => false,
         };
         if notes {
@@ -533,11 +533,6 @@ impl Space<'_> {
         if self.undo.is_some() {
             self.remember(key, Extent::Part);
         }
-        self.show(key)
-    }
-
-    #[inline(always)]
-    fn show(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
         let db = self.db;
         let shard = self.shard(key);
         if shard.in_snapshot() {
@@ -560,13 +555,11 @@ impl Space<'_> {
             shard.dbs[db.index()].timed.forget(key);
         }
         let at_cut = shard.db(db).at_cut;
-        // A snapshot goes on with the value itself; whoever may have to put it back gets a copy.
-        let copy = (is_owed && shard.is_walked(at_cut, key.bytes)).then(|| {
-            let mut copy = value.clone();
-            value.hand_changes_to(&mut copy);
-            copy
-        });
-        match shard.orphan(at_cut, key.bytes, value).or(copy) {
+        if is_owed && let Some(loan) = shard.lend(at_cut, key.bytes) {
+            shard.orphan(at_cut, key.bytes, value);
+            return self.keep_loan(key, loan);
+        }
+        match shard.orphan(at_cut, key.bytes, value) {
             Some(value) if is_owed => self.keep_back(key, value),
             Some(value) => self.free(value, deletion),
             None => {}

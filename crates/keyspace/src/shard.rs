@@ -25,6 +25,9 @@ pub struct Shard {
     pub kept: Kept,
     /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
     pub last_offset: u64,
+    /// The latest time, in microseconds, that an operation could have seen when it committed with this shard. A script that has
+    /// seen an earlier time cannot be ordered after that operation.
+    pub last_time: i64,
     pub(crate) counts: Counter,
     pub(crate) sinks: Sinks,
     /// Big collections on their way into a snapshot, the one in progress first.
@@ -43,6 +46,7 @@ impl Shard {
             watched: Watched::default(),
             kept: Kept::default(),
             last_offset: 0,
+            last_time: 0,
             counts: Counter::default(),
             sinks: [None, None],
             bigs: VecDeque::new(),

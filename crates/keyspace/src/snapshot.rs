@@ -13,7 +13,9 @@
 //! `docs/internals/snapshot.md` has the whole story.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::Watch;
 use value::{Element, Value};
@@ -92,6 +94,25 @@ pub(crate) struct Big {
     orphan: Option<Value>,
     /// How many bytes nobody else needs.
     kept: usize,
+    /// Set if a script has deleted the orphan, and may be rolled back.
+    loan: Option<Loan>,
+}
+
+/// A value that a snapshot is walking and an undo log may need: the snapshot puts it here when it is done. Used under the
+/// shard's lock only.
+#[derive(Clone, Default)]
+pub(crate) struct Loan(Arc<Mutex<Option<Value>>>);
+
+impl Loan {
+    /// The value, if the snapshot has returned it.
+    pub(crate) fn returned(&self) -> Option<Value> {
+        self.0.lock().take()
+    }
+
+    /// Returns the value to the undo log. It comes back if that has ended.
+    fn give_back(&self, value: Value) -> Option<Value> {
+        if Arc::strong_count(&self.0) == 1 { Some(value) } else { self.0.lock().replace(value) }
+    }
 }
 
 impl Big {
@@ -184,7 +205,18 @@ impl Shard {
             let head = BigHead { expire, access, len: value.len(), fields_expire_from };
             // Sets, hashes and sorted sets are walked where they are; the other types share their memory with a copy.
             let orphan = if value.begin_snapshot(snapshot) { None } else { Some(value.clone()) };
-            self.bigs.push_back(Big { snapshot, db, key, hash, head, begun: false, cursor: 0, orphan, kept: 0 });
+            self.bigs.push_back(Big {
+                snapshot,
+                db,
+                key,
+                hash,
+                head,
+                begun: false,
+                cursor: 0,
+                orphan,
+                kept: 0,
+                loan: None,
+            });
         }
     }
 
@@ -200,6 +232,23 @@ impl Shard {
         owner.keep(&value, &mut self.sinks);
         owner.orphan = Some(value);
         None
+    }
+
+    /// Marks the value under this key, if a snapshot is walking it, as one that an undo log needs after [`Shard::orphan`].
+    pub(crate) fn lend(&mut self, at_cut: [Option<DbIndex>; 2], key: &[u8]) -> Option<Loan> {
+        let big = self.bigs.iter_mut().find(|big| big.is_under(at_cut, key))?;
+        Some(big.loan.insert(Loan::default()).clone())
+    }
+
+    /// Takes a lent value back. The caller puts it under its key, where an unfinished walk continues.
+    pub(crate) fn reclaim(&mut self, loan: &Loan) -> Option<Value> {
+        let has_it = |big: &&mut Big| big.loan.as_ref().is_some_and(|other| Arc::ptr_eq(&other.0, &loan.0));
+        let Some(big) = self.bigs.iter_mut().find(has_it) else { return loan.returned() };
+        big.loan = None;
+        if let Some(sink) = &mut self.sinks[usize::from(big.snapshot)] {
+            sink.lets_go(std::mem::take(&mut big.kept));
+        }
+        big.orphan.take()
     }
 
     /// Whether a snapshot has still to walk the value under this key.
@@ -252,7 +301,10 @@ impl Shard {
                     sink.lets_go(big.kept);
                 }
                 if is_orphan {
-                    spent.extend(orphan);
+                    spent.extend(match &big.loan {
+                        Some(loan) => orphan.and_then(|value| loan.give_back(value)),
+                        None => orphan,
+                    });
                 }
                 !self.bigs.iter().any(|big| big.snapshot == id.0)
             }
@@ -281,8 +333,13 @@ impl Shard {
         let (ended, others) = std::mem::take(&mut self.bigs).into_iter().partition(|big| big.snapshot == id.0);
         self.bigs = others;
         let ended: VecDeque<Big> = ended;
-        for big in ended.into_iter().filter(|big| big.orphan.is_none()) {
-            if let Some(part) = self.db_in_snapshot(id.0, big.db)
+        for big in ended {
+            if let Some(mut value) = big.orphan {
+                if let Some(loan) = big.loan {
+                    value.abandon_snapshot(id.0);
+                    loan.give_back(value);
+                }
+            } else if let Some(part) = self.db_in_snapshot(id.0, big.db)
                 && let Some(found) = part.tables.of_mut(big.hash).find_mut(big.hash, &big.key, &mut ())
                 && let PayloadMut::Value(value) = found.into_payload_mut()
             {

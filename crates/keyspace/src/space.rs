@@ -151,6 +151,15 @@ pub struct SpaceStats {
     pub expired_fields: u64,
 }
 
+impl std::ops::AddAssign for SpaceStats {
+    fn add_assign(&mut self, other: Self) {
+        self.hits += other.hits;
+        self.misses += other.misses;
+        self.expired += other.expired;
+        self.expired_fields += other.expired_fields;
+    }
+}
+
 /// One of the collection types, as [`Space::read`] and [`Space::edit`] are asked for it.
 pub trait Typed: Sized + 'static {
     /// What a reader of snapshots must know for the sake of a new one.
@@ -252,16 +261,19 @@ impl<'s> View<'s> {
     }
 }
 
-/// Moves the access word of an entry that is only looked at.
+/// Moves the access word of an entry that is only looked at. Returns the former word if an LFU counter has changed: a script that
+/// is rolled back and runs again must not count twice.
 #[inline]
-fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) {
-    let word = clock.touched(word_of(found), coin);
+fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> Option<u32> {
+    let former = word_of(found);
+    let word = clock.touched(former, coin);
     found.set_access(word as u16);
     let high = (word >> 16) as u8;
     // The high byte stands in the entry; it moves about every 18 hours (LRU) or 4 hours (LFU).
     if found.mark() != high {
         found.touch_mark(high);
     }
+    (clock.lfu && word != former).then_some(former)
 }
 
 fn word_of(found: &Found<'_, Entry<Value>>) -> u32 {
@@ -459,8 +471,11 @@ impl<'a> Space<'a> {
         match &found {
             Some(found) => {
                 self.stats.hits += 1;
-                if touch {
-                    note_use(found, clock, coin);
+                if touch
+                    && let Some(former) = note_use(found, clock, coin)
+                    && let Some(undo) = &mut self.undo
+                {
+                    undo.save_access(db, key, former);
                 }
             }
             None => {
@@ -487,8 +502,11 @@ impl<'a> Space<'a> {
         let (db, clock, touch) = (self.db, self.clock, self.lookup == Lookup::Touch);
         self.has_counted(key);
         let found = self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes)?;
-        if touch {
-            note_use(&found, clock, coin);
+        if touch
+            && let Some(former) = note_use(&found, clock, coin)
+            && let Some(undo) = &mut self.undo
+        {
+            undo.save_access(db, key, former);
         }
         Some(View(found))
     }

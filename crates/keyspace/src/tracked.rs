@@ -16,8 +16,11 @@ use smallvec::SmallVec;
 use structures::hash::Map;
 use structures::trim::Trim;
 
-/// Ids of clients that have read a key.
+/// Ids of clients that have read a key, ascending.
 pub type Readers = SmallVec<[u64; 2]>;
+
+/// A shorter list of readers grows without a search for clients that have disconnected.
+const FEW_READERS: usize = 32;
 
 /// How much is tracked in all shards together, readable without their locks.
 #[derive(Default, Debug)]
@@ -77,14 +80,21 @@ impl Tracked {
         self.totals.keys()
     }
 
-    /// A client has read a key. A client that reads it twice is told once.
-    pub fn add(&mut self, name: &[u8], reader: u64) {
+    /// A client has read a key. A client that reads it twice is told once. Before a long list of readers grows, those are
+    /// dropped for which `is_tracking` is false, so the list stays proportional to the connected clients. Amortised O(log n).
+    pub fn add(&mut self, name: &[u8], reader: u64, is_tracking: impl Fn(u64) -> bool) {
         let Table { keys, order } = &mut **self.table.get_or_insert_default();
-        if let Some(entry) = keys.get_mut(name) {
-            if entry.readers.contains(&reader) {
+        if let Some(Entry { readers, .. }) = keys.get_mut(name) {
+            if readers.binary_search(&reader).is_ok() {
                 return;
             }
-            entry.readers.push(reader);
+            let before = readers.len();
+            if before >= FEW_READERS && before == readers.capacity() {
+                readers.retain(|id| is_tracking(*id));
+                readers.grow(FEW_READERS.max(2 * readers.len()));
+                self.totals.readers.fetch_sub(before - readers.len(), Ordering::Relaxed);
+            }
+            readers.insert(readers.partition_point(|id| *id < reader), reader);
         } else {
             let name: Arc<[u8]> = name.into();
             keys.insert(name.clone(), Entry { at: order.len(), readers: SmallVec::from_slice(&[reader]) });
@@ -168,7 +178,7 @@ mod tests {
     fn each_reader_of_a_key_is_told_once() {
         let mut tracked = Tracked::default();
         for (name, reader) in [("a", 1), ("a", 2), ("a", 1), ("b", 1)] {
-            tracked.add(name.as_bytes(), reader);
+            tracked.add(name.as_bytes(), reader, |_| true);
         }
         assert_eq!((tracked.total(), tracked.totals.readers()), (2, 3));
         assert_eq!(tracked.take(b"a").to_vec(), [1, 2]);
@@ -179,10 +189,21 @@ mod tests {
     }
 
     #[test]
+    fn readers_that_have_disconnected_are_dropped() {
+        let mut tracked = Tracked::default();
+        let stays = |id: u64| id.is_multiple_of(1000);
+        (1..=20_000).rev().for_each(|id| tracked.add(b"k", id, stays));
+        assert!(tracked.totals.readers() <= 2 * FEW_READERS);
+        let readers = tracked.take(b"k");
+        assert!(readers.iter().copied().filter(|id| stays(*id)).eq((1..=20).map(|n| n * 1000)));
+        assert_eq!(tracked.totals.readers(), 0);
+    }
+
+    #[test]
     fn any_key_may_be_drawn_and_the_others_stay() {
         let mut tracked = Tracked::default();
         let names: Vec<String> = (0..100).map(|n| n.to_string()).collect();
-        names.iter().for_each(|name| tracked.add(name.as_bytes(), 7));
+        names.iter().for_each(|name| tracked.add(name.as_bytes(), 7, |_| true));
         let mut drawn = Vec::new();
         for n in 0..60u64 {
             let coin = n.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -193,7 +214,7 @@ mod tests {
             assert_eq!(tracked.take(name.as_bytes()).is_empty(), drawn.iter().any(|gone| **gone == *name.as_bytes()));
         }
         assert_eq!(tracked.take_any(1), None);
-        tracked.add(b"k", 1);
+        tracked.add(b"k", 1, |_| true);
         tracked.clear();
         assert_eq!((tracked.total(), tracked.is_empty()), (0, true));
     }

@@ -1,38 +1,29 @@
-//! How a unit's changes are taken back.
+//! The undo log of the keyspace: how a script's changes are rolled back.
 //!
-//! Question: a script has changed some keys and is not to have run; how do they become what they were, when nobody has a copy of
-//! the data? While a [`Space`] has an [`Undo`], the door notes in it, before a key changes for the first time, what is under it:
+//! While a [`Space`] has an [`Undo`], the first change of a key logs what is needed to restore it:
 //!
 //! ```text
-//!   small: a copy │ a table: it notes its own changes (`value::changes`) │ a long string: the bytes that change
-//!   ─────────────────────────────────────────────────────────────────────────────────────────────────────────
-//!   SET a 1       HSET big f 1     DEL other            RENAME big new          … the steps, oldest first
-//!   a was "7"     big notes        other has left,      big ─► new
-//!                                  its value is here
+//!   SET a 1        HSET big f 1          DEL other             RENAME big new       the steps, oldest first
+//!   a was "7"      big records           the value of other    big ─► new
+//!                  its own changes       has moved here
 //! ```
 //!
-//! [`Space::take_back`] goes through the steps from the last to the first, so each one finds what it has left behind.
-//! [`Space::keep`] forgets them; only then do those who watch the keys learn of the changes, and is the memory of values that
-//! have left given back.
+//! [`Space::rollback`] applies the steps from the last to the first, so each one finds the state that it has left behind.
+//! [`Space::keep`] drops them. Only then are `WATCH` and client tracking notified, and deleted values freed.
 //!
-//! Invariant: a value that notes its changes is in the keyspace or in a step, never gone; so the notes end with the unit.
+//! Invariant: a value that records is in the keyspace or in a step, so its log ends with this one.
 //!
-//! Costs: without an `Undo` one comparison for each change. With one, a copy of each small value that changes, once.
-
-use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+//! Costs: without an `Undo`, one comparison for each change. With one, a copy of each embedded string, listpack or intset that
+//! changes. All other values record their changes ([`Value::recorder`]), so the cost does not depend on their size.
 
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::hash::{Map, Set};
+use structures::undo::Meter;
 use value::Value;
 
-use crate::snapshot::word;
+use crate::snapshot::{Loan, word};
 use crate::timed::first_due;
 use crate::{DbIndex, Deletion, Key, Space};
-
-/// Of longer strings the bytes are kept that change.
-const SHORT: usize = 4096;
 
 /// Steps that are looked through one by one.
 const FEW: usize = 12;
@@ -43,11 +34,9 @@ pub(crate) enum Extent {
     Whole,
     /// Something in it.
     Part,
-    /// These bytes of a string, and what comes behind its end.
-    Bytes(Range<usize>),
 }
 
-/// What can be taken back; see the head of this file.
+/// The undo log; see the module's page.
 #[derive(Default)]
 pub struct Undo {
     steps: Vec<Step>,
@@ -58,8 +47,7 @@ pub struct Undo {
     touched: Vec<(DbIndex, Box<[u8]>, bool, bool)>,
     /// The value that leaves its key next is to be kept.
     is_owed: bool,
-    copied: usize,
-    noted: Arc<AtomicUsize>,
+    meter: Meter,
 }
 
 struct Step {
@@ -73,13 +61,15 @@ enum Was {
     Absent(Box<[u8]>),
     /// This, with its access word.
     Small(Entry<Value>, u32),
-    /// A value that is kept elsewhere: it notes its changes itself, or it has left and is in a later step.
+    /// A value that is kept elsewhere: it records its own changes, or it has left and is in a later step.
     Elsewhere { key: Box<[u8]>, expire: Option<i64>, access: u32, notes: bool },
-    /// A string of this length, and these bytes at this place.
-    Long { key: Box<[u8]>, len: usize, at: usize, bytes: Box<[u8]> },
+    /// The key had this LFU counter before a read raised it.
+    Counted(Box<[u8]>, u32),
     /// The value has left its key.
     Left(Box<[u8]>, Value),
-    /// A value that notes its changes was taken from under one name …
+    /// The value has left its key while a snapshot was walking it, and is with that snapshot.
+    Lent(Box<[u8]>, Loan),
+    /// A value that records was taken from under one name …
     Taken(Box<[u8]>),
     /// … and has come under another.
     Came(Box<[u8]>),
@@ -91,8 +81,9 @@ impl Step {
             Was::Small(entry, _) => entry.key(),
             Was::Absent(key)
             | Was::Elsewhere { key, .. }
-            | Was::Long { key, .. }
+            | Was::Counted(key, _)
             | Was::Left(key, _)
+            | Was::Lent(key, _)
             | Was::Taken(key)
             | Was::Came(key) => key,
         }
@@ -116,7 +107,7 @@ impl std::fmt::Debug for Undo {
 impl Undo {
     /// The bytes that it takes, but for those of values that were there before.
     pub fn bytes(&self) -> usize {
-        self.copied + self.noted.load(Relaxed) + self.steps.len() * size_of::<Step>()
+        self.meter.get() + self.steps.len() * size_of::<Step>()
     }
 
     /// Whether nothing has changed.
@@ -139,17 +130,24 @@ impl Undo {
             n => n - 1,
         };
         for (at, step) in self.steps.iter().enumerate().skip(from) {
-            if !matches!(step.was, Was::Long { .. } | Was::Left(..) | Was::Taken(_) | Was::Came(_)) {
+            if !matches!(step.was, Was::Counted(..) | Was::Left(..) | Was::Lent(..) | Was::Taken(_) | Was::Came(_)) {
                 self.index.entry((step.db, step.hash)).or_insert(at);
             }
         }
     }
 
+    /// Logs the access word of a key whose LFU counter a read has changed.
+    #[cold]
+    pub(crate) fn save_access(&mut self, db: DbIndex, key: &Key<'_>, access: u32) {
+        self.push(db, key.hash, Was::Counted(key.bytes.into(), access));
+    }
+
     fn clear(&mut self) {
         self.index.clear();
         self.touched.clear();
-        (self.is_owed, self.copied) = (false, 0);
-        self.noted.store(0, Relaxed);
+        self.is_owed = false;
+        self.meter.reset();
+        self.touched.shrink_to(4 * FEW);
         self.steps.shrink_to(4 * FEW);
         self.index.shrink_to(4 * FEW);
     }
@@ -183,31 +181,23 @@ impl Space<'_> {
                 undo.is_owed = true;
                 return elsewhere(false);
             }
-            (Payload::Value(Value::Raw(raw)), Extent::Bytes(range)) if raw.len() > SHORT => {
-                let at = range.start.min(raw.len());
-                let bytes: Box<[u8]> = raw.as_bytes()[at..range.end.clamp(at, raw.len())].into();
-                undo.copied += bytes.len();
-                return Was::Long { key: key.bytes.into(), len: raw.len(), at, bytes };
-            }
-            (Payload::Value(value), _) => {
-                if value.is_big()
-                    && let PayloadMut::Value(value) = found.get_mut().payload_mut()
-                    && value.note_changes(&undo.noted)
-                {
+            (Payload::Value(_), Extent::Part) => {
+                let PayloadMut::Value(value) = found.get_mut().payload_mut() else { return elsewhere(false) };
+                if let Some(recorder) = value.recorder() {
+                    recorder.record(&undo.meter);
                     return elsewhere(true);
                 }
-                let Payload::Value(value) = found.get().payload() else { return elsewhere(false) };
-                undo.copied += value.copy_bytes();
+                undo.meter.add(value.memory(0));
                 Entry::new_value(key.bytes, value.clone(), expire)
             }
         };
-        undo.copied += copy.allocation_size();
+        undo.meter.add(copy.allocation_size());
         Was::Small(copy, access)
     }
 
-    /// Whether a value that leaves its key is needed to take that back.
+    /// Whether a value that leaves its key is needed for a rollback.
     pub(crate) fn is_owed(&mut self, value: &mut Value) -> bool {
-        self.undo.as_mut().is_some_and(|undo| std::mem::take(&mut undo.is_owed) || value.notes_changes())
+        self.undo.as_mut().is_some_and(|undo| std::mem::take(&mut undo.is_owed) || value.is_recording())
     }
 
     /// Keeps such a value.
@@ -215,7 +205,12 @@ impl Space<'_> {
         self.note_step(key, |name| Was::Left(name, value));
     }
 
-    /// A value that notes its changes has been taken from under a name.
+    /// Keeps the claim to such a value, which a snapshot has taken over.
+    pub(crate) fn keep_loan(&mut self, key: &Key<'_>, loan: Loan) {
+        self.note_step(key, |name| Was::Lent(name, loan));
+    }
+
+    /// A value that records has been taken from under a name.
     pub(crate) fn note_taken(&mut self, key: &Key<'_>) {
         self.note_step(key, Was::Taken);
     }
@@ -239,7 +234,7 @@ impl Space<'_> {
     }
 
     /// Makes every key what it was when the space got its `Undo`. Returns that, empty, for another unit.
-    pub fn take_back(&mut self) -> Option<Box<Undo>> {
+    pub fn rollback(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
         let (selected, mut moved) = (self.db, None);
         for Step { db, was, .. } in undo.steps.drain(..).rev() {
@@ -250,19 +245,22 @@ impl Space<'_> {
                 Was::Elsewhere { key, expire, access, notes } => {
                     let key = self.key(&key);
                     self.change_value(&key, |value| {
-                        if notes {
-                            value.take_back()
+                        if notes && let Some(recorder) = value.recorder() {
+                            recorder.rollback();
                         }
                     });
                     self.set_head(&key, expire, access);
                 }
-                Was::Long { key, len, at, bytes } => self.change_value(&self.key(&key), |value| {
-                    if let Value::Raw(raw) = value {
-                        raw.resize(len);
-                        raw.write_at(at, &bytes);
-                    }
-                }),
+                Was::Counted(name, access) => drop(self.set_access(&self.key(&name), access)),
                 Was::Left(name, value) => self.lay(Entry::new_value(&name, value, None), 0),
+                Was::Lent(name, loan) => {
+                    let key = self.key(&name);
+                    // First, so that the snapshot does not take a later value under this key for its own.
+                    self.clear(&key);
+                    if let Some(value) = self.shard(&key).reclaim(&loan) {
+                        self.insert(&key, Entry::new_value(&name, value, None), 0);
+                    }
+                }
                 Was::Came(name) => moved = self.lift(&self.key(&name)),
                 Was::Taken(name) => {
                     if let Some(mut entry) = moved.take() {
@@ -281,7 +279,7 @@ impl Space<'_> {
     pub fn keep(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
         let selected = self.db;
-        // Where the values are that note their changes.
+        // Where the values are that record.
         let mut noting = Set::default();
         for Step { db, was, .. } in undo.steps.drain(..) {
             match was {
@@ -291,7 +289,11 @@ impl Space<'_> {
                     noting.remove(&(db, key));
                     self.free(value, Deletion::Lazy);
                 }
-                Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. } | Was::Long { .. } => {}
+                Was::Lent(key, loan) => {
+                    noting.remove(&(db, key));
+                    loan.returned().into_iter().for_each(|value| self.free(value, Deletion::Lazy));
+                }
+                Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. } | Was::Counted(..) => {}
             }
         }
         for (db, name) in noting {
@@ -299,8 +301,9 @@ impl Space<'_> {
             let (table, _) = self.shard(&key).parts(db, key.hash);
             if let Some(found) = table.find_mut(key.hash, key.bytes, &mut ())
                 && let PayloadMut::Value(value) = found.into_payload_mut()
+                && let Some(recorder) = value.recorder()
             {
-                value.keep_changes();
+                recorder.commit();
             }
         }
         for (db, name, exists, by_itself) in undo.touched.drain(..) {
@@ -325,12 +328,17 @@ impl Space<'_> {
         let name: Box<[u8]> = entry.key().into();
         let key = self.key(&name);
         self.clear(&key);
+        self.insert(&key, entry, access);
+    }
+
+    /// Puts an entry under its key, which is absent.
+    fn insert(&mut self, key: &Key<'_>, entry: Entry<Value>, access: u32) {
         let (expire, is_timed) = (entry.expire(), first_due(entry.payload()).is_some());
-        let (table, mut observers) = self.change(&key);
+        let (table, mut observers) = self.change(key);
         drop(table.insert(key.hash, entry, &mut observers));
-        self.set_head(&key, expire, access);
+        self.set_head(key, expire, access);
         if is_timed {
-            self.retime(&key);
+            self.retime(key);
         }
     }
 
@@ -360,6 +368,8 @@ impl Space<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use proptest::prelude::*;
     use smallvec::smallvec;
     use value::{End, Hash, Limits, List, Set, Stream, Zset};
@@ -383,6 +393,7 @@ mod tests {
                     members.sort();
                     format!("{members:?}")
                 }
+                Payload::Value(Value::Raw(raw)) => format!("{:?}", raw.as_bytes()),
                 Payload::Value(value) => format!("{value:?}"),
                 Payload::Int(n) => n.to_string(),
                 Payload::Bytes { bytes, raw } => format!("{bytes:?} {raw}"),
@@ -407,9 +418,9 @@ mod tests {
             1 => space.set_string(&key, &vec![n; 40 * usize::from(n)], Expiry::None),
             2 => {
                 let at = 30 * usize::from(n);
-                let _ = space.edit_string(&key, at..at + 2, |raw| raw.write_at(at, b"xy"));
+                let _ = space.edit_string(&key, Some(at..at + 2), |raw| raw.write_at(at, b"xy"));
             }
-            3 => drop(space.edit_string(&key, 0..0, |raw| raw.extend(&vec![n; 1000]))),
+            3 => drop(space.edit_string(&key, None, |raw| raw.extend(&vec![n; 1000]))),
             4 => drop(space.edit_int(&key, |i| Ok(i + 1))),
             5 | 6 => {
                 if let Ok(hash) = space.edit_or_create::<Hash>(&key) {
@@ -480,7 +491,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn what_is_taken_back_has_never_been(
+        fn a_rollback_restores_every_key(
             by_slot: bool,
             small: bool,
             before in steps(120),
@@ -513,12 +524,12 @@ mod tests {
             let mut space = space_of(&mut shard, map, 100);
             space.undo = Some(Box::default());
             during.iter().for_each(|one| step(&mut space, *one, &limits));
-            let undo = space.take_back();
+            let undo = space.rollback();
             drop(space);
             prop_assert_eq!(state(&shard), wanted);
             prop_assert!(!flag.raised());
 
-            // What is kept cannot be taken back later, and nothing goes on noting changes.
+            // A committed change survives a later rollback, and no value goes on recording.
             let mut space = space_of(&mut shard, map, 100);
             space.undo = undo;
             during.iter().for_each(|one| step(&mut space, *one, &limits));
@@ -531,7 +542,7 @@ mod tests {
                     let key = map.key(&name);
                     let found = db.tables.of_mut(key.hash).find_mut(key.hash, key.bytes, &mut ()).unwrap();
                     if let PayloadMut::Value(value) = found.into_payload_mut() {
-                        prop_assert!(!value.notes_changes());
+                        prop_assert!(!value.is_recording());
                     }
                 }
             }
@@ -539,7 +550,7 @@ mod tests {
             let mut space = space_of(&mut shard, map, 200);
             space.undo = undo;
             after.iter().for_each(|one| step(&mut space, *one, &limits));
-            space.take_back();
+            space.rollback();
             drop(space);
             prop_assert_eq!(state(&shard), kept);
         }

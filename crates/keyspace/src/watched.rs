@@ -72,14 +72,16 @@ impl Watched {
         self.count.clone()
     }
 
-    /// Registers `flag` with a key. A client that watches a key twice is registered once.
+    /// Registers `flag` with a key. A client that watches a key twice is registered once: false the second time.
     /// `stale`: the key is there, but its time has come.
-    pub fn watch(&mut self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>, stale: bool) {
+    pub fn watch(&mut self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>, stale: bool) -> bool {
         let watches = self.keys.entry((db, key.into())).or_default();
-        if !watches.iter().any(|w| Arc::ptr_eq(&w.flag, flag)) {
+        let is_new = !watches.iter().any(|w| Arc::ptr_eq(&w.flag, flag));
+        if is_new {
             watches.push(Watch { flag: flag.clone(), stale });
         }
         self.count.store(self.keys.len(), Ordering::Relaxed);
+        is_new
     }
 
     /// Whether the key's time had come already when this client began to watch it, or what stands there now.

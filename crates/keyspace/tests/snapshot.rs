@@ -397,3 +397,63 @@ proptest! {
         check(&mut node, &at_cut);
     }
 }
+
+#[test]
+fn a_script_that_overwrites_a_table_under_a_snapshot_is_rolled_back_without_a_copy() {
+    #[derive(Clone, Copy, PartialEq, Debug)]
+    enum Walk {
+        Waits,
+        Ends,
+        IsAbandoned,
+    }
+    for kind in 0..3 {
+        for (walk, commits) in
+            [Walk::Waits, Walk::Ends, Walk::IsAbandoned].into_iter().flat_map(|w| [(w, false), (w, true)])
+        {
+            let mut node = Node::new(ShardMap::new(1));
+            node.put(0, "big", value(kind, BIG, 0));
+            let key = node.map.key(b"big");
+            let address = |node: &mut Node| match node.space(0).peek(&key).map(|view| view.payload()) {
+                Some(Payload::Value(Value::Set(set))) => set.iter().map(place).min(),
+                Some(Payload::Value(Value::Hash(hash))) => hash.iter().map(|view| place(view.field)).min(),
+                _ => None,
+            };
+            fn place(item: Item<'_>) -> usize {
+                if let Item::Bytes(bytes) = item { bytes.as_ptr().addr() } else { 0 }
+            }
+            let (at_cut, original) = (node.state(), address(&mut node));
+            node.begin();
+            while node.bigs.open.is_none() {
+                node.step(10);
+            }
+            let mut space = node.space(0);
+            space.undo = Some(Box::default());
+            if let Ok(Some(hash)) = space.edit::<Hash>(&key) {
+                hash.set(b"new", b"v", &Limits::default());
+            }
+            space.insert_value(&key, value(kind, 3, 1), Expiry::None);
+            let undo = space.undo.take();
+            drop(space);
+            let overwritten = node.state();
+            match walk {
+                Walk::Waits => {}
+                Walk::Ends => assert!(node.finish(100) == at_cut),
+                Walk::IsAbandoned => drop(node.shards[0].end_snapshot(ID)),
+            }
+            let mut space = node.space(0);
+            space.undo = undo;
+            drop(if commits { space.keep() } else { space.rollback() });
+            drop(space);
+            assert!(node.state() == if commits { overwritten } else { at_cut.clone() }, "{kind} {walk:?}");
+            assert!(commits || address(&mut node) == original, "{kind} {walk:?}: it was copied");
+            if walk == Walk::Waits {
+                node.edit(0, "big", 7);
+                assert!(node.finish(100) == at_cut, "{kind}");
+            }
+            let now = node.state();
+            node.bigs = Bigs::default();
+            node.begin();
+            assert!(node.finish(100) == now, "{kind} {walk:?}: the next snapshot is whole");
+        }
+    }
+}

@@ -260,6 +260,17 @@ impl Baseline {
 }
 
 impl Counters {
+    /// Adds what the keyspace has counted for a unit.
+    #[inline]
+    pub fn count_lookups(&self, stats: keyspace::SpaceStats) {
+        if stats != keyspace::SpaceStats::default() {
+            add(&self.hits, stats.hits);
+            add(&self.misses, stats.misses);
+            add(&self.expired, stats.expired);
+            add(&self.expired_fields, stats.expired_fields);
+        }
+    }
+
     /// Counts an error reply under its code.
     pub fn note_error(&self, code: &[u8]) {
         add(&self.errors, 1);

@@ -88,7 +88,7 @@ fn use_it(entry: &Entry<Value>) {
             ids.iter().step_by(2).for_each(|id| assert!(log.remove(*id)));
             let trim = Trim { keep: Keep::Newest(0), approximate: false, limit: 0, before: StreamId::MAX };
             assert_eq!(log.trim(&trim).0, ids.len() / 2);
-            for group in groups.values_mut() {
+            for (_, group) in groups.iter_mut() {
                 let pending: Vec<StreamId> = group.pending_from(StreamId::MIN).map(|pending| pending.id).collect();
                 pending.iter().for_each(|id| assert!(group.forget(*id)));
                 assert!(group.is_owned());

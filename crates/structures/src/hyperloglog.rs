@@ -133,6 +133,15 @@ pub fn add_dense(bytes: &mut [u8], element: &[u8]) -> bool {
     raise_dense(bytes, index, value)
 }
 
+/// The bytes of the header, which holds the cached count.
+pub const HEADER_SPAN: std::ops::Range<usize> = 0..HEADER;
+
+/// The bytes outside the header that [`add_dense`] may change for an element.
+pub fn dense_span(element: &[u8]) -> std::ops::Range<usize> {
+    let byte = HEADER + place(element).0 * 6 / 8;
+    byte..byte + 2
+}
+
 fn raise_dense(bytes: &mut [u8], index: usize, value: u8) -> bool {
     let registers = &mut bytes[HEADER..];
     let raised = dense_get(registers, index) < value;

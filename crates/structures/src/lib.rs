@@ -18,6 +18,7 @@
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
 //! - [`trim`]: releases the spare capacity of standard collections after a burst.
+//! - [`undo`]: the interface of structures that record their own changes for a rollback.
 //! - [`vector`]: dot products that are bit-identical on every platform.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
@@ -49,4 +50,5 @@ pub mod sealed;
 mod shortest;
 pub mod table;
 pub mod trim;
+pub mod undo;
 pub mod vector;

@@ -28,18 +28,20 @@
 
 mod cursor;
 mod node;
+mod nodes;
 
-use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub use self::cursor::Cursor;
 use self::node::Node;
 pub use self::node::NodeView;
+use self::nodes::Nodes;
 use crate::buffer::Buffer;
 use crate::item::Item;
 use crate::listpack::{self, Listpack};
 use crate::pace;
+use crate::undo::{Meter, Record};
 
 /// Nodes limited by count do not exceed this many bytes either.
 const SAFE_BYTES: usize = 8192;
@@ -114,7 +116,7 @@ impl Options {
 /// A list of elements in a deque of nodes; see the module's page.
 #[derive(Clone, Debug, Default)]
 pub struct Quicklist {
-    nodes: VecDeque<Node>,
+    nodes: Nodes,
     len: usize,
 }
 
@@ -133,15 +135,18 @@ impl Quicklist {
 
     /// The only node, if there is one only and it is packed; else the list comes back.
     pub fn into_listpack(mut self) -> Result<Listpack, Self> {
-        match self.nodes.pop_front() {
-            Some(Node::Packed { pack, .. }) if self.nodes.is_empty() => {
-                Ok(Arc::try_unwrap(pack).unwrap_or_else(|shared| (*shared).clone()))
-            }
-            Some(node) => {
-                self.nodes.push_front(node);
-                Err(self)
-            }
-            None => Ok(Listpack::new()),
+        self.take_listpack().ok_or(self)
+    }
+
+    /// Takes all elements out as one listpack, if there is no node or a single packed one.
+    pub fn take_listpack(&mut self) -> Option<Listpack> {
+        if self.nodes.len() > 1 || !matches!(self.nodes.front(), None | Some(Node::Packed { .. })) {
+            return None;
+        }
+        self.len = 0;
+        match self.nodes.remove(0) {
+            Some(Node::Packed { pack, .. }) => Some(Arc::unwrap_or_clone(pack)),
+            _ => Some(Listpack::new()),
         }
     }
 
@@ -197,7 +202,7 @@ impl Quicklist {
         let depth = options.compress_depth as usize;
         if depth > 0 {
             for index in depth..self.nodes.len().saturating_sub(depth) {
-                self.nodes[index].compress();
+                self.nodes.compress(index);
             }
         }
     }
@@ -207,15 +212,15 @@ impl Quicklist {
         let count = self.nodes.len();
         let depth = options.compress_depth as usize;
         for index in 0..depth.max(1).min(count) {
-            self.nodes[index].decompress();
-            self.nodes[count - 1 - index].decompress();
+            self.nodes.decompress(index);
+            self.nodes.decompress(count - 1 - index);
         }
         if depth == 0 || count <= 2 * depth {
             return;
         }
         for index in [depth, touched, count - 1 - depth] {
             if (depth..count - depth).contains(&index) {
-                self.nodes[index].compress();
+                self.nodes.compress(index);
             }
         }
     }
@@ -259,15 +264,17 @@ impl Quicklist {
 
     // --- the ends
 
+    /// The index of the node at an end; 0 if there is none.
+    fn index_of(&self, end: End) -> usize {
+        if end == End::Front { 0 } else { self.nodes.len().saturating_sub(1) }
+    }
+
     /// Adds an element at an end. O(1), and a memmove of a node at the front.
     pub fn push(&mut self, end: End, element: &[u8], options: Options) {
-        let node = match end {
-            End::Front => self.nodes.front_mut(),
-            End::Back => self.nodes.back_mut(),
-        };
+        let at = self.index_of(end);
         self.len += 1;
-        if options.accepts(node.as_deref(), element.len())
-            && let Some(Node::Packed { count, pack }) = node
+        if options.accepts(self.nodes.get(at), element.len())
+            && let Node::Packed { count, pack } = self.nodes.edit(at)
         {
             let pack = Arc::make_mut(pack);
             match end {
@@ -279,7 +286,7 @@ impl Quicklist {
         }
         let node = Node::of(element, options);
         match end {
-            End::Front => self.nodes.push_front(node),
+            End::Front => self.nodes.insert(0, node),
             End::Back => self.nodes.push_back(node),
         }
         self.settle(0, options);
@@ -287,10 +294,11 @@ impl Quicklist {
 
     /// Lends the element at an end to `f` and removes it. O(1), and a memmove of a node at the front.
     pub fn pop<R>(&mut self, end: End, options: Options, f: impl FnOnce(Item<'_>) -> R) -> Option<R> {
-        let node = match end {
-            End::Front => self.nodes.front_mut(),
-            End::Back => self.nodes.back_mut(),
-        }?;
+        if self.nodes.is_empty() {
+            return None;
+        }
+        let at = self.index_of(end);
+        let node = self.nodes.edit(at);
         node.decompress();
         let (result, emptied) = match node {
             Node::Packed { count, pack } => {
@@ -311,10 +319,7 @@ impl Quicklist {
         };
         self.len -= 1;
         if emptied {
-            match end {
-                End::Front => self.nodes.pop_front(),
-                End::Back => self.nodes.pop_back(),
-            };
+            self.nodes.remove(at);
             self.settle(0, options);
         }
         Some(result)
@@ -330,23 +335,23 @@ impl Quicklist {
         let (mut at, offset) = self.locate(index).expect("the index is at most the length");
         self.len += 1;
         if offset == 0 && at > 0 && !options.accepts(self.nodes.get(at), element.len()) {
-            self.nodes[at - 1].decompress();
+            self.nodes.decompress(at - 1);
             if options.accepts(self.nodes.get(at - 1), element.len()) {
-                self.nodes[at - 1].push_back(element);
+                self.nodes.edit(at - 1).push_back(element);
                 return self.settle(at - 1, options);
             }
             self.settle(at - 1, options);
         }
-        self.nodes[at].decompress();
+        self.nodes.decompress(at);
         if options.accepts(self.nodes.get(at), element.len()) {
-            self.nodes[at].insert(offset, element);
+            self.nodes.edit(at).insert(offset, element);
             return self.settle(at, options);
         }
         if offset > 0 {
-            let tail = self.nodes[at].split_off(offset);
+            let tail = self.nodes.edit(at).split_off(offset);
             self.nodes.insert(at + 1, tail);
             if options.accepts(self.nodes.get(at), element.len()) {
-                self.nodes[at].push_back(element);
+                self.nodes.edit(at).push_back(element);
                 self.merge(at + 1, options);
                 self.merge(at, options);
                 return self.settle(at.min(self.nodes.len() - 1), options);
@@ -367,7 +372,7 @@ impl Quicklist {
         {
             let right = self.nodes.remove(at + 1);
             if let (Some(Node::Packed { count: b, pack: right }), Node::Packed { count: a, pack: left }) =
-                (right, &mut self.nodes[at])
+                (right, self.nodes.edit(at))
             {
                 Arc::make_mut(left).append(&right);
                 *a += b;
@@ -379,8 +384,8 @@ impl Quicklist {
     pub fn replace(&mut self, index: usize, element: &[u8], options: Options) -> bool {
         let Some((at, offset)) = self.locate(index) else { return false };
         let large = options.is_large(element.len());
-        self.nodes[at].decompress();
-        match &mut self.nodes[at] {
+        self.nodes.decompress(at);
+        match self.nodes.edit(at) {
             Node::Packed { pack, .. } if !large => {
                 let pack = Arc::make_mut(pack);
                 let pos = pack.seek(offset as isize).expect("the count of the node is right");
@@ -408,7 +413,7 @@ impl Quicklist {
         let mut at = first;
         if offset > 0 {
             let here = left.min(self.nodes[at].count() - offset);
-            self.nodes[at].remove_range(offset, here);
+            self.nodes.edit(at).remove_range(offset, here);
             left -= here;
             at += 1;
         }
@@ -417,9 +422,9 @@ impl Quicklist {
             left -= self.nodes[at].count();
             at += 1;
         }
-        self.nodes.drain(whole..at);
+        self.nodes.remove_range(whole..at);
         if left > 0 {
-            self.nodes[whole].remove_range(0, left);
+            self.nodes.edit(whole).remove_range(0, left);
             self.settle(whole, options);
         }
         self.settle(first, options);
@@ -451,7 +456,10 @@ impl Quicklist {
             } else if at == self.nodes.len() {
                 break;
             }
-            let found = self.nodes[at].remove_equal(needle, most - removed, reverse);
+            // A node without a match stays compressed, and out of the undo log.
+            let is_spared = (self.nodes.is_recording() || matches!(self.nodes[at], Node::Lzf { .. }))
+                && self.nodes[at].search(needle, reverse, &mut |_| ControlFlow::Break(())).is_continue();
+            let found = if is_spared { 0 } else { self.nodes.edit(at).remove_equal(needle, most - removed, reverse) };
             removed += found;
             self.len -= found;
             if self.nodes[at].count() == 0 {
@@ -482,10 +490,29 @@ impl Quicklist {
     }
 }
 
+impl Record for Quicklist {
+    fn record(&mut self, meter: &Meter) {
+        self.nodes.record(self.len, meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.nodes.is_recording()
+    }
+
+    fn rollback(&mut self) {
+        self.len = self.nodes.rollback().unwrap_or(self.len);
+    }
+
+    fn commit(&mut self) {
+        self.nodes.commit();
+    }
+}
+
 impl Drop for Quicklist {
     fn drop(&mut self) {
-        while !self.nodes.is_empty() {
-            self.nodes.truncate(self.nodes.len().saturating_sub(AT_ONCE));
+        self.nodes.commit();
+        while let count @ 1.. = self.nodes.len() {
+            self.nodes.remove_range(count.saturating_sub(AT_ONCE)..count);
             pace::pause();
         }
     }

@@ -13,12 +13,15 @@
 //! 1. Elements stand in the order of their keys, and no key stands twice.
 //! 2. No run is empty. All keys of a run are at or beyond its `from`, and below that of the next.
 //! 3. A clone costs one reference for each run. Whoever changes a run that is shared copies that run alone.
+//! 4. While it [records](Record), the first change under a key saves the element that was there.
 //!
 //! Costs: the ends O(1); a search O(log n); a change elsewhere that, and moving up to RUN elements.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use crate::undo::{LogSlot, Meter, Record};
 
 /// What stands in a sequence under a key.
 pub trait Keyed: Clone {
@@ -27,12 +30,35 @@ pub trait Keyed: Clone {
 
     /// The element's key; it never changes while the element is in a sequence.
     fn key(&self) -> Self::Key;
+
+    /// The bytes that a change of the element copies while a clone of it exists.
+    fn shared_bytes(&self) -> usize {
+        0
+    }
 }
 
 /// A sorted sequence in runs of up to `RUN` elements; see the module's page.
 pub struct Runs<T: Keyed, const RUN: usize> {
     runs: VecDeque<Run<T>>,
     len: usize,
+    log: LogSlot<Log<T>>,
+}
+
+/// For each key that has changed, the element that it had.
+struct Log<T: Keyed> {
+    before: BTreeMap<T::Key, Option<T>>,
+    meter: Meter,
+}
+
+impl<T: Keyed> Log<T> {
+    /// `copied`: the bytes that the change is going to copy because `before` is saved.
+    #[cold]
+    fn save(&mut self, key: T::Key, before: Option<&T>, copied: usize) {
+        self.before.entry(key).or_insert_with(|| {
+            self.meter.add(size_of::<(T::Key, Option<T>)>() + copied);
+            before.cloned()
+        });
+    }
 }
 
 struct Run<T: Keyed> {
@@ -48,13 +74,13 @@ impl<T: Keyed> Clone for Run<T> {
 
 impl<T: Keyed, const RUN: usize> Clone for Runs<T, RUN> {
     fn clone(&self) -> Self {
-        Self { runs: self.runs.clone(), len: self.len }
+        Self { runs: self.runs.clone(), len: self.len, log: LogSlot::default() }
     }
 }
 
 impl<T: Keyed, const RUN: usize> Default for Runs<T, RUN> {
     fn default() -> Self {
-        Self { runs: VecDeque::new(), len: 0 }
+        Self { runs: VecDeque::new(), len: 0, log: LogSlot::default() }
     }
 }
 
@@ -106,7 +132,17 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
 
     /// The same, to be changed.
     pub fn last_mut(&mut self) -> Option<&mut T> {
-        Arc::make_mut(&mut self.runs.back_mut()?.items).last_mut()
+        let run = self.runs.len().checked_sub(1)?;
+        self.edit((run, self.runs[run].items.len() - 1))
+    }
+
+    #[inline]
+    fn edit(&mut self, (run, at): Place) -> Option<&mut T> {
+        let item = Arc::make_mut(&mut self.runs[run].items).get_mut(at)?;
+        if let Some(log) = self.log.as_mut() {
+            log.save(item.key(), Some(item), item.shared_bytes());
+        }
+        Some(item)
     }
 
     /// The run in which a key is, if it is anywhere.
@@ -135,8 +171,7 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
 
     /// The same, to be changed.
     pub fn get_mut(&mut self, key: T::Key) -> Option<&mut T> {
-        let (run, at) = self.find(key)?;
-        Arc::make_mut(&mut self.runs[run].items).get_mut(at)
+        self.edit(self.find(key)?)
     }
 
     /// The last element whose key is not above this one.
@@ -152,6 +187,14 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
     /// Adds an element; false, and nothing happens, if there is one under its key. At the end O(1).
     pub fn insert(&mut self, item: T) -> bool {
         let key = item.key();
+        let is_new = self.insert_at(key, item);
+        if is_new && let Some(log) = self.log.as_mut() {
+            log.save(key, None, 0);
+        }
+        is_new
+    }
+
+    fn insert_at(&mut self, key: T::Key, item: T) -> bool {
         if self.last().is_none_or(|last| last.key() < key) {
             match self.runs.back_mut() {
                 Some(run) if run.items.len() < RUN => push(Arc::make_mut(&mut run.items), RUN, item),
@@ -187,6 +230,9 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
         } else if items.len() < RUN / 4 {
             self.join(run);
         }
+        if let Some(log) = self.log.as_mut() {
+            log.save(key, Some(&item), 0);
+        }
         Some(item)
     }
 
@@ -220,6 +266,9 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
             break;
         }
         self.len -= front.len;
+        if let Some(log) = self.log.as_mut() {
+            front.iter().for_each(|item| log.save(item.key(), Some(item), 0));
+        }
         front
     }
 
@@ -227,11 +276,15 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
     pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
         let mut kept = Self::new();
         for run in std::mem::take(&mut self.runs) {
-            for item in Arc::unwrap_or_clone(run.items).into_iter().filter(&mut keep) {
-                kept.insert(item);
+            for item in Arc::unwrap_or_clone(run.items) {
+                if keep(&item) {
+                    kept.insert(item);
+                } else if let Some(log) = self.log.as_mut() {
+                    log.save(item.key(), Some(&item), 0);
+                }
             }
         }
-        *self = kept;
+        (self.runs, self.len) = (kept.runs, kept.len);
     }
 
     /// All elements, from either end.
@@ -248,6 +301,30 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
             back = next(&self.runs, back);
         }
         Iter { runs: &self.runs, front, back }
+    }
+}
+
+impl<T: Keyed, const RUN: usize> Record for Runs<T, RUN> {
+    fn record(&mut self, meter: &Meter) {
+        self.log.start(|| Log { before: BTreeMap::new(), meter: meter.clone() });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.log.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(log) = self.log.take() else { return };
+        for (key, before) in log.before {
+            self.remove(key);
+            if let Some(item) = before {
+                self.insert(item);
+            }
+        }
+    }
+
+    fn commit(&mut self) {
+        *self.log = None;
     }
 }
 

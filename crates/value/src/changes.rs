@@ -1,25 +1,26 @@
-//! How changes to a big collection are taken back.
+//! The undo log of a value, and that of hash tables in particular.
 //!
-//! Question: a script has changed three fields of a hash of ten million, and is to be as if it had never run; how, without a copy
-//! of the hash? While [`Value::note_changes`] is in force, a table keeps what each element was before it changed, or that it
-//! was not there:
+//! A script that has changed three fields of a hash of ten million is rolled back without a copy of the hash. While a value
+//! [records](Record), it saves what each change overwrites:
 //!
-//! ```text
-//!   note_changes ─► HSET h a 1    a was 0          take_back     everything as it was, the last change first
-//!                   HDEL h b      b was 7     ─►
-//!                   HSET h c 1    c was not        keep_changes  all forgotten
-//! ```
+//! | type | saved on the first change of | where |
+//! |---|---|---|
+//! | string, bitmap, HyperLogLog | a page of 256 bytes | `raw.rs` |
+//! | list | a node | `structures::quicklist` |
+//! | set, hash, sorted set | an element, with its expiry or score | here |
+//! | stream | a block, a group, a consumer, a delivery, a producer's message | `stream/` |
+//! | vector set | a row: an element's vector, label or neighbours | `vectors/undo.rs` |
+//! | array | a slice | `structures::runs` |
 //!
-//! Small collections, strings, lists and streams note nothing: copies of them are cheap, as their nodes are shared.
+//! A listpack or an intset does not start to record. The configuration bounds its size and a change moves its bytes anyway, so the
+//! caller keeps a copy instead.
 //!
-//! Costs: a look-up and a copy for each change while it is in force, otherwise one comparison. An element that changes again and
-//! again is kept a few times at most.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+//! Costs: one comparison for each change while a value does not record. A table saves an element that changes again and again a
+//! few times at most.
 
 use structures::hash::Set;
 use structures::ranked::Member;
+use structures::undo::{Meter, Record};
 
 use crate::Value;
 use crate::big::{Big, Element};
@@ -55,13 +56,12 @@ impl<E: Element> Before<E> {
 pub(crate) struct Changes<E> {
     list: Vec<Before<E>>,
     next_look: usize,
-    /// Where the bytes are counted that all tables of a unit keep.
-    bytes: Arc<AtomicUsize>,
+    meter: Meter,
 }
 
 impl<E: Element> Changes<E> {
-    fn new(bytes: Arc<AtomicUsize>) -> Box<Self> {
-        Box::new(Changes { list: Vec::new(), next_look: FIRST_LOOK, bytes })
+    fn new(meter: &Meter) -> Box<Self> {
+        Box::new(Changes { list: Vec::new(), next_look: FIRST_LOOK, meter: meter.clone() })
     }
 
     /// Notes what an element was; `None` if there was none.
@@ -75,8 +75,7 @@ impl<E: Element> Changes<E> {
     }
 
     fn push(&mut self, before: Before<E>) {
-        // Nobody else writes to the number.
-        self.bytes.store(self.bytes.load(Relaxed) + before.bytes(), Relaxed);
+        self.meter.add(before.bytes());
         self.list.push(before);
         if self.list.len() >= self.next_look {
             self.drop_later_ones();
@@ -94,13 +93,25 @@ impl<E: Element> Changes<E> {
             dropped += if stays { 0 } else { before.bytes() };
             stays
         });
-        self.bytes.store(self.bytes.load(Relaxed).saturating_sub(dropped), Relaxed);
+        self.meter.subtract(dropped);
         self.next_look = FIRST_LOOK.max(2 * self.list.len());
     }
 }
 
-impl<E: Element> Big<E> {
-    fn take_back(&mut self) {
+impl<E: Element> Record for Big<E> {
+    fn record(&mut self, meter: &Meter) {
+        self.handed.changes.get_or_insert_with(|| Changes::new(meter));
+    }
+
+    fn is_recording(&self) -> bool {
+        self.handed.changes.is_some()
+    }
+
+    fn commit(&mut self) {
+        self.handed.changes = None;
+    }
+
+    fn rollback(&mut self) {
         let Some(changes) = self.handed.changes.take() else { return };
         for before in changes.list.into_iter().rev() {
             self.remove(before.key());
@@ -116,8 +127,20 @@ impl<E: Element> Big<E> {
     }
 }
 
-impl Sorted {
-    fn take_back(&mut self) {
+impl Record for Sorted {
+    fn record(&mut self, meter: &Meter) {
+        self.handed.changes.get_or_insert_with(|| Changes::new(meter));
+    }
+
+    fn is_recording(&self) -> bool {
+        self.handed.changes.is_some()
+    }
+
+    fn commit(&mut self) {
+        self.handed.changes = None;
+    }
+
+    fn rollback(&mut self) {
         let Some(changes) = self.handed.changes.take() else { return };
         for before in changes.list.into_iter().rev() {
             match before {
@@ -126,8 +149,10 @@ impl Sorted {
             }
         }
     }
+}
 
-    /// Notes a member that is about to change, if changes may be taken back.
+impl Sorted {
+    /// Saves a member that is about to change, if the set records.
     #[inline]
     pub(crate) fn note(&mut self, member: &[u8]) {
         if let Some(changes) = &mut self.handed.changes {
@@ -136,45 +161,28 @@ impl Sorted {
     }
 }
 
-/// Does the same with the table of a collection, whatever it holds; without one the answer is the default's.
-macro_rules! with_table {
-    ($value:expr, $table:ident => $action:expr) => {
-        match $value {
-            Value::Set(set) => set.big().map(|$table| $action),
-            Value::Hash(hash) => hash.big().map(|$table| $action),
-            Value::Zset(zset) => zset.sorted().map(|$table| $action),
-            _ => None,
-        }
-        .unwrap_or_default()
-    };
-}
-
 impl Value {
-    /// From now on changes can be taken back; what is kept for that is added to `bytes`. False if the value is no table: then a
-    /// copy is the way.
-    pub fn note_changes(&mut self, bytes: &Arc<AtomicUsize>) -> bool {
-        with_table!(self, table => {
-            table.handed.changes.get_or_insert_with(|| Changes::new(bytes.clone()));
-            true
-        })
+    /// The part of the value that has the undo log; `None` for a listpack or an intset.
+    pub fn recorder(&mut self) -> Option<&mut dyn Record> {
+        match self {
+            Value::Raw(raw) => Some(raw),
+            Value::List(list) if list.is_recording() || list.encoding() == "quicklist" => Some(list),
+            Value::List(_) => None,
+            Value::Set(set) => Some(set.big()?),
+            Value::Hash(hash) => Some(hash.big()?),
+            Value::Zset(zset) => Some(zset.sorted()?),
+            Value::Stream(stream) => Some(stream),
+            Value::VectorSet(set) => Some(set),
+            Value::Array(array) => Some(array),
+        }
     }
 
-    /// Whether changes can be taken back.
-    pub fn notes_changes(&mut self) -> bool {
-        with_table!(self, table => table.handed.changes.is_some())
+    /// Whether the value has an undo log.
+    pub fn is_recording(&mut self) -> bool {
+        self.recorder().is_some_and(|recorder| recorder.is_recording())
     }
 
-    /// Makes the value what it was when [`Value::note_changes`] was called.
-    pub fn take_back(&mut self) {
-        with_table!(self, table => table.take_back())
-    }
-
-    /// Leaves the value as it is, and forgets what it was.
-    pub fn keep_changes(&mut self) {
-        with_table!(self, table => table.handed.changes = None)
-    }
-
-    /// Gives what is known of its changes to a copy, which is in its place from now on.
+    /// Moves the undo log of a table to a copy that takes its place, while a snapshot goes on walking the original.
     pub fn hand_changes_to(&mut self, copy: &mut Value) {
         match (self, copy) {
             (Value::Set(old), Value::Set(new)) => {
@@ -193,16 +201,6 @@ impl Value {
                 }
             }
             _ => {}
-        }
-    }
-
-    /// What a copy takes, as long as neither it nor the value changes.
-    pub fn copy_bytes(&self) -> usize {
-        /// A reference to a node of a list or a block of a stream, and what stands beside it.
-        const NODE: usize = 64;
-        match self {
-            Value::List(_) | Value::Stream(_) if self.is_big() => self.free_effort() * NODE,
-            value => value.memory(0),
         }
     }
 }
@@ -264,7 +262,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn what_is_taken_back_has_never_been(
+        fn a_rollback_restores_every_element(
             kind in 0u8..3,
             before in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..200),
             during in proptest::collection::vec(any::<(u8, u8, u8)>(), 0..400),
@@ -277,22 +275,22 @@ mod tests {
             change(&mut value, (5, 0, 0));
             before.iter().for_each(|step| change(&mut value, *step));
             let wanted = state(&value);
-            let bytes = Arc::new(AtomicUsize::new(0));
-            prop_assert!(value.note_changes(&bytes) && value.notes_changes());
+            let meter = Meter::default();
+            value.recorder().unwrap().record(&meter);
             during.iter().for_each(|step| change(&mut value, *step));
             let (half, changed) = (during.len() / 2, state(&value));
-            prop_assert!(changed == wanted || bytes.load(Relaxed) > 0);
-            value.take_back();
+            prop_assert!(changed == wanted || meter.get() > 0);
+            value.recorder().unwrap().rollback();
             prop_assert_eq!(&state(&value), &wanted);
             if let Value::Hash(hash) = &value {
                 prop_assert_eq!(hash.expiring(), hash.iter().filter(|view| view.expire.is_some()).count());
             }
-            // What is kept is not taken back later.
-            value.note_changes(&bytes);
+            // A committed change survives a later rollback.
+            value.recorder().unwrap().record(&meter);
             during[..half].iter().for_each(|step| change(&mut value, *step));
-            value.keep_changes();
+            value.recorder().unwrap().commit();
             let kept = state(&value);
-            value.take_back();
+            value.recorder().unwrap().rollback();
             prop_assert_eq!(state(&value), kept);
         }
     }

@@ -25,7 +25,7 @@
 //! - An empty collection is legal here; the keyspace removes its key (except for a stream).
 //!
 //! [`Value`] holds any of them inside an entry. [`Value::begin_snapshot`] and its siblings let a snapshot walk a big collection
-//! while it changes, [`Value::note_changes`] lets changes be rolled back; [`digest`] computes what `DEBUG DIGEST` answers.
+//! while it changes, [`Value::recorder`] lets changes be rolled back; [`digest`] computes what `DEBUG DIGEST` answers.
 #![forbid(unsafe_code)]
 
 pub mod array;

@@ -19,16 +19,61 @@ use structures::dual::{Dual, DualMut, DualRef};
 use structures::listpack::{self, Listpack};
 pub use structures::quicklist::End;
 use structures::quicklist::{Cursor, NodeView, Quicklist};
+use structures::undo::{Meter, Record};
 
 use crate::{Item, Limits};
 
 /// A list of elements; see the module's page.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct List {
     repr: Repr,
 }
 
-type Repr = Dual<Listpack, Quicklist>;
+type Repr = Dual<Listpack, Long>;
+
+#[derive(Debug)]
+struct Long {
+    list: Quicklist,
+    /// All elements of a list that has become a listpack while it records. The empty quicklist stays for its undo log.
+    shrunk: Option<Listpack>,
+}
+
+impl Clone for List {
+    fn clone(&self) -> Self {
+        match self.get_ref() {
+            DualRef::Small(pack) => pack.clone().into(),
+            DualRef::Big(list) => list.clone().into(),
+        }
+    }
+}
+
+/// Only a quicklist starts to record.
+impl Record for List {
+    fn record(&mut self, meter: &Meter) {
+        if let DualMut::Big(long) = self.repr.get_mut() {
+            long.list.record(meter);
+        }
+    }
+
+    fn is_recording(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Big(long) if long.list.is_recording())
+    }
+
+    fn rollback(&mut self) {
+        if let DualMut::Big(long) = self.repr.get_mut() {
+            long.shrunk = None;
+            long.list.rollback();
+        }
+    }
+
+    fn commit(&mut self) {
+        let DualMut::Big(long) = self.repr.get_mut() else { return };
+        long.list.commit();
+        if let Some(pack) = long.shrunk.take() {
+            *self = pack.into();
+        }
+    }
+}
 
 impl Default for List {
     fn default() -> Self {
@@ -44,7 +89,7 @@ impl From<Listpack> for List {
 
 impl From<Quicklist> for List {
     fn from(list: Quicklist) -> Self {
-        Self { repr: Repr::big(Box::new(list)) }
+        Self { repr: Repr::big(Box::new(Long { list, shrunk: None })) }
     }
 }
 
@@ -54,9 +99,25 @@ impl List {
         Listpack::new().into()
     }
 
+    #[inline]
+    fn get_ref(&self) -> DualRef<'_, Listpack, Quicklist> {
+        match self.repr.get() {
+            DualRef::Small(pack) | DualRef::Big(Long { shrunk: Some(pack), .. }) => DualRef::Small(pack),
+            DualRef::Big(long) => DualRef::Big(&long.list),
+        }
+    }
+
+    #[inline]
+    fn get_mut(&mut self) -> DualMut<'_, Listpack, Quicklist> {
+        match self.repr.get_mut() {
+            DualMut::Small(pack) | DualMut::Big(Long { shrunk: Some(pack), .. }) => DualMut::Small(pack),
+            DualMut::Big(Long { list, shrunk: None }) => DualMut::Big(list),
+        }
+    }
+
     /// The count of elements.
     pub fn len(&self) -> usize {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => pack.len(),
             DualRef::Big(list) => list.len(),
         }
@@ -64,7 +125,7 @@ impl List {
 
     /// Whether there are no elements.
     pub fn is_empty(&self) -> bool {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => pack.is_empty(),
             DualRef::Big(list) => list.is_empty(),
         }
@@ -72,7 +133,7 @@ impl List {
 
     /// `listpack` or `quicklist`.
     pub fn encoding(&self) -> &'static str {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(_) => "listpack",
             DualRef::Big(_) => "quicklist",
         }
@@ -92,17 +153,23 @@ impl List {
 
     /// Converts to a quicklist if `count` more elements of `bytes` bytes together exceed the limit.
     fn grow(&mut self, bytes: usize, count: usize, limits: &Limits) {
-        if let DualMut::Small(pack) = self.repr.get_mut()
+        if let DualMut::Small(pack) = self.get_mut()
             && limits.list().exceeded(pack.byte_len() + bytes, pack.len() + count)
         {
             let pack = std::mem::take(pack);
-            self.repr = Repr::big(Box::new(Quicklist::from_listpack(pack)));
+            match self.repr.get_mut() {
+                DualMut::Small(_) => *self = Quicklist::from_listpack(pack).into(),
+                DualMut::Big(long) => {
+                    long.shrunk = None;
+                    long.list.push_packed_node(pack);
+                }
+            }
         }
     }
 
     /// Converts to a listpack if one packed node is left, within the limits divided by `divisor`.
     fn shrink(&mut self, divisor: usize, limits: &Limits) {
-        let DualMut::Big(list) = self.repr.get_mut() else { return };
+        let DualMut::Big(list) = self.get_mut() else { return };
         let mut nodes = list.nodes();
         let (Some(NodeView::Packed(pack)), None) = (nodes.next(), nodes.next()) else { return };
         let (most_bytes, most) = limits.list().node_limits();
@@ -110,9 +177,10 @@ impl List {
             return;
         }
         drop(nodes);
-        match std::mem::take(list).into_listpack() {
-            Ok(pack) => self.repr = Repr::small(pack),
-            Err(same) => *list = same,
+        let Some(pack) = list.take_listpack() else { return };
+        match self.repr.get_mut() {
+            DualMut::Big(long) if long.list.is_recording() => long.shrunk = Some(pack),
+            _ => *self = pack.into(),
         }
     }
 
@@ -120,7 +188,7 @@ impl List {
     pub fn settle(&mut self, limits: &Limits) {
         self.grow(0, 0, limits);
         self.shrink(1, limits);
-        if let DualMut::Big(list) = self.repr.get_mut() {
+        if let DualMut::Big(list) = self.get_mut() {
             list.compress(limits.list());
         }
     }
@@ -134,12 +202,12 @@ impl List {
         I::IntoIter: Clone,
     {
         let elements = elements.into_iter();
-        if matches!(self.repr.get(), DualRef::Small(_)) {
+        if matches!(self.get_ref(), DualRef::Small(_)) {
             let (bytes, count) = elements.clone().fold((0, 0), |(bytes, count), e| (bytes + e.len(), count + 1));
             self.grow(bytes, count, limits);
         }
         for element in elements {
-            match self.repr.get_mut() {
+            match self.get_mut() {
                 DualMut::Small(pack) if end == End::Front => pack.push_front(element),
                 DualMut::Small(pack) => pack.push_back(element),
                 DualMut::Big(list) => list.push(end, element, limits.list()),
@@ -149,7 +217,7 @@ impl List {
 
     /// Lends the element at an end to `f` and removes it. O(1).
     pub fn pop<R>(&mut self, end: End, limits: &Limits, f: impl FnOnce(Item<'_>) -> R) -> Option<R> {
-        match self.repr.get_mut() {
+        match self.get_mut() {
             DualMut::Small(pack) => {
                 let pos = if end == End::Front { pack.first() } else { pack.last() }?;
                 let result = f(pack.get(pos));
@@ -168,7 +236,7 @@ impl List {
 
     /// Lends the element at `index` to `f`. O(nodes).
     pub fn get<R>(&self, index: usize, f: impl FnOnce(Item<'_>) -> R) -> Option<R> {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => pack.index(isize::try_from(index).ok()?).map(f),
             DualRef::Big(list) => list.with(index, f),
         }
@@ -181,7 +249,7 @@ impl List {
 
     /// A walk that starts at `index` and goes towards the end, or towards the front if `reverse`.
     pub fn iter_from(&self, index: usize, reverse: bool) -> Elements<'_> {
-        let walk = match self.repr.get() {
+        let walk = match self.get_ref() {
             DualRef::Small(pack) => {
                 let start = isize::try_from(index).ok().and_then(|index| pack.seek(index));
                 Walk::Packed(start.map(|pos| if reverse { pack.iter_to(pos) } else { pack.iter_from(pos) }))
@@ -196,7 +264,7 @@ impl List {
     /// Puts another element in the place of that at `index`; answers whether there was one. O(nodes).
     pub fn set(&mut self, index: usize, element: &[u8], limits: &Limits) -> bool {
         self.grow(element.len(), 1, limits);
-        match self.repr.get_mut() {
+        match self.get_mut() {
             DualMut::Small(pack) => {
                 let Some(pos) = isize::try_from(index).ok().and_then(|index| pack.seek(index)) else { return false };
                 pack.replace(pos, element);
@@ -216,7 +284,7 @@ impl List {
     /// O(n).
     pub fn insert(&mut self, pivot: &[u8], after: bool, element: &[u8], limits: &Limits) -> bool {
         self.grow(element.len(), 1, limits);
-        match self.repr.get_mut() {
+        match self.get_mut() {
             DualMut::Small(pack) => {
                 let Some(pos) = pack.first().and_then(|first| pack.find(first, pivot, 0)) else { return false };
                 if after {
@@ -248,7 +316,7 @@ impl List {
             }
             found(if reverse { len - 1 - passed } else { passed })
         };
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => {
                 let _ = pack.search(needle, reverse, |passed, _| show(passed));
             }
@@ -258,7 +326,7 @@ impl List {
 
     /// Removes the first `most` elements that equal `needle`, or the last ones if `reverse`; answers how many. O(n).
     pub fn remove_equal(&mut self, needle: &[u8], most: usize, reverse: bool, limits: &Limits) -> usize {
-        match self.repr.get_mut() {
+        match self.get_mut() {
             DualMut::Small(pack) => {
                 let places = pack.places_of(needle, most, reverse);
                 pack.remove_many(&places);
@@ -276,7 +344,7 @@ impl List {
 
     /// Removes up to `count` elements from `index` on; answers how many there were.
     pub fn remove_range(&mut self, index: usize, count: usize, limits: &Limits) -> usize {
-        match self.repr.get_mut() {
+        match self.get_mut() {
             DualMut::Small(pack) => {
                 let before = pack.len();
                 pack.remove_range(index, count);
@@ -302,7 +370,7 @@ impl List {
 
     /// The listpack, or the nodes of the quicklist.
     pub fn storage(&self) -> ListStorage<'_> {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => ListStorage::Listpack(pack),
             DualRef::Big(list) => ListStorage::Quicklist(list),
         }
@@ -310,15 +378,15 @@ impl List {
 
     /// The bytes allocated. O(nodes).
     pub fn memory(&self) -> usize {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(pack) => pack.memory(),
-            DualRef::Big(list) => size_of::<Quicklist>() + list.memory(),
+            DualRef::Big(list) => size_of::<Long>() + list.memory(),
         }
     }
 
     /// The allocations to free, roughly: what decides about lazy freeing.
     pub fn free_effort(&self) -> usize {
-        match self.repr.get() {
+        match self.get_ref() {
             DualRef::Small(_) => 1,
             DualRef::Big(list) => list.node_count(),
         }

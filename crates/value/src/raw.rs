@@ -8,11 +8,17 @@
 //!
 //! Long strings are mostly written whole and read often, so their bytes are reference-counted: a GET sends them from where
 //! they lie. Those that are changed in place belong to one owner, and are copied into replies.
+//!
+//! While a string [records](Record), [`RawString::save`] copies the pages that a change is about to overwrite, each one once.
+
+use std::ops::Range;
 
 use bytes::Bytes;
 use structures::buffer::Buffer;
+use structures::hash::Map;
 use structures::packed::size_class;
 use structures::sealed;
+use structures::undo::{Meter, Record};
 
 /// A string from this length on is shared when it is made.
 pub const SHARED_MIN: usize = 16 * 1024;
@@ -20,14 +26,82 @@ pub const SHARED_MIN: usize = 16 * 1024;
 /// What a shared string takes beside its bytes.
 const HANDLE: usize = 64;
 
+/// The undo log saves bytes in pages of this size.
+const PAGE: usize = 256;
+
 /// See the head of this file.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct RawString(Storage);
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 enum Storage {
     Own(Buffer),
     Shared(Box<Bytes>),
+    Recording(Box<Recording>),
+}
+
+/// A string with its undo log.
+#[derive(Debug)]
+struct Recording {
+    string: RawString,
+    /// The length when the log started.
+    len: usize,
+    /// The former bytes, by the number of their page.
+    pages: Map<usize, Box<[u8]>>,
+    meter: Meter,
+}
+
+impl Recording {
+    /// Out of line, so that [`RawString::as_bytes`] is not recursive and can be inlined.
+    #[inline(never)]
+    fn as_bytes(&self) -> &[u8] {
+        self.string.as_bytes()
+    }
+}
+
+impl Clone for RawString {
+    fn clone(&self) -> Self {
+        match &self.0 {
+            Storage::Own(buffer) => Self(Storage::Own(buffer.clone())),
+            Storage::Shared(bytes) => Self(Storage::Shared(bytes.clone())),
+            Storage::Recording(log) => log.string.clone(),
+        }
+    }
+}
+
+impl Record for RawString {
+    fn record(&mut self, meter: &Meter) {
+        if !self.is_recording() {
+            let (len, string) = (self.len(), std::mem::take(self));
+            self.0 =
+                Storage::Recording(Box::new(Recording { string, len, pages: Map::default(), meter: meter.clone() }));
+        }
+    }
+
+    fn is_recording(&self) -> bool {
+        matches!(self.0, Storage::Recording(_))
+    }
+
+    fn rollback(&mut self) {
+        if let Storage::Recording(log) = &mut self.0 {
+            let Recording { string, len, pages, .. } = &mut **log;
+            if string.len() != *len {
+                let has_doubled = string.len() / 2 > *len;
+                string.resize(*len);
+                if has_doubled {
+                    string.own().shrink_to_fit();
+                }
+            }
+            pages.iter().for_each(|(page, bytes)| string.write_at(page * PAGE, bytes));
+        }
+        self.commit();
+    }
+
+    fn commit(&mut self) {
+        if let Storage::Recording(log) = &mut self.0 {
+            *self = std::mem::take(&mut log.string);
+        }
+    }
 }
 
 impl RawString {
@@ -70,6 +144,22 @@ impl RawString {
         match &self.0 {
             Storage::Own(_) => None,
             Storage::Shared(bytes) => Some(bytes),
+            Storage::Recording(log) => log.string.shared(),
+        }
+    }
+
+    /// Saves these parts in the undo log, if there is one. They must cover all existing bytes that the next change overwrites.
+    #[inline]
+    pub fn save(&mut self, parts: impl IntoIterator<Item = Range<usize>>) {
+        let Storage::Recording(log) = &mut self.0 else { return };
+        let Recording { string, len, pages, meter } = &mut **log;
+        for part in parts.into_iter().filter(|part| part.start < part.end.min(*len)) {
+            for page in part.start / PAGE..part.end.min(*len).div_ceil(PAGE) {
+                pages.entry(page).or_insert_with(|| {
+                    meter.add(PAGE + size_of::<(usize, Box<[u8]>)>());
+                    string.as_bytes()[page * PAGE..(page * PAGE + PAGE).min(*len)].into()
+                });
+            }
         }
     }
 
@@ -91,6 +181,7 @@ impl RawString {
         match &mut self.0 {
             Storage::Own(buffer) => buffer,
             Storage::Shared(_) => unreachable!("it has just been copied"),
+            Storage::Recording(log) => log.string.own(),
         }
     }
 
@@ -117,6 +208,7 @@ impl RawString {
         match &self.0 {
             Storage::Own(buffer) => buffer.memory(),
             Storage::Shared(bytes) => HANDLE + size_class(bytes.len()),
+            Storage::Recording(log) => log.string.memory(),
         }
     }
 
@@ -126,6 +218,7 @@ impl RawString {
         match &self.0 {
             Storage::Own(buffer) => buffer.as_bytes(),
             Storage::Shared(bytes) => bytes,
+            Storage::Recording(log) => log.as_bytes(),
         }
     }
 

@@ -9,6 +9,7 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
+use keyspace::Expiry;
 use resp::error;
 use structures::number;
 use value::{Array, Item};
@@ -20,11 +21,13 @@ pub(super) fn arring(ctx: &mut Context<'_, '_>) -> Done {
     let (key, values) = (ctx.key(1), ctx.args.from(3));
     let size = number::parse_i64(ctx.args.at(2)).ok_or(error::array::SIZE)?;
     let size = u64::try_from(size).ok().filter(|size| *size > 0).ok_or(error::array::SIZE_NOT_POSITIVE)?;
-    let array = ctx.space.edit_or_create::<Array>(&key)?;
+    let mut array = ctx.space.edit_or_create::<Array>(&key)?;
     let has_wrapped = (1..array.end()).contains(&array.cursor());
-    let mut former = None;
     if size < array.end() || size > array.end() && has_wrapped {
-        former = Some(std::mem::replace(array, resized(array, size)));
+        // The keyspace replaces the value, so that a rollback finds the former one.
+        let ring = resized(array, size);
+        ctx.space.insert_value(&key, ring.into(), Expiry::Keep);
+        array = ctx.space.edit_or_create::<Array>(&key)?;
     }
     for value in values.iter() {
         let index = array.cursor() % size;
@@ -32,7 +35,6 @@ pub(super) fn arring(ctx: &mut Context<'_, '_>) -> Done {
         array.seek(index + 1);
     }
     answer_index(ctx.reply, array.cursor() - 1);
-    ctx.space.garbage.extend(former.map(Into::into));
     ctx.changed(&key, class::ARRAY, "arring", values.len() as u64);
     Ok(())
 }

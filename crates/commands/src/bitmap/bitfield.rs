@@ -248,9 +248,8 @@ fn write(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
         }
         changes
     } else {
-        let from =
-            operations.iter().filter(|operation| operation.writes()).map(|operation| (operation.at / 8) as usize);
-        ctx.space.edit_string(&key, from.min().unwrap_or(0)..reach, run)?
+        let writing = operations.iter().filter(|operation| operation.writes());
+        ctx.space.edit_string(&key, writing.map(|operation| (operation.at / 8) as usize..operation.reach()), run)?
     };
     if changes > 0 {
         ctx.changed(&key, class::STRING, "setbit", changes as u64);

@@ -18,7 +18,7 @@ pub(super) fn setbit(ctx: &mut Context<'_, '_>) -> Done {
     };
     let key = ctx.key(1);
     let wanted = (bit / 8) as usize + 1;
-    let (before, grew) = ctx.space.edit_string(&key, wanted - 1..wanted, |string| {
+    let (before, grew) = ctx.space.edit_string(&key, Some(wanted - 1..wanted), |string| {
         let grew = string.len() < wanted;
         if grew {
             string.resize(wanted);

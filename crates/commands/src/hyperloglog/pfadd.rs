@@ -15,7 +15,8 @@ pub(super) fn pfadd(ctx: &mut Context<'_, '_>) -> Done {
         let bytes = raw.as_bytes_mut();
         args.from(2).iter().filter(|element| hyperloglog::add_dense(bytes, element)).count()
     };
-    let changes = match ctx.space.edit_long(&key, 0..usize::MAX, is_dense, add_all) {
+    let parts = args.from(2).iter().map(hyperloglog::dense_span).chain([hyperloglog::HEADER_SPAN]);
+    let changes = match ctx.space.edit_long(&key, parts, is_dense, add_all) {
         Some(changes) => changes,
         None => {
             let present = ctx.space.string_to_write(&key)?.map(checked).transpose()?;

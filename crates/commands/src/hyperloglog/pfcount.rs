@@ -21,7 +21,9 @@ pub(super) fn pfcount(ctx: &mut Context<'_, '_>) -> Done {
         Some(count) => count,
         None => {
             let count = hyperloglog::count(bytes).map_err(corrupted)?;
-            ctx.space.edit_string(&key, 0..usize::MAX, |raw| hyperloglog::keep_count(raw.as_bytes_mut(), count))?;
+            ctx.space.edit_string(&key, Some(hyperloglog::HEADER_SPAN), |raw| {
+                hyperloglog::keep_count(raw.as_bytes_mut(), count)
+            })?;
             ctx.space.touch(&key);
             ctx.effects.dirty += 1;
             count

@@ -5,8 +5,6 @@
 //!
 //! What is journalled older servers do not take amiss: see [`Told`].
 
-use std::sync::Arc;
-
 use command::context::{Context, Done};
 use keyspace::{Key, Rare};
 use resp::error;
@@ -130,9 +128,8 @@ pub(super) fn heard(stream: &mut Stream, group: &[u8], id: StreamId, now: i64) -
 
 /// An entry that a producer has sent before under the same name, if that is known.
 pub(super) fn duplicate(stream: &mut Stream, producer: &[u8], name: &[u8], now: i64) -> Option<StreamId> {
-    let known = stream.producers.as_mut()?;
-    let found = known.find(producer, name, now)?;
-    let known = Arc::make_mut(known);
+    let found = stream.producers.as_ref()?.find(producer, name, now)?;
+    let known = stream.producers_mut();
     known.duplicates = known.duplicates.saturating_add(1);
     Some(found)
 }

@@ -111,7 +111,7 @@ pub(super) fn setid(ctx: &mut Context<'_, '_>) -> Done {
 pub(super) fn destroy(ctx: &mut Context<'_, '_>) -> Done {
     let (key, args) = (ctx.key(2), ctx.args);
     let Some(stream) = ctx.space.edit::<Stream>(&key)? else { return Err(error::stream::XGROUP_NO_KEY.into()) };
-    let is_there = stream.groups.remove(args.at(3)).is_some();
+    let is_there = stream.groups.remove(args.at(3));
     if is_there {
         ctx.changed_quietly(&key, 1);
         ctx.notify(&key, class::STREAM, "xgroup-destroy");

@@ -19,7 +19,7 @@ pub(super) fn append(ctx: &mut Context<'_, '_>) -> Done {
         }
         Some(former) => {
             check_length(ctx, former as u64, more.len())?;
-            ctx.space.edit_string(&key, 0..0, |string| string.extend(more))?;
+            ctx.space.edit_string(&key, None, |string| string.extend(more))?;
             former + more.len()
         }
     };

@@ -21,7 +21,7 @@ pub(super) fn setrange(ctx: &mut Context<'_, '_>) -> Done {
     }
     check_length(ctx, offset, bytes.len())?;
     let offset = offset as usize;
-    ctx.space.edit_string(&key, offset..offset + bytes.len(), |string| string.write_at(offset, bytes))?;
+    ctx.space.edit_string(&key, Some(offset..offset + bytes.len()), |string| string.write_at(offset, bytes))?;
     ctx.changed(&key, class::STRING, "setrange", 1);
     ctx.reply.length(former.max(offset + bytes.len()));
     Ok(())

@@ -11,6 +11,7 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Reply;
 use structures::number;
+use structures::undo::Record;
 use value::VectorSet;
 use value::vectors::{Found, Vector};
 
@@ -147,12 +148,18 @@ fn target(set: &VectorSet, args: &Args<'_>) -> Result<(Vector, usize), Error> {
 pub(super) fn vsim(ctx: &mut Context<'_, '_>) -> Done {
     count_args(ctx, 4..=usize::MAX)?;
     let key = ctx.key(1);
-    let Some(set) = ctx.space.read::<VectorSet>(&key)?.cloned() else {
+    let Some(set) = ctx.space.read::<VectorSet>(&key)? else {
         ctx.reply.empty_array();
         return Ok(());
     };
-    let (vector, end) = target(&set, &ctx.args)?;
+    let (vector, end) = target(set, &ctx.args)?;
     let options = Options::parse(&ctx.args, end)?;
+    if set.is_recording() {
+        // A script has changed the set. It waits for the reply anyway, and a clone would not be O(1).
+        options.answer(ctx.reply, set, &options.find(set, &vector));
+        return Ok(());
+    }
+    let set = set.clone();
     ctx.effects.reply_later(move |reply| {
         let found = options.find(&set, &vector);
         options.answer(reply, &set, &found);

@@ -1,12 +1,12 @@
-//! The part of a unit that can be taken back: what a script does until it ends.
+//! The part of a unit that can be rolled back: what a script does until it ends.
 //!
 //! ```text
-//!   EXEC: SET a 1 ─┬─ open ─ INCR b ─ PUBLISH … ─┬─ keep:       all is as if it had run without
-//!                  │                             └─ take_back:  the unit is where it was at `open`
+//!   EXEC: SET a 1 ─┬─ open ─ INCR b ─ PUBLISH … ─┬─ keep:      as if it had run without an undo log
+//!                  │                             └─ rollback:  the unit is where it was at `open`
 //!                  └── stays in any case
 //! ```
 //!
-//! What others could see of a unit leaves when it commits; so nothing has to be called back.
+//! Journal records, events and messages leave when the unit commits, so a rollback only truncates their queues.
 
 use super::{Scratch, Unit};
 
@@ -16,33 +16,36 @@ pub(super) struct Mark {
     records: usize,
     unframed: bool,
     events: usize,
+    messages: usize,
     ready: usize,
     dirty: u64,
 }
 
 impl Scratch {
-    /// What follows can be taken back, until it is kept.
+    /// What follows can be rolled back, until it is kept.
     pub fn open(&mut self) {
         self.mark = Mark {
             records: self.effects.unit.len(),
             unframed: self.effects.unit.unframed,
             events: self.events.len(),
+            messages: self.messages.len(),
             ready: self.ready.len(),
             dirty: self.dirty,
         };
         self.undo = Some(self.spare_undo.take().unwrap_or_default());
     }
 
-    /// How many bytes are kept to take the unit back; `None` if it cannot be.
+    /// The memory that the undo log takes; `None` if the unit cannot be rolled back.
     pub fn undo_bytes(&self) -> Option<usize> {
         self.undo.as_ref().map(|undo| undo.bytes())
     }
 
     fn go_back(&mut self) {
-        let Mark { records, unframed, events, ready, dirty } = self.mark;
+        let Mark { records, unframed, events, messages, ready, dirty } = self.mark;
         self.withhold(records);
         self.effects.unit.unframed = unframed;
         self.events.truncate(events);
+        self.messages.truncate(messages);
         self.ready.truncate(ready);
         self.dirty = dirty;
     }
@@ -55,9 +58,9 @@ impl Unit<'_> {
     }
 
     /// Nothing has been done since [`Scratch::open`].
-    pub fn take_back(&mut self) {
+    pub fn rollback(&mut self) {
         if self.space.undo.is_some() {
-            self.scratch.spare_undo = self.space.take_back();
+            self.scratch.spare_undo = self.space.rollback();
             self.scratch.go_back();
         }
     }

@@ -48,7 +48,6 @@ fn enter(
     object: Vec<u8>,
     user: Vec<u8>,
 ) {
-    add(counter(executor.counters), 1);
     let max = executor.control().config.security.acllog_max_len as usize;
     let now = executor.server.engine.now().0;
     let place = match executor.purpose {
@@ -68,5 +67,8 @@ fn enter(
         created: now,
         updated: now,
     };
-    executor.server.clients.denied.lock().note(entry, max);
+    executor.report(entry.object.len() + entry.client.len(), move |executor| {
+        add(counter(executor.counters), 1);
+        executor.server.clients.denied.lock().note(entry, max);
+    });
 }

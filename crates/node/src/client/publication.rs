@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
+use engine::unit::Published;
 use pubsub::{Message, Subscriber};
 use session::{Client, Flag};
 
 use super::subscriptions::deliver_shard;
 use crate::run::Executor;
-use crate::run::hooks::publish;
+use crate::run::hooks::{NodeHooks, publish};
 use crate::server::Server;
+
+/// A transaction, or a script that cannot be rolled back, sends its messages before its commit when they take more memory than this.
+const MOST_QUEUED: usize = 32 << 20;
 
 /// What PUBLISH and SPUBLISH send.
 #[derive(Clone, Copy)]
@@ -20,7 +24,7 @@ pub(crate) struct Publication<'m> {
 
 impl Publication<'_> {
     /// How many would hear it now.
-    pub(crate) fn audience(&self, server: &Server) -> usize {
+    fn audience(&self, server: &Server) -> usize {
         let to_nobody = &mut |_: &Subscriber, _: &Arc<Message>| {};
         match self.is_sharded {
             true => server.pubsub.publish_shard(self.channel, self.message, to_nobody),
@@ -28,19 +32,38 @@ impl Publication<'_> {
         }
     }
 
-    /// Gives it to its subscribers, here and on other nodes. Returns how many they are here.
+    /// Gives it to its subscribers, here and on other nodes, and returns how many they are here. Inside a transaction or a script
+    /// it is queued behind the keyspace events so far, and leaves with the commit.
     pub(crate) fn send(&self, executor: &mut Executor<'_>, from: &Client) -> usize {
         let Publication { channel, message, is_sharded } = *self;
         let server = executor.server;
-        if channel == sentinel::HELLO_CHANNEL && !is_sharded {
-            crate::life::watched::hear(server, &executor.control(), from.card.laddr, message);
+        if !executor.commits_later() {
+            let reached = match is_sharded {
+                true => deliver_shard(server, executor.counters, channel, message, 0),
+                false => publish(server, executor.counters, channel, message, 0),
+            };
+            self.forward(executor, from);
+            return reached;
         }
-        let reached = match is_sharded {
-            true => deliver_shard(server, executor.counters, channel, message),
-            false => publish(server, executor.counters, channel, message, 0),
-        };
+        let owned = || Published { channel: channel.into(), payload: message.into(), is_sharded };
+        executor.scratch.publish(owned());
+        if executor.scratch.undo_bytes().is_none() {
+            self.forward(executor, from);
+            if executor.scratch.message_bytes() > MOST_QUEUED {
+                send_queued(executor);
+            }
+        } else if server.cluster.is_some() || channel == sentinel::HELLO_CHANNEL {
+            executor.unsent.push(owned());
+        }
+        self.audience(server)
+    }
+
+    /// Gives it to those who are not subscribers of this server.
+    fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
+        if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
+            crate::life::watched::hear(executor.server, &executor.control(), from.card.laddr, self.message);
+        }
         self.tell_cluster(executor, from);
-        reached
     }
 
     /// Sends it to the other nodes, if this is one: replicas are among them. What came from a primary has reached them already.
@@ -58,22 +81,19 @@ impl Publication<'_> {
     }
 }
 
-/// One that a script has published, and that is sent when the script has ended: until then it may be taken back.
-pub(crate) struct Unsent {
-    channel: Box<[u8]>,
-    message: Box<[u8]>,
-    is_sharded: bool,
+/// Forwards the messages of a script that can no longer be rolled back.
+pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
+    for Published { channel, payload, is_sharded } in std::mem::take(&mut executor.unsent) {
+        Publication { channel: &channel, message: &payload, is_sharded }.forward(executor, from);
+    }
 }
 
-impl Unsent {
-    pub(crate) fn new(publication: Publication<'_>) -> Self {
-        let Publication { channel, message, is_sharded } = publication;
-        Unsent { channel: channel.into(), message: message.into(), is_sharded }
-    }
-
-    /// Sends it now.
-    pub(crate) fn send(&self, executor: &mut Executor<'_>, from: &Client) -> usize {
-        let Unsent { channel, message, is_sharded } = self;
-        Publication { channel, message, is_sharded: *is_sharded }.send(executor, from)
+/// Sends the messages and events of the unit in progress before its commit. A transaction does so before it changes its own
+/// subscriptions, so that each message reaches the clients that `PUBLISH` has counted.
+pub(crate) fn send_queued(executor: &mut Executor<'_>) {
+    if executor.scratch.message_bytes() > 0 && executor.scratch.undo_bytes().is_none() {
+        let (server, control) = (executor.server, executor.control());
+        let mut hooks = NodeHooks { server, control: &control, counters: executor.counters, actor: executor.actor };
+        executor.scratch.send_notifications(&mut hooks, server.journal.end().0);
     }
 }

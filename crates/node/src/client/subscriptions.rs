@@ -137,12 +137,12 @@ pub(crate) fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) 
 }
 
 /// Gives a message of a shard channel to its subscribers here, at the cost of the channel's slot; returns how many.
-pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], message: &[u8]) -> usize {
+pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], message: &[u8], offset: u64) -> usize {
     let mut bytes = 0;
     let reached = server.pubsub.publish_shard(channel, message, &mut |who, message| {
         // It is as long in either protocol.
         bytes += message.bytes(Proto::Resp2).len() as u64;
-        who.line.put(What::Message(message.clone()), 0);
+        who.line.put(What::Message(message.clone()), offset);
         by.owed.add(server, who);
     });
     if bytes > 0

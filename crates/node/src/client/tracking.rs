@@ -167,6 +167,7 @@ pub(crate) fn end(server: &Server, client: &mut Client) {
 
 /// Notes that a client has read a key, and lets others give way if there are too many.
 fn note(
+    server: &Server,
     shard: &mut Shard,
     name: &[u8],
     reader: u64,
@@ -175,7 +176,7 @@ fn note(
     gone: &mut Vec<keyspace::Changed>,
 ) {
     let tracked = &mut shard.watched.tracked;
-    tracked.add(name, reader);
+    tracked.add(name, reader, |id| server.clients.cards.get(id).is_some());
     for _ in 0..EACH_READ {
         if max == 0 || tracked.total() as u64 <= max {
             break;
@@ -203,7 +204,7 @@ impl Executor<'_> {
         for at in row.keys_of(args).into_iter().flatten() {
             let name = args.at(at.index as usize);
             if let Some(shard) = lease.shard_mut(map.of_key(name)) {
-                note(shard, name, client.card.id, max, &mut || random.draw(), &mut gone);
+                note(self.server, shard, name, client.card.id, max, &mut || random.draw(), &mut gone);
             }
         }
         gone.iter().for_each(|changed| tell_readers(self.server, self.counters, changed, 0, 0));
@@ -284,7 +285,7 @@ pub(crate) fn remember_served(
     max: u64,
 ) {
     let mut gone = Vec::new();
-    note(shard, name, card.id, max, &mut || server.host.entropy(), &mut gone);
+    note(server, shard, name, card.id, max, &mut || server.host.entropy(), &mut gone);
     gone.iter().for_each(|changed| tell_readers(server, by, changed, 0, 0));
 }
 

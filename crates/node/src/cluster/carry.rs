@@ -90,7 +90,7 @@ impl Executor<'_> {
             }
             Action::DeliverPublish { channel, message, sharded } => {
                 match sharded {
-                    true => deliver_shard(server, self.counters, &channel, &message),
+                    true => deliver_shard(server, self.counters, &channel, &message, 0),
                     false => crate::run::hooks::publish(server, self.counters, &channel, &message, 0),
                 };
             }

@@ -4,7 +4,7 @@ use pubsub::Kind;
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::client::publication::{Publication, Unsent};
+use crate::client::publication::{Publication, send_queued};
 use crate::client::subscriptions::{bytes_of, confirm, hear_last, index, note};
 
 pub(super) const TABLE: &[ControlBinding] = &[
@@ -29,6 +29,7 @@ fn subscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     if executor.in_exec() && client.out.proto == resp::reply::Proto::Resp2 && executor.control().env_no_block.cluster {
         return Err(error::common::SYNTAX);
     }
+    send_queued(executor);
     let who = client.card.listener();
     for name in call.args.from(1).iter() {
         if client.subscriptions[index(kind)].insert(name.into()) {
@@ -43,6 +44,7 @@ fn subscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
 
 fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     let (executor, client) = (&mut *call.executor, &mut *call.client);
+    send_queued(executor);
     let names: Vec<Box<[u8]>> = if call.args.len() > 1 {
         call.args.from(1).iter().map(Into::into).collect()
     } else {
@@ -78,18 +80,12 @@ fn publish(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// Sends a message at once, or at the end of the script that publishes it: until then that may be taken back.
 fn send(call: &mut Call<'_, '_>, verb: &[u8], publication: Publication<'_>) {
     let executor = &mut *call.executor;
     if executor.server.cluster.is_none() {
         executor.log(call.client.db, &[verb, publication.channel, publication.message], true);
     }
-    let reached = if executor.scratch.undo_bytes().is_some() {
-        executor.unsent.push(Unsent::new(publication));
-        publication.audience(executor.server)
-    } else {
-        publication.send(executor, call.client)
-    };
+    let reached = publication.send(executor, call.client);
     call.client.out.integer(reached as i64);
 }
 

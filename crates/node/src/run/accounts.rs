@@ -18,7 +18,7 @@ use crate::cluster::route;
 use crate::control::Control;
 use crate::run::{Executor, Purpose, Ready};
 use crate::server::LogLevel;
-use crate::stats::{Peaks, add};
+use crate::stats::{Counters, Peaks, add};
 
 /// After a command that ran for so long the next one reads the time.
 const LONG_NANOS: u64 = 1_000_000;
@@ -32,6 +32,38 @@ pub(crate) struct TurnAccount {
     commands: u64,
     input: u64,
     output: u64,
+}
+
+/// What some calls of one command add to `INFO commandstats` and the latency histogram.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Tally {
+    pub(crate) calls: u64,
+    pub(crate) nanos: u64,
+    failed: u64,
+}
+
+impl Tally {
+    #[inline(always)]
+    pub(crate) fn add_to(self, all: &Counters, id: RowId) {
+        let Tally { calls, nanos, failed } = self;
+        let counters = &all.commands[id.index()];
+        add(&counters.calls, calls);
+        add(&counters.nanos, nanos);
+        all.times.note_many(id.index(), if calls > 1 { nanos / calls } else { nanos }, calls);
+        add(&all.command_nanos, nanos);
+        if failed > 0 {
+            add(&counters.failed, failed);
+        }
+        add(&all.processed, calls);
+    }
+}
+
+impl std::ops::AddAssign for Tally {
+    fn add_assign(&mut self, other: Tally) {
+        self.calls += other.calls;
+        self.nanos += other.nanos;
+        self.failed += other.failed;
+    }
 }
 
 impl Executor<'_> {
@@ -101,7 +133,17 @@ impl Executor<'_> {
 
     /// Counts an error reply under its code.
     pub fn note_error(&self, code: &[u8]) {
+        debug_assert!(!self.withheld.is_on, "the errors of a script's calls go through `report_error`");
         self.counters.note_error(code);
+    }
+
+    /// Counts the error of a command that a script may have called.
+    pub(crate) fn report_error(&mut self, code: &[u8]) {
+        if !self.withheld.is_on {
+            return self.note_error(code);
+        }
+        let code: Box<[u8]> = code.into();
+        self.report(code.len(), move |executor| executor.counters.note_error(&code));
     }
 
     /// How long the latest command ran, in ns; `None` when that was asked before.
@@ -150,26 +192,35 @@ impl Executor<'_> {
         if nanos >= LONG_NANOS {
             self.lease.renew_now();
             let event = if ready.row.has(Flags::FAST) { "fast-command" } else { "command" };
-            self.server.stats.latency.note(event, nanos, self.server.engine.now());
+            let now = self.server.engine.now();
+            self.report(0, move |executor| executor.server.stats.latency.note(event, nanos, now));
         }
-        let counters = &self.counters.commands[id.index()];
-        add(&counters.calls, 1);
-        add(&counters.nanos, nanos);
-        self.counters.times.note(id.index(), nanos);
-        add(&self.counters.command_nanos, nanos);
-        if failed {
-            add(&counters.failed, 1);
+        let tally = Tally { calls: 1, nanos, failed: u64::from(failed) };
+        if self.withheld.is_on {
+            self.withheld.count(id, tally);
+        } else {
+            tally.add_to(self.counters, id);
+            add(&client.card.commands, 1);
         }
-        add(&self.counters.processed, 1);
-        add(&client.card.commands, 1);
         let reply = client.out.len().saturating_sub(from);
         if !self.in_exec() {
             self.ran = Some(nanos);
         }
         if self.server.stats.hot_keys.runs() {
-            super::hotkeys::consider(self, id, nanos, reply, args);
+            self.count_hot_keys(id, nanos, reply, args);
         }
         super::commandlog::consider(self, id, nanos, reply, client, args);
+    }
+
+    #[cold]
+    fn count_hot_keys(&mut self, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
+        if !self.withheld.is_on {
+            return super::hotkeys::consider(self, id, nanos, reply, args);
+        }
+        let args = args.to_owned_args();
+        self.report(args.heap_bytes(), move |executor| {
+            super::hotkeys::consider(executor, id, nanos, reply, &args.as_args())
+        });
     }
 
     /// A client that waited for a key has its reply. How long that took was part of the unit that served it.
@@ -190,23 +241,33 @@ impl Executor<'_> {
         self.server.host.log(LogLevel::Verbose, &line);
     }
 
-    /// Shows a command that runs a script to those who monitor: before what the script does, and not behind it.
+    /// Queues the `MONITOR` line of a command that runs a script. It is sent together with the lines of the script's calls, or by
+    /// [`Executor::send_monitored`] if the script never starts.
     pub(crate) fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
-        let control = self.control();
-        if !control.monitors.is_empty() && client.rerun.is_none() {
-            let from = client.card.address();
-            crate::client::monitor::feed(self.server, self.counters, &control, client.db, &from, row, args);
+        if !self.present().monitors.is_empty() {
+            self.withheld.monitored.push(client.db, &client.card.address(), row, args);
         }
     }
 
-    /// Shows a command to those who monitor.
-    pub(crate) fn feed_monitors(&self, control: &Control, client: &Client, row: &Row, args: Args<'_>) {
+    /// Shows a command to the monitors.
+    pub(crate) fn feed_monitors(&mut self, control: &Control, client: &Client, row: &Row, args: Args<'_>) {
         if !row.flags.contains(Flags::SKIP_MONITOR) && !row.flags.contains(Flags::ADMIN) {
             let from = match self.purpose {
                 Purpose::Script { .. } => "lua".into(),
                 _ => client.card.address(),
             };
-            crate::client::monitor::feed(self.server, self.counters, control, client.db, &from, row, args);
+            self.withheld.monitored.push(client.db, &from, row, args);
+            if !self.withheld.is_on {
+                self.withheld.monitored.send(self.server, self.counters, control);
+            }
+        }
+    }
+
+    /// Sends the queued `MONITOR` lines.
+    pub(crate) fn send_monitored(&mut self) {
+        if self.withheld.monitored.bytes() > 0 {
+            let control = self.control();
+            self.withheld.monitored.send(self.server, self.counters, &control);
         }
     }
 }

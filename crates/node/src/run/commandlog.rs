@@ -17,6 +17,7 @@ use resp::error::{self, Error};
 use session::Client;
 
 use super::Executor;
+use super::script::withheld::SMALL_REPORT;
 use crate::cluster::stats::request_bytes;
 
 /// What an entry was noted for.
@@ -129,18 +130,20 @@ fn note(executor: &mut Executor<'_>, id: RowId, nanos: u64, reply: usize, client
         if value < threshold as u64 || row.has(Flags::SKIP_COMMANDLOG) {
             continue;
         }
-        let mut log = executor.server.stats.command_logs.of(kind).lock();
         let entry = Entry {
-            id: log.next_id,
+            id: 0,
             at: executor.server.engine.now().0,
             value,
             args: trimmed(row, args, config),
             peer: client.card.address(),
             name: client.card.texts.lock().name.clone(),
         };
-        log.next_id += 1;
-        log.entries.push_front(entry);
-        log.entries.truncate(max as usize);
+        executor.report(entry.args.iter().map(Vec::len).sum::<usize>() + SMALL_REPORT, move |executor| {
+            let log = &mut *executor.server.stats.command_logs.of(kind).lock();
+            log.entries.push_front(Entry { id: log.next_id, ..entry });
+            log.entries.truncate(max as usize);
+            log.next_id += 1;
+        });
     }
 }
 

@@ -15,14 +15,13 @@ use engine::control::Copied;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
 use engine::ticket::Wake;
-use engine::unit::Scratch;
+use engine::unit::{Published, Scratch};
 use keyspace::WaitEntry;
 use script::Runner;
 use session::{Letter, Mailbox};
 
 use super::Purpose;
 use super::accounts::TurnAccount;
-use crate::client::publication::Unsent;
 use crate::cluster::Payer;
 use crate::control::{Change, Control};
 use crate::data::eviction::Candidates;
@@ -30,6 +29,7 @@ use crate::migrate::Migration;
 use crate::replication::primary::Feeds;
 use crate::run::script::debug::Debugging;
 use crate::run::script::recent::Recent;
+use crate::run::script::withheld::Withheld;
 use crate::server::{LogLevel, Server};
 use crate::stats::Counters;
 
@@ -87,8 +87,10 @@ pub struct Executor<'s> {
     pub(crate) begins_again: bool,
     /// Clients that debug their scripts.
     pub(crate) debugging: BTreeMap<u64, Debugging>,
-    /// What the script in progress has published.
-    pub(crate) unsent: Vec<Unsent>,
+    /// Messages of the script in progress that go to other nodes once it can no longer be rolled back.
+    pub(crate) unsent: Vec<Published>,
+    /// What the script in progress reports once it can no longer run again.
+    pub(crate) withheld: Withheld,
     /// What this turn comes to.
     pub(crate) turn: TurnAccount,
     /// Keys that may be evicted.
@@ -211,6 +213,7 @@ impl<'s> Executor<'s> {
             begins_again: false,
             debugging: BTreeMap::new(),
             unsent: Vec::new(),
+            withheld: Withheld::default(),
             turn: TurnAccount::default(),
             candidates: Candidates::default(),
             last_end: None,

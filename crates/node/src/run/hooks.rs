@@ -8,13 +8,14 @@ use bytes::Bytes;
 use command::effects::Event;
 use command::registry::{Lookup, RowId};
 use command::row::Flags;
-use engine::unit::{Admitted, Hooks};
+use engine::unit::{Admitted, Hooks, Published};
 use keyspace::{Changes, Db, Space, SpaceStats, UnixMillis, WaitEntry, WaitState};
 use pubsub::What;
 use resp::reply::Reply;
 use session::{ClientCard, Flag, Letter};
 use value::Value;
 
+use crate::client::subscriptions::deliver_shard;
 use crate::client::tracking;
 use crate::control::{Control, Pause};
 use crate::run::handlers::Bound;
@@ -48,6 +49,19 @@ impl Hooks for NodeHooks<'_> {
                 publish(self.server, self.counters, channel, message, offset);
             });
         }
+    }
+
+    fn deliver(&mut self, message: &Published, offset: u64) {
+        let Published { channel, payload, is_sharded } = message;
+        match is_sharded {
+            true => deliver_shard(self.server, self.counters, channel, payload, offset),
+            false => publish(self.server, self.counters, channel, payload, offset),
+        };
+    }
+
+    #[inline]
+    fn latest_micros(&self) -> i64 {
+        self.server.engine.latest_micros()
     }
 
     #[inline]
@@ -124,12 +138,7 @@ impl Hooks for NodeHooks<'_> {
 
     #[inline]
     fn count(&mut self, stats: SpaceStats) {
-        if stats != SpaceStats::default() {
-            add(&self.counters.hits, stats.hits);
-            add(&self.counters.misses, stats.misses);
-            add(&self.counters.expired, stats.expired);
-            add(&self.counters.expired_fields, stats.expired_fields);
-        }
+        self.counters.count_lookups(stats);
     }
 }
 

@@ -137,6 +137,11 @@ impl<'s> Executor<'s> {
         matches!(self.purpose, Purpose::Exec | Purpose::Script { .. })
     }
 
+    /// Whether the command in progress is followed by a commit that is not its own.
+    pub(crate) fn commits_later(&self) -> bool {
+        !self.purpose.is_one_command()
+    }
+
     /// Whether the command in progress is executed as it stands: our primary has sent it, or a file holds it.
     pub(crate) fn obeys(&self) -> bool {
         self.purpose.obeys()
@@ -191,7 +196,7 @@ impl<'s> Executor<'s> {
                 if let Err(e) = &result {
                     client.out.truncate(mark);
                     client.out.error(e);
-                    self.note_error(e.code());
+                    self.report_error(e.code());
                 }
                 if purpose.is_one_command() {
                     self.commit_control(client, row);
@@ -258,6 +263,9 @@ impl<'s> Executor<'s> {
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.actor };
         if !purpose.is_one_command() {
             debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
+            if self.withheld.is_on {
+                self.withheld.lookups += std::mem::take(&mut unit.space.stats);
+            }
             unit.suspend(&mut hooks);
             return None;
         }
@@ -344,10 +352,10 @@ impl<'s> Executor<'s> {
 
     /// Whether what a command has answered from `start` on is an error; then it is counted.
     #[inline(always)]
-    pub(crate) fn note_failure(&self, client: &Client, start: usize) -> bool {
+    pub(crate) fn note_failure(&mut self, client: &Client, start: usize) -> bool {
         let text = client.out.error_at(start);
         if let Some(text) = text {
-            self.note_error(crate::stats::code_of(text));
+            self.report_error(crate::stats::code_of(text));
         }
         text.is_some()
     }

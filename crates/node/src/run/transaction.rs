@@ -49,13 +49,10 @@ pub fn watch(executor: &mut Executor<'_>, client: &mut Client, name: &[u8]) {
     let set = client
         .watch
         .get_or_insert_with(|| Box::new(WatchSet { flag: Arc::new(WatchFlag::default()), keys: Vec::new() }));
-    if set.keys.iter().any(|(d, k)| *d == db && **k == *name) {
-        return;
-    }
     let expired = executor.lease.space(db).is_expired(&key);
     let id = executor.server.engine.map.of(key.hash);
-    if let Some(shard) = executor.lease.shard_mut(id) {
-        shard.watched.watch(db, name, &set.flag, expired);
+    if executor.lease.shard_mut(id).is_some_and(|shard| !shard.watched.watch(db, name, &set.flag, expired)) {
+        return;
     }
     set.keys.push((db, name.into()));
     client.card.register(watch_bytes(name));

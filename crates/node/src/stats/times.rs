@@ -22,7 +22,7 @@ const PLACES: usize = 26 << DETAIL;
 
 /// The place of a time.
 #[inline]
-fn place(nanos: u64) -> usize {
+pub(crate) fn place(nanos: u64) -> usize {
     let nanos = nanos.clamp(1, LONGEST);
     let top = nanos.ilog2();
     match top.checked_sub(DETAIL) {
@@ -62,9 +62,15 @@ impl Times {
     /// The command of a row took so long.
     #[inline]
     pub fn note(&self, row: usize, nanos: u64) {
+        self.note_many(row, nanos, 1);
+    }
+
+    /// So many calls of it took so long each.
+    #[inline]
+    pub fn note_many(&self, row: usize, nanos: u64, calls: u64) {
         if !self.off.load(Ordering::Relaxed) {
             let places = self.commands[row].get_or_init(|| Box::new([const { AtomicU64::new(0) }; PLACES]));
-            add(&places[place(nanos)], 1);
+            add(&places[place(nanos)], calls);
         }
     }
 }

@@ -107,6 +107,36 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 2 } else { 200 }, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    fn a_rollback_restores_every_node(
+        options in options(),
+        before in proptest::collection::vec(step(), 0..60),
+        during in proptest::collection::vec(step(), 0..60),
+    ) {
+        let apply = |list: &mut Quicklist, step: &Step| match step {
+            Step::Push(end, e) => list.push(*end, e, options),
+            Step::Pop(end) => drop(list.pop(*end, options, |_| ())),
+            Step::Insert(i, e) => list.insert(list.len().min(*i), e, options),
+            Step::Replace(i, e) => drop(list.replace(*i, e, options)),
+            Step::RemoveRange(i, n) => drop(list.remove_range(*i, *n, options)),
+            Step::RemoveEqual(e, most, reverse) => drop(list.remove_equal(e, *most, *reverse, options)),
+            Step::Single => list.take_listpack().into_iter().for_each(|pack| list.push_packed_node(pack)),
+            Step::Options(_) => {}
+        };
+        let mut list = Quicklist::new();
+        before.iter().for_each(|step| apply(&mut list, step));
+        let (wanted, mut plain) = (format!("{list:?}"), list.clone());
+        list.record(&Meter::default());
+        for step in &during {
+            apply(&mut list, step);
+            apply(&mut plain, step);
+        }
+        prop_assert_eq!(elements(&list), elements(&plain));
+        list.rollback();
+        list.check();
+        prop_assert_eq!(format!("{list:?}"), wanted);
+    }
+
+    #[test]
     fn behaves_as_a_vector(first in options(), steps in proptest::collection::vec(step(), 0..80)) {
         let mut options = first;
         let mut list = Quicklist::new();

@@ -18,6 +18,7 @@ mod slice;
 use std::ops::RangeInclusive;
 
 use structures::runs::{Keyed, Runs};
+use structures::undo::{LogSlot, Meter, Record};
 
 pub use self::slice::Slice;
 use crate::Item;
@@ -36,6 +37,31 @@ struct Parts {
     slices: Runs<Slice, RUN>,
     len: usize,
     cursor: u64,
+    /// `len` and `cursor` when the undo log started.
+    before: LogSlot<(usize, u64)>,
+}
+
+impl Record for Array {
+    fn record(&mut self, meter: &Meter) {
+        let Parts { slices, len, cursor, before } = &mut *self.parts;
+        before.start(|| (*len, *cursor));
+        slices.record(meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.parts.before.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(before) = self.parts.before.take() else { return };
+        (self.parts.len, self.parts.cursor) = *before;
+        self.parts.slices.rollback();
+    }
+
+    fn commit(&mut self) {
+        *self.parts.before = None;
+        self.parts.slices.commit();
+    }
 }
 
 impl Array {

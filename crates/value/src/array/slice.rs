@@ -47,6 +47,10 @@ impl Keyed for Slice {
     fn key(&self) -> u64 {
         self.from
     }
+
+    fn shared_bytes(&self) -> usize {
+        self.memory()
+    }
 }
 
 impl Body {

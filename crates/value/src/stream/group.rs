@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use structures::runs::{Keyed, Runs};
+use structures::undo::{LogSlot, Meter, Record};
 
 use super::StreamId;
 
@@ -132,6 +133,66 @@ pub struct Group {
     /// By place; those who are gone leave a hole for the next.
     consumers: Vec<Option<Consumer>>,
     names: BTreeMap<Arc<[u8]>, Owner>,
+    undo: LogSlot<Undo>,
+}
+
+/// The undo log of a group.
+#[derive(Debug)]
+struct Undo {
+    /// `last_id`, `entries_read` and `turns` when the log started.
+    before: (StreamId, Option<u64>, u32),
+    steps: Vec<Step>,
+    meter: Meter,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// The entry had this delivery, or none.
+    Delivery(StreamId, Option<Pending>),
+    /// The consumer had these times: seen and active.
+    Times(Owner, i64, i64),
+    Added(Owner),
+    /// The consumer, without its deliveries: they are steps of their own.
+    Removed(Owner, Box<Consumer>),
+}
+
+impl Record for Group {
+    fn record(&mut self, meter: &Meter) {
+        let before = (self.last_id, self.entries_read, self.turns);
+        self.undo.start(|| Undo { before, steps: Vec::new(), meter: meter.clone() });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        (self.last_id, self.entries_read, self.turns) = undo.before;
+        for step in undo.steps.into_iter().rev() {
+            match step {
+                Step::Delivery(_, Some(pending)) => self.place(pending),
+                Step::Delivery(id, None) => drop(self.forget(id)),
+                Step::Times(owner, seen, active) => {
+                    let consumer = self.consumer_at(owner);
+                    (consumer.seen, consumer.active) = (seen, active);
+                }
+                Step::Added(owner) => {
+                    if let Some(consumer) = self.consumers[owner.0 as usize].take() {
+                        self.names.remove(&consumer.name);
+                    }
+                }
+                Step::Removed(owner, consumer) => {
+                    self.names.insert(consumer.name.clone(), owner);
+                    self.consumers[owner.0 as usize] = Some(*consumer);
+                }
+            }
+        }
+    }
+
+    fn commit(&mut self) {
+        *self.undo = None;
+    }
 }
 
 impl Group {
@@ -145,6 +206,14 @@ impl Group {
         let owned: usize = self.consumers.iter().flatten().map(|consumer| consumer.owned.memory()).sum();
         let ages = self.ages.as_ref().map_or(0, Runs::memory);
         self.pending.memory() + ages + self.consumers.capacity() * size_of::<Option<Consumer>>() + owned
+    }
+
+    #[inline]
+    fn save(&mut self, step: impl FnOnce() -> Step) {
+        if let Some(undo) = self.undo.as_mut() {
+            undo.meter.add(size_of::<Step>());
+            undo.steps.push(step());
+        }
     }
 
     // --- consumers
@@ -181,6 +250,12 @@ impl Group {
 
     /// The same, to be changed.
     pub fn consumer_mut(&mut self, owner: Owner) -> &mut Consumer {
+        let Consumer { seen, active, .. } = *self.consumer(owner);
+        self.save(|| Step::Times(owner, seen, active));
+        self.consumer_at(owner)
+    }
+
+    fn consumer_at(&mut self, owner: Owner) -> &mut Consumer {
         self.consumers[owner.0 as usize].as_mut().expect("an owner is given up with all it owns")
     }
 
@@ -195,6 +270,7 @@ impl Group {
         }
         let owner = Owner(at as u32);
         self.names.insert(name, owner);
+        self.save(|| Step::Added(owner));
         owner
     }
 
@@ -202,6 +278,15 @@ impl Group {
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let owner = self.names.remove(name)?;
         let consumer = self.consumers[owner.0 as usize].take()?;
+        if self.is_recording() {
+            for id in consumer.owned.iter() {
+                let pending = self.pending.get(*id).copied();
+                self.save(|| Step::Delivery(*id, pending));
+            }
+            self.save(|| {
+                Step::Removed(owner, Box::new(Consumer { name: consumer.name.clone(), owned: Runs::new(), ..consumer }))
+            });
+        }
         if !consumer.owned.is_empty() {
             self.ages = None;
         }
@@ -265,7 +350,10 @@ impl Group {
     /// Makes an entry pending with a consumer, whoever had it before.
     pub fn assign(&mut self, new: Pending) {
         self.turns = self.turns.wrapping_add(1);
-        let new = Pending { turn: self.turns, ..new };
+        self.place(Pending { turn: self.turns, ..new });
+    }
+
+    fn place(&mut self, new: Pending) {
         let former = match self.pending.get_mut(new.id) {
             Some(old) => Some(std::mem::replace(old, new)),
             None => {
@@ -273,6 +361,7 @@ impl Group {
                 None
             }
         };
+        self.save(|| Step::Delivery(new.id, former));
         if let Some(ages) = &mut self.ages {
             if let Some(former) = &former {
                 ages.remove(former.age().key());
@@ -283,18 +372,19 @@ impl Group {
             if former.owner == new.owner {
                 return;
             }
-            self.consumer_mut(former.owner).owned.remove(new.id);
+            self.consumer_at(former.owner).owned.remove(new.id);
         }
-        self.consumer_mut(new.owner).owned.insert(new.id);
+        self.consumer_at(new.owner).owned.insert(new.id);
     }
 
     /// An entry was acknowledged, or is gone; false if it was not pending.
     pub fn forget(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.pending.remove(id) else { return false };
+        self.save(|| Step::Delivery(id, Some(pending)));
         if let Some(ages) = &mut self.ages {
             ages.remove(pending.age().key());
         }
-        self.consumer_mut(pending.owner).owned.remove(id);
+        self.consumer_at(pending.owner).owned.remove(id);
         true
     }
 
@@ -311,7 +401,7 @@ impl Group {
             Some(pending) if pending.owner == UNOWNED => pending.owner = owner,
             _ => return false,
         }
-        self.consumer_mut(owner).owned.insert(id)
+        self.consumer_at(owner).owned.insert(id)
     }
 
     /// Makes such a delivery the latest that was given back; false if there is none without an owner.

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use structures::runs::{self, Keyed, Runs};
+use structures::undo::{LogSlot, Meter, Record};
 
 use super::block::{Block, Entries, Entry, Pair};
 use super::{Node, StreamId};
@@ -39,6 +40,10 @@ impl Keyed for Shelf {
     fn key(&self) -> StreamId {
         self.base
     }
+
+    fn shared_bytes(&self) -> usize {
+        self.block.memory()
+    }
 }
 
 /// Entries, and what is remembered of those that are gone; see the module's page.
@@ -52,6 +57,30 @@ pub struct Log {
     pub max_deleted: StreamId,
     /// How many entries were ever added.
     pub added: u64,
+    /// `len`, `last_id`, `max_deleted` and `added` when the undo log started.
+    before: LogSlot<(usize, StreamId, StreamId, u64)>,
+}
+
+impl Record for Log {
+    fn record(&mut self, meter: &Meter) {
+        self.before.start(|| (self.len, self.last_id, self.max_deleted, self.added));
+        self.blocks.record(meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.before.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(before) = self.before.take() else { return };
+        (self.len, self.last_id, self.max_deleted, self.added) = *before;
+        self.blocks.rollback();
+    }
+
+    fn commit(&mut self) {
+        *self.before = None;
+        self.blocks.commit();
+    }
 }
 
 /// Up to where a stream is trimmed.
@@ -177,8 +206,11 @@ impl Log {
 
     /// Gives back what the last block has too much, because the next entry goes into another one.
     pub fn seal(&mut self) {
-        if let Some(block) = self.blocks.last_mut().and_then(|shelf| Arc::get_mut(&mut shelf.block)) {
-            block.seal();
+        // A block that a snapshot or the undo log shares is copied for this, unless it holds a single entry of any size.
+        if let Some(shelf) = self.blocks.last_mut()
+            && (shelf.live > 1 || Arc::strong_count(&shelf.block) == 1)
+        {
+            Arc::make_mut(&mut shelf.block).seal();
         }
     }
 

@@ -13,26 +13,26 @@
 
 mod block;
 mod group;
+mod groups;
 mod id;
 mod log;
 mod producers;
 
-use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use structures::undo::{LogSlot, Meter, Record};
+
 pub use self::block::{Entry, Pair};
 pub use self::group::{Consumer, Group, Owner, Pending};
+pub use self::groups::Groups;
 pub use self::id::{IdText, StreamId};
 pub use self::log::{Keep, Log, Range, RangeBack, Trim};
 pub use self::producers::{Producers, Told};
 use crate::Item;
 
-/// The groups of a stream by name.
-pub type Groups = BTreeMap<Box<[u8]>, Group>;
-
 /// A stream; see the module's page.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Stream {
     parts: Box<Parts>,
 }
@@ -44,8 +44,56 @@ pub struct Parts {
     pub log: Log,
     /// The groups.
     pub groups: Groups,
-    /// What producers have sent lately, if any of them gives names to its messages.
+    /// What producers have sent lately, if any of them gives names to its messages. Commands change it through
+    /// [`Stream::producers_mut`], which starts its undo log.
     pub producers: Option<Arc<Producers>>,
+    undo: LogSlot<Undo>,
+}
+
+/// What the undo log needs beside those of the parts. The producers start to record when they first change.
+#[derive(Debug)]
+struct Undo {
+    had_producers: bool,
+    meter: Meter,
+}
+
+impl Clone for Stream {
+    fn clone(&self) -> Self {
+        let mut parts = self.parts.clone();
+        // Producers that record must not be shared: their next change would go to a copy without the log.
+        if let Some(producers) = parts.producers.as_mut().filter(|producers| producers.is_recording()) {
+            Arc::make_mut(producers);
+        }
+        Self { parts }
+    }
+}
+
+impl Record for Stream {
+    fn record(&mut self, meter: &Meter) {
+        let had_producers = self.producers.is_some();
+        self.undo.start(|| Undo { had_producers, meter: meter.clone() });
+        self.log.record(meter);
+        self.groups.record(meter);
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        self.log.rollback();
+        self.groups.rollback();
+        self.producers.take_if(|_| !undo.had_producers);
+        self.producers.as_mut().and_then(Arc::get_mut).into_iter().for_each(Producers::rollback);
+    }
+
+    fn commit(&mut self) {
+        *self.undo = None;
+        self.log.commit();
+        self.groups.commit();
+        self.producers.as_mut().and_then(Arc::get_mut).into_iter().for_each(Producers::commit);
+    }
 }
 
 impl Deref for Stream {
@@ -98,7 +146,12 @@ impl Stream {
 
     /// What producers have sent lately, to be changed.
     pub fn producers_mut(&mut self) -> &mut Producers {
-        Arc::make_mut(self.producers.get_or_insert_default())
+        let Parts { producers, undo, .. } = &mut *self.parts;
+        let producers = Arc::make_mut(producers.get_or_insert_default());
+        if let Some(undo) = undo.as_ref() {
+            producers.record(&undo.meter);
+        }
+        producers
     }
 
     /// Whether something was given back in one of its groups, so that *nobody* is among the consumers.

@@ -13,6 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use structures::undo::{LogSlot, Meter, Record};
+
 use super::StreamId;
 
 /// What the name of a group that nobody has says of producers.
@@ -75,11 +77,62 @@ pub struct Producers {
     known: BTreeMap<Name, Messages>,
     /// Each producer by the oldest entry that is remembered of it.
     oldest: BTreeSet<(StreamId, Name)>,
+    undo: LogSlot<Undo>,
+}
+
+#[derive(Debug)]
+struct Undo {
+    /// `duration`, `most`, `added` and `duplicates` when the log started.
+    before: (u32, u32, u64, u64),
+    steps: Vec<Step>,
+    meter: Meter,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// This message of this producer stood for this entry, or for none.
+    Message(Name, Name, Option<StreamId>),
+    /// `known` and `oldest` before they were emptied.
+    Cleared(BTreeMap<Name, Messages>, BTreeSet<(StreamId, Name)>),
+}
+
+impl Record for Producers {
+    fn record(&mut self, meter: &Meter) {
+        let before = (self.duration, self.most, self.added, self.duplicates);
+        self.undo.start(|| Undo { before, steps: Vec::new(), meter: meter.clone() });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        (self.duration, self.most, self.added, self.duplicates) = undo.before;
+        for step in undo.steps.into_iter().rev() {
+            match step {
+                Step::Message(producer, name, id) => drop(self.set(&producer, name, id)),
+                Step::Cleared(known, oldest) => (self.known, self.oldest) = (known, oldest),
+            }
+        }
+    }
+
+    fn commit(&mut self) {
+        *self.undo = None;
+    }
 }
 
 impl Default for Producers {
     fn default() -> Self {
-        Self { duration: 100, most: 100, added: 0, duplicates: 0, known: BTreeMap::new(), oldest: BTreeSet::new() }
+        Self {
+            duration: 100,
+            most: 100,
+            added: 0,
+            duplicates: 0,
+            known: BTreeMap::new(),
+            oldest: BTreeSet::new(),
+            undo: LogSlot::default(),
+        }
     }
 }
 
@@ -133,15 +186,8 @@ impl Producers {
         {
             self.forget_oldest(&producer);
         }
-        let (producer, name): (Name, Name) = (producer.into(), name.into());
-        let messages = self.known.entry(producer.clone()).or_default();
-        let former = messages.order.first().map(|(id, _)| *id);
-        if let Some(id) = messages.ids.insert(name.clone(), id) {
-            messages.order.remove(&(id, name.clone()));
-        }
-        messages.order.insert((id, name));
-        let len = messages.ids.len();
-        self.reorder(&producer, former);
+        let producer: Name = producer.into();
+        let len = self.set(&producer, name.into(), Some(id));
         for _ in self.most as usize..len {
             self.forget_oldest(&producer);
         }
@@ -151,16 +197,40 @@ impl Producers {
     pub fn limit(&mut self, duration: u32, most: u32) {
         if (duration, most) != (self.duration, self.most) {
             (self.duration, self.most) = (duration, most);
-            self.known.clear();
-            self.oldest.clear();
+            let step = Step::Cleared(std::mem::take(&mut self.known), std::mem::take(&mut self.oldest));
+            self.save(step, 0);
         }
     }
 
+    fn save(&mut self, step: Step, bytes: usize) {
+        if let Some(undo) = self.undo.as_mut() {
+            undo.meter.add(size_of::<Step>() + bytes);
+            undo.steps.push(step);
+        }
+    }
+
+    /// Lets a message stand for an entry, or forgets it. Returns how many messages the producer has now.
+    fn set(&mut self, producer: &Name, name: Name, id: Option<StreamId>) -> usize {
+        let messages = self.known.entry(producer.clone()).or_default();
+        let first = messages.order.first().map(|(id, _)| *id);
+        let former = match id {
+            Some(id) => messages.ids.insert(name.clone(), id),
+            None => messages.ids.remove(&name),
+        };
+        if let Some(former) = former {
+            messages.order.remove(&(former, name.clone()));
+        }
+        messages.order.extend(id.map(|id| (id, name.clone())));
+        let (len, bytes) = (messages.ids.len(), name.len());
+        self.reorder(producer, first);
+        self.save(Step::Message(producer.clone(), name, former), bytes);
+        len
+    }
+
     fn forget_oldest(&mut self, producer: &Name) {
-        let Some(messages) = self.known.get_mut(producer) else { return };
-        let Some((id, name)) = messages.order.pop_first() else { return };
-        messages.ids.remove(&name);
-        self.reorder(producer, Some(id));
+        if let Some((_, name)) = self.known.get(producer).and_then(|messages| messages.order.first()) {
+            self.set(producer, name.clone(), None);
+        }
     }
 
     /// A producer's oldest message was another one before.

@@ -25,6 +25,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use structures::undo::Record;
+
 use super::points::{Point, Points};
 use super::rows::Rows;
 
@@ -90,7 +92,7 @@ pub(super) struct Graph {
     low: Rows<u32>,
     high: Rows<High>,
     /// Where searches begin: of those on the highest level the one with the lowest place.
-    top: Option<u32>,
+    pub(super) top: Option<u32>,
 }
 
 impl Graph {
@@ -400,9 +402,9 @@ impl Graph {
         self.link(at, host, level);
     }
 
-    /// How many neighbours a newcomer looks for.
+    /// How many neighbours a newcomer looks for: M at most, as in Redis. Later elements fill the rest of level 0.
     fn wanted(&self, level: usize) -> usize {
-        self.most(level) * 3 / 4
+        (self.most(level) * 3 / 4).min(self.links)
     }
 
     /// Takes an element out. Whoever loses it as a neighbour gets another one, if there is one; those who have none left on level
@@ -449,6 +451,11 @@ impl Graph {
             let near = self.around(points, points.get(at), start, 0, effort);
             self.choose(points, at, 0, &near);
         }
+    }
+
+    /// The parts that have an undo log.
+    pub(super) fn tables(&mut self) -> [&mut dyn Record; 2] {
+        [&mut self.low, &mut self.high]
     }
 
     pub(super) fn cut(&mut self, rows: usize) {

@@ -25,9 +25,12 @@ mod places;
 mod points;
 mod projection;
 mod rows;
+mod undo;
 
 use std::ops::Bound;
 use std::sync::Arc;
+
+use structures::undo::LogSlot;
 
 pub use self::load::{LoadedNode, Loader, Misfit};
 pub use self::points::{Quant, Vector};
@@ -38,6 +41,7 @@ use self::names::{Name, Names};
 use self::places::Places;
 use self::points::Points;
 use self::rows::Rows;
+use self::undo::{Step, Undo};
 
 /// M where nothing else is said.
 pub const DEFAULT_LINKS: usize = 16;
@@ -62,7 +66,7 @@ impl Default for Shape {
 }
 
 /// A vector set; see the module's page.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct VectorSet {
     parts: Arc<Parts>,
 }
@@ -77,6 +81,7 @@ struct Parts {
     graph: Graph,
     /// How many elements have attributes.
     described: usize,
+    undo: LogSlot<Undo>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -123,6 +128,7 @@ impl VectorSet {
             points: Points::new(dim, quant),
             graph: Graph::new(links),
             described: 0,
+            undo: LogSlot::default(),
         };
         Self { parts: Arc::new(parts) }
     }
@@ -348,6 +354,7 @@ impl Parts {
     fn put(&mut self, at: u32, label: Label, vector: &Vector) {
         self.places.take(at);
         self.names.insert(Name { text: label.name.clone(), at });
+        self.save(|| Step::Added(Name { text: label.name.clone(), at }));
         self.labels.reach(at);
         self.labels.get_mut(at)[0] = label;
         self.points.put(at, vector);
@@ -359,6 +366,7 @@ impl Parts {
         self.names.remove(name);
         self.places.give_back(at);
         let label = std::mem::take(&mut self.labels.get_mut(at)[0]);
+        self.save(|| Step::Removed(Name { text: label.name.clone(), at }));
         let alone = self.graph.remove(&self.points, at);
         if !self.graph.has_top() {
             self.places.iter().for_each(|at| self.graph.crown(at));
@@ -368,11 +376,18 @@ impl Parts {
                 self.graph.rejoin(&self.points, at, start, EFFORT);
             }
         }
+        if self.undo.is_none() {
+            self.cut();
+        }
+        label
+    }
+
+    /// Frees the pages behind the last element.
+    fn cut(&mut self) {
         let end = self.places.end();
         self.labels.cut(end);
         self.points.cut(end);
         self.graph.cut(end);
-        label
     }
 }
 

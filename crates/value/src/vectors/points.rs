@@ -9,6 +9,7 @@
 //! The formulas are Redis' to the last rounding, as far as they can be told from its answers. The length that a vector had is
 //! kept beside it, so that what comes back resembles what was given.
 
+use structures::undo::Record;
 use structures::vector;
 
 use super::rows::Rows;
@@ -228,6 +229,16 @@ impl Points {
             (Cells::Bits(rows), Parts::Bits(parts, _)) => place(rows, at, parts),
             _ => debug_assert!(false, "a set has vectors of one kind"),
         }
+    }
+
+    /// The parts that have an undo log.
+    pub(super) fn tables(&mut self) -> [&mut dyn Record; 2] {
+        let cells: &mut dyn Record = match &mut self.cells {
+            Cells::Floats(cells) => cells,
+            Cells::Bytes(cells) => cells,
+            Cells::Bits(cells) => cells,
+        };
+        [cells, &mut self.sizes]
     }
 
     pub(super) fn cut(&mut self, rows: usize) {

@@ -5,8 +5,12 @@
 //! ```
 //!
 //! A clone costs one reference for each page. Whoever changes a row of a page that is shared copies that page alone.
+//! While the rows [record](Record), the first change of a row saves that row.
 
 use std::sync::Arc;
+
+use structures::hash::Map;
+use structures::undo::{LogSlot, Meter, Record};
 
 /// The greatest page, in bytes.
 const PAGE_BYTES: usize = 1 << 14;
@@ -20,12 +24,38 @@ pub(super) struct Rows<T> {
     width: usize,
     shift: u32,
     pages: Vec<Arc<[T]>>,
+    undo: LogSlot<Undo<T>>,
+}
+
+#[derive(Debug)]
+struct Undo<T> {
+    rows: Map<u32, Box<[T]>>,
+    meter: Meter,
+}
+
+impl<T: Clone + Default> Record for Rows<T> {
+    fn record(&mut self, meter: &Meter) {
+        self.undo.start(|| Undo { rows: Map::default(), meter: meter.clone() });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        undo.rows.iter().for_each(|(row, cells)| self.get_mut(*row).clone_from_slice(cells));
+    }
+
+    fn commit(&mut self) {
+        *self.undo = None;
+    }
 }
 
 impl<T: Clone + Default> Rows<T> {
     pub(super) fn new(width: usize) -> Self {
         let fit = PAGE_BYTES / (width * size_of::<T>()).max(1);
-        Self { width, shift: fit.max(1).ilog2().min(MOST_SHIFT), pages: Vec::new() }
+        Self { width, shift: fit.max(1).ilog2().min(MOST_SHIFT), pages: Vec::new(), undo: LogSlot::default() }
     }
 
     fn place(&self, row: u32) -> (usize, usize) {
@@ -42,7 +72,14 @@ impl<T: Clone + Default> Rows<T> {
     /// The same, to be changed.
     pub(super) fn get_mut(&mut self, row: u32) -> &mut [T] {
         let ((page, at), width) = (self.place(row), self.width);
-        &mut Arc::make_mut(&mut self.pages[page])[at..at + width]
+        let cells = &mut Arc::make_mut(&mut self.pages[page])[at..at + width];
+        if let Some(Undo { rows, meter }) = self.undo.as_deref_mut() {
+            rows.entry(row).or_insert_with(|| {
+                meter.add(size_of_val(cells) + size_of::<(u32, Box<[T]>)>());
+                (*cells).into()
+            });
+        }
+        cells
     }
 
     /// Makes a place for a row. A new one holds defaults; one that was there may hold what it had.
@@ -60,8 +97,9 @@ impl<T: Clone + Default> Rows<T> {
         }
     }
 
-    /// Gives back the pages behind the first `rows` rows.
+    /// Gives back the pages behind the first `rows` rows. Not while they record: a rollback needs the pages.
     pub(super) fn cut(&mut self, rows: usize) {
+        debug_assert!(!self.is_recording());
         self.pages.truncate(rows.div_ceil(1 << self.shift));
     }
 

@@ -258,3 +258,44 @@ fn links_that_one_end_denies_are_refused() {
     assert_eq!(reloaded(&set, |_| 0, false).err(), Some(Misfit));
     assert_eq!(reloaded(&set, |_| 7, false).err(), Some(Misfit));
 }
+
+#[test]
+fn a_new_element_has_at_most_m_neighbours_on_each_level() {
+    let (mut set, mut rng) = (VectorSet::of(Shape { dim: 4, links: 8, ..Shape::default() }), test_rng(1));
+    for name in (0..200u8).map(|n| [n]) {
+        set.add(&name, &vector(&random_vector(&mut rng, 4), Quant::Bytes), 50);
+        let at = set.find(&name).expect("it was added");
+        assert!((0..=set.level(at)).all(|level| set.neighbours(at, level).len() <= 8));
+    }
+    assert!(set.places().any(|at| set.neighbours(at, 0).len() > 8), "later elements fill level 0");
+}
+
+#[test]
+fn a_set_that_was_rolled_back_goes_on_as_its_twin() {
+    use structures::undo::{Meter, Record};
+    let change = |set: &mut VectorSet, seed: u64, count: usize| {
+        let mut rng = test_rng(seed);
+        for _ in 0..count {
+            let name = [(rng() >> 56) as u8];
+            match rng() >> 62 {
+                0 => set.remove(&name),
+                1 => set.describe(&name, Some(b"{}")),
+                _ => set.add(&name, &vector(&random_vector(&mut rng, 4), Quant::Bytes), 10),
+            };
+        }
+    };
+    let mut set = VectorSet::of(Shape { dim: 4, links: 4, ..Shape::default() });
+    for round in 0..6 {
+        let mut twin = set.clone();
+        set.record(&Meter::default());
+        change(&mut set, 100 + round, 100);
+        let snapshot = set.clone();
+        (0..=255 - 50 * round as u8).for_each(|name| _ = set.remove(&[name]));
+        set.rollback();
+        assert!(!set.is_recording() && !snapshot.is_recording());
+        change(&mut set, round, 100);
+        change(&mut twin, round, 100);
+        check_graph(&set);
+        assert_eq!((picture(&set), set.described()), (picture(&twin), twin.described()));
+    }
+}

@@ -15,12 +15,12 @@ use crate::run::script::{Calls, End, debug};
 use crate::stats::add;
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
-    world("eval", eval),
-    world("eval_ro", eval),
-    world("evalsha", evalsha),
-    world("evalsha_ro", evalsha),
-    world("fcall", fcall),
-    world("fcall_ro", fcall),
+    world("eval", |call| monitored(call, eval)),
+    world("eval_ro", |call| monitored(call, eval)),
+    world("evalsha", |call| monitored(call, evalsha)),
+    world("evalsha_ro", |call| monitored(call, evalsha)),
+    world("fcall", |call| monitored(call, fcall)),
+    world("fcall_ro", |call| monitored(call, fcall)),
 ];
 
 enum Callee<'f> {
@@ -28,8 +28,16 @@ enum Callee<'f> {
     Function(&'f Function),
 }
 
-fn eval(call: &mut Call<'_, '_>) -> Done {
+/// Shows the command to the monitors, before the calls of its script, or alone if it fails before the script starts.
+#[inline]
+fn monitored(call: &mut Call<'_, '_>, handler: fn(&mut Call<'_, '_>) -> Done) -> Done {
     call.executor.show_script(call.client, call.row, call.args);
+    let result = handler(call);
+    call.executor.send_monitored();
+    result
+}
+
+fn eval(call: &mut Call<'_, '_>) -> Done {
     let keys = count_keys(&call.args, &error::common::NOT_INTEGER)?;
     if call.client.debugs && !call.executor.in_exec() {
         return debug::run(call, keys);
@@ -42,7 +50,6 @@ fn eval(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn evalsha(call: &mut Call<'_, '_>) -> Done {
-    call.executor.show_script(call.client, call.row, call.args);
     if call.args.at(1).len() != 40 {
         return Err(text::NOSCRIPT);
     }
@@ -55,7 +62,6 @@ fn evalsha(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn fcall(call: &mut Call<'_, '_>) -> Done {
-    call.executor.show_script(call.client, call.row, call.args);
     let function = call.executor.server.functions.libraries.find(call.args.at(1)).ok_or(text::NO_FUNCTION)?;
     let keys = count_keys(&call.args, &text::BAD_NUMKEYS)?;
     run(call, keys, function.flags(), &Callee::Function(&function))
@@ -93,7 +99,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
             calls.stay_in(route::slot_of(call.row, &args).ok().flatten());
         }
         if is_long {
-            calls.expect_long();
+            calls.expect_long(call.row, args);
         }
         let outcome = match callee {
             Callee::Script(script) => runner.run(script, arguments, &mut calls, &mut call.client.out),

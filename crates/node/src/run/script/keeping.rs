@@ -27,7 +27,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use command::row::Row;
 use command::traits::Traits;
-use keyspace::ShardId;
+use keyspace::{ShardId, ShardMap};
 use parking_lot::Mutex;
 use resp::args::Args;
 use script::Ended;
@@ -96,6 +96,21 @@ pub(super) struct Keeping {
     holds: bool,
 }
 
+impl Keeping {
+    fn note(&mut self, map: ShardMap, row: &Row, args: &Args<'_>) {
+        for at in row.keys_of(args).into_iter().flatten() {
+            let hash = map.key(args.at(at.index as usize)).hash;
+            if self.fresh.last() != Some(&hash) {
+                self.fresh.push(hash);
+                self.noted += 1;
+            }
+            if let Err(place) = self.shards.binary_search(&map.of(hash)) {
+                self.shards.insert(place, map.of(hash));
+            }
+        }
+    }
+}
+
 impl Executor<'_> {
     /// Whose script keeps a key that these commands name, or any key of `shards` if they name none. `me` is who asks.
     pub(crate) fn keeper_of(&mut self, commands: &[(&Row, Args<'_>)], shards: &[ShardId], me: u64) -> Option<u64> {
@@ -131,11 +146,11 @@ impl Executor<'_> {
 }
 
 impl Calls<'_, '_> {
-    /// It is expected to run for long: its keys are noted from the start.
-    pub(crate) fn expect_long(&mut self) {
+    /// It is expected to run for long: its keys are noted from the start, the declared ones first.
+    pub(crate) fn expect_long(&mut self, row: &Row, args: Args<'_>) {
         let is_alone = self.executor.lease.world().is_some();
         if !self.is_final && !is_alone && self.executor.beside == 0 && !self.executor.control().is_replica() {
-            self.keeping.get_or_insert_default();
+            self.keeping.get_or_insert_default().note(self.executor.server.engine.map, row, &args);
         }
     }
 
@@ -178,22 +193,12 @@ impl Calls<'_, '_> {
     }
 
     /// Notes the keys of a command, if it is to keep them. One that needs very many has everything for itself.
-    pub(super) fn note_keys(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
-        let map = self.executor.server.engine.map;
+    pub(super) fn note_keys(&mut self, row: &Row, args: &Args<'_>) -> Result<(), Ended> {
         let Some(keeping) = self.keeping.as_mut().filter(|keeping| !keeping.holds) else { return Ok(()) };
         if keeping.noted > MOST_NOTED {
             return self.begin_again(&[], true);
         }
-        for at in ready.row.keys_of(&ready.args).into_iter().flatten() {
-            let hash = map.key(ready.args.at(at.index as usize)).hash;
-            if keeping.fresh.last() != Some(&hash) {
-                keeping.fresh.push(hash);
-                keeping.noted += 1;
-            }
-            if let Err(place) = keeping.shards.binary_search(&map.of(hash)) {
-                keeping.shards.insert(place, map.of(hash));
-            }
-        }
+        keeping.note(self.executor.server.engine.map, row, args);
         Ok(())
     }
 

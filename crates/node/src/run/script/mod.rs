@@ -5,22 +5,26 @@
 //!               ▲                                       │        judge.rs: whether the command may run; keeping.rs: a long one
 //!               └──── reply, or an error to catch ◄─────┘
 //!   its end ─► one append to the journal, in a MULTI if there are several commands: never the script
-//!   killed, or to run again ─► all that it has done is taken back
+//!   killed, or to run again ─► rolled back
 //! ```
 //!
 //! What may fail for want of memory, of replicas or of a disk is asked before the first write only, as on the peers.
 //!
 //! Invariants
-//! 1. Time stands still: all calls of a script have the time of its unit.
-//! 2. Nobody has seen anything of a script that is taken back: not its data, not its messages, not its log. One that can no longer be
-//!    taken back is final: it runs to its end.
+//! 1. Time stands still within a script, and does not go back from one script to the next (`clock.rs`).
+//! 2. A run that is rolled back and repeated leaves no trace: no data, messages, statistics or log lines (`withheld.rs`).
+//! 3. A script that can no longer be rolled back is final: it runs to its end.
 
+mod clock;
 pub(crate) mod debug;
 mod judge;
 pub(crate) mod keeping;
 pub(crate) mod recent;
 pub(crate) mod rules;
 mod shards;
+#[cfg(test)]
+mod tests;
+pub(crate) mod withheld;
 
 use command::binding::Class;
 use command::row::Flags;
@@ -35,9 +39,13 @@ use self::keeping::Keeping;
 use super::admission::asked;
 use super::busy::{About, Meanwhile, Stopwatch};
 use super::{Executor, Purpose};
+use crate::client::publication::forward_unsent;
 use crate::run::handlers::Bound;
 use crate::server::LogLevel;
 use crate::stats::add;
+
+/// A script that has run for so many milliseconds writes its log lines at once, so that one which hangs can be diagnosed.
+const LOG_DELAY_MS: u64 = 1000;
 
 /// What a script may do, by its flags and by the command that has called it.
 #[derive(Clone, Copy, Default, Debug)]
@@ -70,8 +78,10 @@ pub(crate) struct Calls<'c, 's> {
     is_final: bool,
     /// It is run by a debugger, and can always be taken back.
     is_trial: bool,
-    /// How many lines it has logged, and how many of them stand in the log from the last time.
+    /// How many lines this run has logged, and how many lines of this run or an earlier one have been written.
     lines: (usize, usize),
+    /// The latest time, in microseconds, of a client that has used one of its keys since its start.
+    follows: i64,
     /// Whether effects are logged.
     is_logged: bool,
     /// Why it was ended.
@@ -112,6 +122,11 @@ impl<'c, 's> Calls<'c, 's> {
         if !is_final {
             executor.scratch.open();
         }
+        if is_final || executor.lease.world().is_some() {
+            executor.send_monitored();
+        } else {
+            executor.withheld.is_on = true;
+        }
         let watch = Stopwatch::start(executor);
         Calls {
             executor,
@@ -126,6 +141,7 @@ impl<'c, 's> Calls<'c, 's> {
             is_final,
             is_trial: false,
             lines: (0, caller.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
+            follows: i64::MIN,
             client,
             is_logged: true,
             ended: None,
@@ -143,12 +159,15 @@ impl<'c, 's> Calls<'c, 's> {
             self.executor.scratch.open();
         }
         (self.is_final, self.is_trial) = (false, true);
+        self.executor.withheld.is_on = true;
     }
 
     /// A debugger has run it, and what it has done stays or not.
     pub(crate) fn finish_trial(mut self, stays: bool) -> Result<(), End> {
         if !stays && self.ended.is_none() {
-            self.take_back();
+            self.executor.release_log();
+            self.executor.withheld.discard();
+            self.rollback();
             return Ok(());
         }
         self.finish()
@@ -167,17 +186,22 @@ impl<'c, 's> Calls<'c, 's> {
         if !is_spared {
             self.note_kill();
         }
+        // The commands of a killed script have run once, as in Redis.
+        match self.ended {
+            Some(End::Again(_)) => self.executor.withheld.discard(),
+            _ => self.executor.release_withheld(&self.client.card),
+        }
         let Some(end) = self.ended.take() else {
             if !self.is_final {
                 if !self.outer.is_one_command() {
                     self.keep();
                 }
                 // Otherwise the commit that follows keeps it.
-                self.send();
+                forward_unsent(self.executor, &self.client);
             }
             return Ok(());
         };
-        self.take_back();
+        self.rollback();
         if self.executor.server.is_over() {
             // Nobody may find a half of the transaction that it was in.
             self.executor.scratch.begin();
@@ -185,10 +209,10 @@ impl<'c, 's> Calls<'c, 's> {
         Err(end)
     }
 
-    fn take_back(&mut self) {
-        self.executor.unsent.clear();
+    fn rollback(&mut self) {
+        self.executor.unsent = Vec::new();
         let control = self.executor.control();
-        self.executor.within(&control, self.client.db, |unit| unit.take_back());
+        self.executor.within(&control, self.client.db, |unit| unit.rollback());
     }
 
     /// From now on it cannot be taken back. An error: it was killed before.
@@ -198,23 +222,13 @@ impl<'c, 's> Calls<'c, 's> {
         }
         self.is_final = true;
         self.keep();
-        self.send();
+        forward_unsent(self.executor, &self.client);
         Ok(())
     }
 
     fn keep(&mut self) {
         let control = self.executor.control();
         self.executor.within(&control, self.client.db, |unit| unit.keep());
-    }
-
-    /// Sends what it has published.
-    fn send(&mut self) {
-        if self.executor.unsent.is_empty() {
-            return;
-        }
-        for unsent in std::mem::take(&mut self.executor.unsent) {
-            unsent.send(self.executor, &self.client);
-        }
     }
 
     /// Called every so often while the script computes: others are served if it runs for long.
@@ -226,6 +240,9 @@ impl<'c, 's> Calls<'c, 's> {
         if !self.watch.look(self.executor, self.meanwhile, &about) {
             self.note_kill();
             return Err(Ended);
+        }
+        if self.watch.millis() >= LOG_DELAY_MS {
+            self.lines.1 += self.executor.release_log();
         }
         let limit = self.executor.present().config.scripting.lua_kill_after;
         if limit > 0 && self.watch.millis() >= limit && !is_final && !self.outer.obeys() && self.ended.is_none() {
@@ -260,7 +277,7 @@ impl<'c, 's> Calls<'c, 's> {
             return Ok(());
         }
         if let Some(e) = self.refusal(&control, id, row, args) {
-            add(&self.executor.counters.commands[id.index()].rejected, 1);
+            self.executor.report(0, move |executor| add(&executor.counters.commands[id.index()].rejected, 1));
             self.refuse(&e);
             return Ok(());
         }
@@ -281,7 +298,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     fn refuse(&mut self, e: &Error) {
-        self.executor.note_error(e.code());
+        self.executor.report_error(e.code());
         self.client.out.error(e);
     }
 }
@@ -306,11 +323,21 @@ impl Host for Calls<'_, '_> {
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
-        let (count, known) = &mut self.lines;
+        let (count, written) = &mut self.lines;
         *count += 1;
-        if *count > *known {
-            self.executor.server.host.log(level, &String::from_utf8_lossy(text));
+        if *count <= *written {
+            return;
         }
+        let line = String::from_utf8_lossy(text);
+        if self.executor.withheld.is_on && self.executor.withheld.has_room_to_log() {
+            return self.executor.withheld.log(level, line.into_owned());
+        }
+        *written += self.executor.release_log() + 1;
+        self.executor.server.host.log(level, &line);
+    }
+
+    fn require_global_lock(&mut self) -> Result<(), Ended> {
+        if self.is_final || self.executor.lease.world().is_some() { Ok(()) } else { self.begin_again_alone() }
     }
 
     fn log_effects(&mut self, wanted: bool) {

@@ -52,6 +52,8 @@ impl Calls<'_, '_> {
         let (class, clears) = match server.handlers.bound[id.index()] {
             Bound::Data(_, class) => (class, class == Class::World && row.has(Flags::WRITE)),
             Bound::Control(_, Class::Free) if row.has_keys() => (Class::Keys, false),
+            // It reports on the whole keyspace, and on statistics that a script withholds unless it has the global lock.
+            Bound::Control(..) if row.fullname == "info" => (Class::World, false),
             Bound::Control(_, class) => (class, false),
             Bound::Absent => return Ok(()),
         };
@@ -71,6 +73,7 @@ impl Calls<'_, '_> {
             return self.begin_again(&Shards::new(), true);
         }
         let mut shards = self.executor.plan(row, class, args);
+        let is_late = self.has_let_go() || !self.executor.lease.covers(&shards);
         while !self.has_let_go() {
             if !shards.iter().all(|id| self.executor.lease.extend(*id)) {
                 return self.begin_again(&shards, false);
@@ -85,13 +88,17 @@ impl Calls<'_, '_> {
             self.take_again(&shards)?;
         }
         self.meet_keepers(ready)?;
-        self.note_keys(ready)
+        if is_late || self.follows != i64::MIN {
+            self.note_late_keys(ready);
+            self.check_time(ready)?;
+        }
+        self.note_keys(ready.row, &ready.args)
     }
 
     /// What is known of it for the next time that it begins.
     pub(super) fn rerun(&mut self) -> Rerun {
         let mut rerun = self.client.rerun.take().map_or_else(Rerun::default, |rerun| *rerun);
-        rerun.lines = rerun.lines.max(self.lines.0);
+        rerun.lines = self.lines.1;
         rerun
     }
 
@@ -109,9 +116,17 @@ impl Calls<'_, '_> {
         Err(Ended)
     }
 
-    /// Sees to it that no more is kept than may be.
+    /// Runs it again under the global lock, this time only.
+    pub(super) fn begin_again_alone(&mut self) -> Result<(), Ended> {
+        self.ended = Some(End::Again(Rerun { alone: true, ..self.rerun() }));
+        Err(Ended)
+    }
+
+    /// Limits the memory that a possible rollback takes: the undo log, queued messages and withheld reports.
     pub(super) fn keep_within(&mut self, limit: u64) -> Result<(), Ended> {
-        if self.is_trial || self.executor.scratch.undo_bytes().is_none_or(|bytes| bytes as u64 <= limit) {
+        let Executor { scratch, withheld, .. } = &*self.executor;
+        let queued = scratch.message_bytes() + withheld.bytes();
+        if self.is_trial || scratch.undo_bytes().is_none_or(|bytes| (bytes + queued) as u64 <= limit) {
             return Ok(());
         }
         if self.executor.lease.world().is_none() {

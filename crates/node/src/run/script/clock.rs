@@ -1,0 +1,45 @@
+//! Time does not go back from one script to the next.
+//!
+//! A script takes an undeclared key when it first touches it. By then another client may have used that key at a later time
+//! than the one that the script has read. The script would be ordered after that client and yet have the earlier time, which no
+//! serial execution can show. So each shard carries the time of its latest commit (`Shard::last_time`), and such a script runs
+//! again.
+//!
+//! Declared keys are held from the start, so a script that declares its keys never runs again for this reason.
+
+use script::Ended;
+
+use super::Calls;
+use crate::run::Ready;
+
+/// Commands whose reply is the distance between the script's time and a time that is stored in the key.
+fn reveals_time(name: &str) -> bool {
+    matches!(name, "ttl" | "pttl" | "httl" | "hpttl" | "xpending" | "xinfo|consumers" | "object|idletime")
+}
+
+impl Calls<'_, '_> {
+    /// The script has taken the shards of this command after its start.
+    pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>) {
+        let (map, me) = (self.executor.server.engine.map, self.client.id());
+        for at in ready.row.keys_of(&ready.args).into_iter().flatten() {
+            let hash = map.key(ready.args.at(at.index as usize)).hash;
+            if let Some(shard) = self.executor.lease.shard_mut(map.of(hash))
+                && shard.kept.keeper(hash) != Some(me)
+            {
+                self.follows = self.follows.max(shard.last_time);
+            }
+        }
+    }
+
+    /// Ends the run if it has read, or is about to read, a time before that of a client which it follows.
+    pub(super) fn check_time(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
+        let is_behind = self.executor.told_time.is_some_and(|time| time < self.follows)
+            || self.executor.lease.now().0 < self.follows / 1000 && reveals_time(ready.row.fullname);
+        if !is_behind {
+            return Ok(());
+        }
+        self.executor.lease.renew_now();
+        // A long script would let go of the shard again, and meet the same conflict.
+        if self.keeping.is_some() { self.begin_again_alone() } else { self.begin_again(&[], false) }
+    }
+}

@@ -1,0 +1,128 @@
+//! The consumer groups of a stream by name, with their undo log.
+//!
+//! A group starts to record when it is first borrowed for a change, so a script pays only for the groups that it uses.
+
+use std::collections::{BTreeMap, btree_map};
+use std::ops::Deref;
+
+use structures::undo::{LogSlot, Meter, Record};
+
+use super::Group;
+
+type Name = Box<[u8]>;
+
+/// See the module's page. It is read as the map that it is.
+#[derive(Clone, Debug, Default)]
+pub struct Groups {
+    map: BTreeMap<Name, Group>,
+    undo: LogSlot<Undo>,
+}
+
+#[derive(Debug)]
+struct Undo {
+    steps: Vec<(Name, Step)>,
+    meter: Meter,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// The group has started to record.
+    Opened,
+    /// The name belonged to this group, or to none.
+    Replaced(Option<Box<Group>>),
+}
+
+impl Undo {
+    fn push(&mut self, name: &[u8], step: Step) {
+        self.meter.add(name.len() + size_of::<(Name, Step)>());
+        self.steps.push((name.into(), step));
+    }
+
+    fn open(&mut self, name: &[u8], group: &mut Group) {
+        if !group.is_recording() {
+            group.record(&self.meter);
+            self.push(name, Step::Opened);
+        }
+    }
+}
+
+impl Groups {
+    /// A group, to be changed.
+    pub fn get_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
+        let group = self.map.get_mut(name)?;
+        if let Some(undo) = self.undo.as_mut() {
+            undo.open(name, group);
+        }
+        Some(group)
+    }
+
+    /// All groups, to be changed.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (&Name, &mut Group)> {
+        if let Some(undo) = self.undo.as_mut() {
+            self.map.iter_mut().for_each(|(name, group)| undo.open(name, group));
+        }
+        self.map.iter_mut()
+    }
+
+    /// Adds a group, in place of any other of this name.
+    pub fn insert(&mut self, name: Name, group: Group) {
+        if let Some(undo) = self.undo.as_mut() {
+            undo.push(&name, Step::Replaced(self.map.remove(&name).map(Box::new)));
+        }
+        self.map.insert(name, group);
+    }
+
+    /// Removes a group; false if there is none of this name.
+    pub fn remove(&mut self, name: &[u8]) -> bool {
+        let Some(group) = self.map.remove(name) else { return false };
+        if let Some(undo) = self.undo.as_mut() {
+            undo.push(name, Step::Replaced(Some(Box::new(group))));
+        }
+        true
+    }
+}
+
+impl Record for Groups {
+    fn record(&mut self, meter: &Meter) {
+        self.undo.start(|| Undo { steps: Vec::new(), meter: meter.clone() });
+    }
+
+    fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    fn rollback(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        for (name, step) in undo.steps.into_iter().rev() {
+            match step {
+                Step::Opened => self.map.get_mut(&name).into_iter().for_each(Group::rollback),
+                Step::Replaced(Some(group)) => drop(self.map.insert(name, *group)),
+                Step::Replaced(None) => drop(self.map.remove(&name)),
+            }
+        }
+    }
+
+    fn commit(&mut self) {
+        let Some(undo) = self.undo.take() else { return };
+        for (name, _) in &undo.steps {
+            self.map.get_mut(name).into_iter().for_each(Group::commit);
+        }
+    }
+}
+
+impl Deref for Groups {
+    type Target = BTreeMap<Name, Group>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.map
+    }
+}
+
+impl<'a> IntoIterator for &'a Groups {
+    type Item = (&'a Name, &'a Group);
+    type IntoIter = btree_map::Iter<'a, Name, Group>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.map.iter()
+    }
+}
