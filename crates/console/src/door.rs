@@ -120,7 +120,7 @@ pub fn turn_away(request: &Request) -> Option<Response> {
         return Some(refusal(why));
     }
     let is_known = matches!(request.method.as_str(), "GET" | "HEAD" | "POST");
-    (!is_known).then(|| Response::new(405, "text/plain", "only GET, HEAD and POST\n"))
+    (!is_known).then(|| Response::method_not_allowed("GET, HEAD, POST"))
 }
 
 fn refuse(why: &str) -> Entry<'static> {

@@ -1,7 +1,5 @@
 //! Whatever a browser sends and a server answers, for the trials of the crate `hostile`.
 
-use std::io::Read;
-
 use client::{Address, Value};
 use inspect::Fields;
 use resp::Decoder;
@@ -23,13 +21,14 @@ const SUBJECTS: [Subject; 8] = [
 
 /// A request of HTTP, to the console or to the port for metrics. It is the same whether it comes at once or in pieces.
 pub fn request(bytes: &[u8]) {
-    let [whole, in_pieces] = [4096, 61].map(|step| {
-        let mut rest = bytes;
-        http::receive(|chunk| rest.read(&mut chunk[..step])).ok().flatten()
-    });
-    let Some(request) = in_pieces else { return };
-    let _ = (request.header("host"), request.form(), json::unhex(request.parameter("key")));
-    assert_eq!(whole, Some(request));
+    let whole = http::parse(bytes);
+    let mut in_pieces = (0..bytes.len()).step_by(61).map(|len| http::parse(&bytes[..len]));
+    if let Some(early) = in_pieces.find(|parsed| *parsed != http::Parsed::Incomplete) {
+        assert!(early == whole || matches!((&early, &whole), (http::Parsed::Invalid(_), http::Parsed::Invalid(_))));
+    }
+    let http::Parsed::Complete(request) = whole else { return };
+    let _ = (request.header("host"), request.accepts("text/plain"), request.form());
+    let _ = json::unhex(request.parameter("key"));
 }
 
 /// Reads the bytes as what one server says round after round: INFO and an answer to each other question. What the page gets of it is

@@ -48,7 +48,6 @@ mod words;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -57,6 +56,7 @@ use arguments::Server;
 use door::{Door, Entry};
 use link::{Access, Trouble};
 use lobby::Lobby;
+pub use lobby::RemoteRules;
 use pages::Room;
 use watch::Watch;
 
@@ -102,19 +102,15 @@ pub fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) 
             response
         }
     };
-    http::serve("console-page", listener, answer).map_err(refused)?;
+    http::serve("console-page", vec![listener], answer).map_err(refused)?;
     Ok(address)
 }
 
-/// Serves a server's own console at some addresses, to whom it knows (`console-port`), as long as the process lives. `server` says how
-/// it is reached from here, by nobody in particular.
-pub fn attend(server: Server, listeners: Vec<TcpListener>) -> io::Result<()> {
-    let lobby = Arc::new(Lobby::new(server));
-    for listener in listeners {
-        let lobby = lobby.clone();
-        http::serve("console-page", listener, move |request| lobby.answer(request))?;
-    }
-    Ok(())
+/// Serves a server's own console (`console-port`) as long as the process lives. `server` says how the console connects to it,
+/// without credentials.
+pub fn attend(server: Server, rules: impl RemoteRules, listeners: Vec<TcpListener>) -> io::Result<()> {
+    let lobby = Lobby::new(server, rules);
+    http::serve("console-page", listeners, move |request: &http::Request| lobby.answer(request))
 }
 
 /// Runs `rubellite console`: `args` begins with the program's name. The result is the exit code.

@@ -8,13 +8,18 @@
 //!
 //! Who comes as the same user sees the same board, so ten readers cost the server what one does. A board at which nobody looks for a
 //! while is given up, and its servers are left alone.
+//!
+//! The console connects from the server's own host, so the server takes it for a local client. What the server denies to other hosts
+//! is therefore checked here, on every request, by the address of the browser ([`RemoteRules`]).
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arguments::Server;
+use resp::inline;
 
 use crate::door::{Door, Entry, PAGE, turn_away};
 use crate::http::{Request, Response};
+use crate::json::object;
 use crate::link::Access;
 use crate::pages::{self, Room};
 use crate::watch::Watch;
@@ -25,7 +30,17 @@ const PATIENCE: u64 = 15 * 60 * 1000;
 /// Browsers that are inside at once.
 const MOST: usize = 100;
 
+/// What the server currently denies to clients on other hosts.
+pub trait RemoteRules: Send + Sync + 'static {
+    /// The response to every request from another host, while protected mode refuses them.
+    fn refusal(&self) -> Option<Response>;
+
+    /// Whether only a local client may run this command.
+    fn is_local_only(&self, command: &[Vec<u8>]) -> bool;
+}
+
 pub struct Lobby {
+    rules: Box<dyn RemoteRules>,
     /// How the server is reached, as nobody.
     server: Server,
     guests: Mutex<Vec<Guest>>,
@@ -38,12 +53,13 @@ struct Guest {
 }
 
 impl Lobby {
-    pub fn new(server: Server) -> Lobby {
-        Lobby { server, guests: Mutex::default() }
+    pub fn new(server: Server, rules: impl RemoteRules) -> Lobby {
+        Lobby { rules: Box::new(rules), server, guests: Mutex::default() }
     }
 
     pub fn answer(&self, request: &Request) -> Response {
-        if let Some(response) = turn_away(request) {
+        let refusal = if request.is_local() { None } else { self.rules.refusal() };
+        if let Some(response) = refusal.or_else(|| turn_away(request)) {
             return response;
         }
         let guest = {
@@ -57,6 +73,11 @@ impl Lobby {
                     self.let_out(&door);
                     Response::new(200, "application/json", "null")
                 }
+                Entry::Inside("/api/run") if !self.may_run(request) => {
+                    let mut text = String::new();
+                    object! { "error": "The server allows this command only from its own host." }.write(&mut text);
+                    Response::new(400, "application/json", text)
+                }
                 Entry::Inside(path) => pages::answer(&room, path, request),
                 Entry::Outside(response) | Entry::Opened(response) => response,
             };
@@ -67,6 +88,10 @@ impl Lobby {
             ("/", _) => self.form("", 200),
             _ => self.form("You are outside: log in.", 403),
         }
+    }
+
+    fn may_run(&self, request: &Request) -> bool {
+        request.is_local() || !inline::split_owned(&request.body).is_ok_and(|words| self.rules.is_local_only(&words))
     }
 
     fn log_in(&self, request: &Request) -> Response {
@@ -137,11 +162,23 @@ mod tests {
     use super::*;
     use std::net::TcpListener;
 
+    struct Open;
+
+    impl RemoteRules for Open {
+        fn refusal(&self) -> Option<Response> {
+            None
+        }
+
+        fn is_local_only(&self, _: &[Vec<u8>]) -> bool {
+            false
+        }
+    }
+
     #[test]
     fn outside_there_is_a_form_and_nothing_else() {
         // A server that sends everybody away.
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-        let lobby = Lobby::new(Server { port: listener.local_addr().unwrap().port(), ..Server::default() });
+        let lobby = Lobby::new(Server { port: listener.local_addr().unwrap().port(), ..Server::default() }, Open);
         std::thread::spawn(move || while listener.accept().is_ok() {});
         let ask = |line: &str, headers: &str, body: &str| {
             let mut request = Request::parse(&format!("{line} HTTP/1.1\r\nHost: localhost{headers}")).unwrap();

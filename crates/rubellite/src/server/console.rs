@@ -4,18 +4,48 @@
 use std::path::PathBuf;
 
 use arguments::Server;
-use config::Config;
+use command::Lookup;
+use config::directives::security::{DebugCommand, ProtectedAction};
+use config::{Config, directives};
+use console::RemoteRules;
+use console::http::Response;
+use resp::OwnedArgs;
 
 use super::page;
 use super::tls::keys;
 
-/// Listens, if there is a port for it, and answers as long as the process lives. The error names what could not be had.
-pub fn begin(config: &Config) -> Result<(), String> {
-    let listeners = page::listeners("console-port", config.network.console_port, &config.network.console_bind)?;
+/// Serves the console, if a port is configured, as long as the process lives. The error is a line for the log.
+pub fn begin(server: &'static node::server::Server, config: &Config) -> Result<(), String> {
+    let listeners = page::listeners("console-port", config.network.console_port, &config.network.console_bind, config)?;
     if listeners.is_empty() {
         return Ok(());
     }
-    console::attend(itself(config), listeners).map_err(|why| format!("console-port: {why}"))
+    console::attend(itself(config), Rules(server), listeners).map_err(|why| format!("console-port: {why}"))
+}
+
+struct Rules(&'static node::server::Server);
+
+impl RemoteRules for Rules {
+    fn refusal(&self) -> Option<Response> {
+        page::protected_mode_refusal(self.0)
+    }
+
+    fn is_local_only(&self, command: &[Vec<u8>]) -> bool {
+        let args = OwnedArgs::from_slices(command);
+        // The server's own registry knows the names that `rename-command` has given.
+        let Lookup::Found(id) = self.0.registry.lookup(&args.as_args()) else { return false };
+        let control = self.0.control.load();
+        let security = &control.config.security;
+        match self.0.registry.row(id).fullname {
+            "debug" => matches!(security.enable_debug_command, DebugCommand::Local | DebugCommand::Restricted),
+            "config|set" => {
+                let is_protected = |name: &Vec<u8>| directives::find(name).is_some_and(|found| found.flags.protected);
+                security.enable_protected_configs == ProtectedAction::Local
+                    && command.iter().skip(2).step_by(2).any(is_protected)
+            }
+            _ => false,
+        }
+    }
 }
 
 /// How this process reaches itself.

@@ -1,60 +1,98 @@
-//! What a server says of itself over HTTP, on a port of its own (`metrics-port`), to who watches it.
+//! The HTTP endpoints for monitoring (`metrics-port`).
 //!
-//! | path | answer |
+//! | path | response |
 //! |---|---|
-//! | `/metrics` | INFO as metrics ([`node::info::metrics`]) |
+//! | `/metrics` | INFO as metrics ([`node::info::metrics`]); 403 to other hosts while protected mode refuses them |
 //! | `/healthz` | 200 as long as the process answers |
-//! | `/readyz` | 200 if it serves data: nothing is being loaded, and a replica has its copy; else 503 with the reason |
+//! | `/readyz` | 200 if it serves data: nothing is loading, and a replica is in sync; otherwise 503 with the reason |
 //!
-//! Threads of its own answer ([`console::http`]), so that who asks slowly or often holds up no client.
+//! The two probes reveal no data and come from other hosts under Kubernetes, so protected mode does not apply to them. They are
+//! answered on the port's I/O thread ([`console::http`]), ahead of any queued request.
 
-use std::io;
 use std::net::TcpListener;
 
 use config::Config;
-use console::http::{self, Request, Response};
+use console::http::{self, Request, Response, Service};
 use node::control::Role;
 use node::info::metrics;
 use node::server::Server;
+use runtime::listen::{self, Listener, TcpOptions};
+use runtime::log;
 
-const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Listens, if there is a port for it, and answers as long as the process lives. The error names what could not be had.
+const PROTECTED_MODE: &str = "DENIED The server is running in protected mode: the default user has no password, so only \
+                              loopback clients are served. Set a password, or set 'protected-mode no'.\n";
+
+/// Serves the port, if one is configured, as long as the process lives. The error is a line for the log.
 pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
-    let network = &config.network;
-    for listener in listeners("metrics-port", network.metrics_port, &network.metrics_bind)? {
-        http::serve("page", listener, |request| page(server, request)).map_err(|why| format!("metrics-port: {why}"))?;
+    let listeners = listeners("metrics-port", config.network.metrics_port, &config.network.metrics_bind, config)?;
+    if listeners.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    http::serve("page", listeners, Monitoring(server)).map_err(|why| format!("metrics-port: {why}"))
 }
 
-/// Sockets for pages at a port, none where that is 0. The error names the directive.
-pub fn listeners(directive: &str, port: u16, addresses: &[Vec<u8>]) -> Result<Vec<TcpListener>, String> {
-    let listener = |address: &Vec<u8>| {
+/// Listens on `addresses`, which have the syntax of `bind`; on none if the port is 0. The error names the directive.
+pub fn listeners(
+    directive: &str,
+    port: u16,
+    addresses: &[Vec<u8>],
+    config: &Config,
+) -> Result<Vec<TcpListener>, String> {
+    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
+    // `::` alone means both IP versions here; in `bind` it means only IPv6.
+    let both = [b"::".to_vec(), b"-0.0.0.0".to_vec()];
+    let addresses = if addresses == [b"::"] { &both } else { addresses };
+    let mut all = Vec::new();
+    for address in addresses.iter().filter(|_| port != 0) {
         let address = String::from_utf8_lossy(address).into_owned();
-        let refused = |why: io::Error| format!("{directive}: cannot listen on {address}:{port}: {why}");
-        TcpListener::bind((address.as_str(), port)).map_err(refused)
-    };
-    addresses.iter().filter(|_| port != 0).map(listener).collect()
+        let (listeners, warnings) = listen::tcp(std::slice::from_ref(&address), port, &options).map_err(|refused| {
+            refused.warnings.iter().for_each(log::warning);
+            format!("{directive}: cannot listen on {address}:{port}")
+        })?;
+        warnings.iter().for_each(log::warning);
+        all.extend(listeners.into_iter().filter_map(|listener| match listener {
+            Listener::Tcp(listener) => Some(TcpListener::from(listener)),
+            Listener::Unix(..) => None,
+        }));
+    }
+    if all.is_empty() && port != 0 && !addresses.is_empty() {
+        return Err(format!("{directive}: this host has none of the addresses to listen on"));
+    }
+    Ok(all)
 }
 
-fn page(server: &Server, request: &Request) -> Response {
-    if !matches!(request.method.as_str(), "GET" | "HEAD") {
-        return Response::new(405, TEXT, "only GET and HEAD\n");
-    }
-    match request.path.as_str() {
-        "/metrics" => {
-            let open = request.accepts("application/openmetrics-text");
-            Response::new(200, if open { OPENMETRICS } else { PROMETHEUS }, metrics::page(server, open))
+/// The response to requests from other hosts, while protected mode refuses them.
+pub fn protected_mode_refusal(server: &Server) -> Option<Response> {
+    let control = server.control.load();
+    let is_protected = control.config.network.protected_mode && control.users.default_user().nopass;
+    is_protected.then(|| Response::text(403, PROTECTED_MODE))
+}
+
+struct Monitoring(&'static Server);
+
+impl Service for Monitoring {
+    fn answer_now(&self, request: &Request) -> Option<Response> {
+        if !matches!(request.method.as_str(), "GET" | "HEAD") {
+            return Some(Response::method_not_allowed("GET, HEAD"));
         }
-        "/healthz" => Response::new(200, TEXT, "ok\n"),
-        "/readyz" => match unready(server) {
-            None => Response::new(200, TEXT, "ok\n"),
-            Some(why) => Response::new(503, TEXT, format!("{why}\n")),
-        },
-        _ => Response::new(404, TEXT, "there are /metrics, /healthz and /readyz\n"),
+        match request.path.as_str() {
+            "/metrics" if request.is_local() => None,
+            "/metrics" => protected_mode_refusal(self.0),
+            "/healthz" => Some(Response::text(200, "ok\n")),
+            "/readyz" => Some(match unready(self.0) {
+                None => Response::text(200, "ok\n"),
+                Some(why) => Response::text(503, format!("{why}\n")),
+            }),
+            _ => Some(Response::text(404, "there are /metrics, /healthz and /readyz\n")),
+        }
+    }
+
+    fn answer(&self, request: &Request) -> Response {
+        let open = request.accepts("application/openmetrics-text");
+        Response::new(200, if open { OPENMETRICS } else { PROMETHEUS }, metrics::page(self.0, open))
     }
 }
 

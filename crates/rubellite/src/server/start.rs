@@ -242,7 +242,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     }
     let _ = reported.set(server);
     if let Err(why) = page::begin(server, &config)
-        .and_then(|()| console::begin(&config))
+        .and_then(|()| console::begin(server, &config))
         .and_then(|()| traces::begin(server, &config))
         .and_then(|()| super::watchdog::begin(server, outside.watchdog.clone()))
     {

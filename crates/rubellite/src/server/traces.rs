@@ -4,12 +4,12 @@
 //!   slow log ──once a second, what is new──► spans ──POST /v1/traces──► collector
 //! ```
 //!
-//! What is slow is what the slow log notes, and that is where it is read: commands know nothing of this, and a collector that is gone or
-//! slow holds up a thread of its own. What it misses meanwhile is lost, but for what the slow log still has. A span names the command and
-//! who has sent it, never a key or a value.
+//! Spans come from the slow log and are sent by a separate thread, so an unreachable or slow collector delays no command. After a
+//! connection error or a retryable status (429, 502, 503, 504) the newest [`MOST`] spans are kept and sent again, with exponential
+//! backoff. A span names the command and its client, never a key or a value.
 
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::thread;
 use std::time::Duration;
 
@@ -21,6 +21,9 @@ use runtime::{entropy, log};
 
 /// How often is looked for new ones.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest pause between two attempts.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// How long a collector may take to take them.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -39,6 +42,8 @@ struct Collector {
 /// A slow command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Span {
+    /// Random hexadecimal digits for the trace and span ids. A retry repeats them, so that a collector can drop duplicates.
+    id: [u8; 40],
     command: String,
     peer: String,
     client: String,
@@ -52,14 +57,26 @@ pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
     let Some(text) = config.network.otlp_endpoint.as_deref().filter(|text| !text.is_empty()) else { return Ok(()) };
     let collector = Collector::parse(&String::from_utf8_lossy(text))?;
     let tell = move || {
-        let (mut next, mut is_heard) = (0, true);
+        let (mut next, mut is_heard, mut pause, mut spans) = (0, true, PAUSE, Vec::new());
         loop {
-            thread::sleep(PAUSE);
-            let spans = fresh(server, &mut next);
+            thread::sleep(pause);
+            spans.extend(fresh(server, &mut next));
+            spans.drain(..spans.len().saturating_sub(MOST));
             if spans.is_empty() {
                 continue;
             }
-            let told = collector.tell(&document(&server.life.run_id, &spans));
+            let response = collector.post(&document(&server.life.run_id, &spans));
+            if let Ok(Status { code: 429 | 502..=504, .. }) | Err(_) = response {
+                let retry_after = response.as_ref().map_or(Duration::ZERO, |status| status.retry_after);
+                pause = (if is_heard { PAUSE } else { pause * 2 }).max(retry_after).min(MAX_BACKOFF);
+            } else {
+                pause = PAUSE;
+                spans.clear();
+            }
+            let told = response.and_then(|status| match status.code {
+                200..300 => Ok(()),
+                code => Err(io::Error::other(format!("it answers {code}"))),
+            });
             match (&told, is_heard) {
                 (Err(why), true) => log::warning(format!("otlp-endpoint: {} takes no traces: {why}", collector.host)),
                 (Ok(()), false) => log::notice(format!("otlp-endpoint: {} takes traces again", collector.host)),
@@ -79,6 +96,7 @@ fn fresh(server: &Server, next: &mut u64) -> Vec<Span> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut spans: Vec<Span> = new
         .map(|entry| Span {
+            id: entropy::hex_id(),
             command: text(entry.args.first().map_or(b"", Vec::as_slice)).to_uppercase(),
             peer: entry.peer.clone(),
             client: text(&entry.name),
@@ -96,13 +114,14 @@ fn document(name: &str, spans: &[Span]) -> String {
     let text =
         |name: &str, value: &str| format!("{{\"key\":\"{name}\",\"value\":{{\"stringValue\":{}}}}}", quoted(value));
     let span = |span: &Span| {
-        let id = entropy::hex_id();
-        let id = String::from_utf8_lossy(&id);
-        let mut about = vec![
-            text("db.system.name", "redis"),
-            text("db.operation.name", &span.command),
-            text("network.peer.address", &span.peer),
-        ];
+        let id = String::from_utf8_lossy(&span.id);
+        let mut about = vec![text("db.system.name", "redis"), text("db.operation.name", &span.command)];
+        // The slow log has `ip:port`, `[ip6]:port`, or `path:0` for a Unix socket.
+        let (address, port) = span.peer.rsplit_once(':').unwrap_or((&span.peer, ""));
+        about.push(text("network.peer.address", address.trim_start_matches('[').trim_end_matches(']')));
+        if let Ok(port @ 1..) = port.parse::<u16>() {
+            about.push(format!("{{\"key\":\"network.peer.port\",\"value\":{{\"intValue\":\"{port}\"}}}}"));
+        }
         if !span.client.is_empty() {
             about.push(text("client.name", &span.client));
         }
@@ -141,9 +160,8 @@ impl Collector {
         Ok(Collector { host, path: format!("/{path}") })
     }
 
-    fn tell(&self, body: &str) -> io::Result<()> {
-        let address = self.host.to_socket_addrs()?.next().ok_or(io::ErrorKind::NotFound)?;
-        let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
+    fn post(&self, body: &str) -> io::Result<Status> {
+        let mut stream = connect(self.host.to_socket_addrs()?)?;
         stream.set_write_timeout(Some(PATIENCE))?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let (path, host, length) = (&self.path, &self.host, body.len());
@@ -153,10 +171,43 @@ impl Collector {
         );
         stream.write_all(head.as_bytes())?;
         stream.write_all(body.as_bytes())?;
-        let mut answer = [0; 12];
-        stream.read_exact(&mut answer)?;
-        let status = String::from_utf8_lossy(&answer[9..]).into_owned();
-        if status.starts_with('2') { Ok(()) } else { Err(io::Error::other(format!("it answers {status}"))) }
+        Status::read(stream)
+    }
+}
+
+/// Connects to the first address that accepts.
+fn connect(addresses: impl IntoIterator<Item = SocketAddr>) -> io::Result<TcpStream> {
+    let none = Err(io::ErrorKind::NotFound.into());
+    addresses
+        .into_iter()
+        .fold(none, |stream, address| stream.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE)))
+}
+
+/// What matters of a collector's response.
+#[derive(Debug, PartialEq, Eq)]
+struct Status {
+    code: u16,
+    retry_after: Duration,
+}
+
+impl Status {
+    fn read(mut stream: impl Read) -> io::Result<Status> {
+        let (mut bytes, mut len) = ([0; 16 * 1024], 0);
+        loop {
+            // A full buffer reads 0 bytes, too.
+            match stream.read(&mut bytes[len..])? {
+                0 => return Err(io::Error::other("its response is incomplete")),
+                count => len += count,
+            }
+            let mut headers = [httparse::EMPTY_HEADER; 64];
+            let mut head = httparse::Response::new(&mut headers);
+            if head.parse(&bytes[..len]).map_err(io::Error::other)?.is_complete() {
+                let header = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("retry-after"));
+                let seconds = header.and_then(|header| str::from_utf8(header.value).ok()?.parse().ok());
+                let retry_after = Duration::from_secs(seconds.unwrap_or(0));
+                return Ok(Status { code: head.code.unwrap_or(0), retry_after });
+            }
+        }
     }
 }
 
@@ -179,10 +230,27 @@ mod tests {
     }
 
     #[test]
+    fn every_address_of_a_collector_is_tried() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let open = listener.local_addr().unwrap();
+        // Nothing can listen on port 0.
+        let stream = connect([SocketAddr::new(open.ip(), 0), open]).unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), open);
+    }
+
+    #[test]
+    fn a_response_has_a_status_and_may_ask_for_a_pause() {
+        let response = b"HTTP/1.1 503 Busy\r\nRetry-".chain(&b"After: 7\r\n\r\n"[..]);
+        assert_eq!(Status::read(response).unwrap(), Status { code: 503, retry_after: Duration::from_secs(7) });
+        assert!(Status::read(&b"-ERR unknown\r\n"[..]).is_err() && Status::read(&b"HTTP/1.1 2"[..]).is_err());
+    }
+
+    #[test]
     fn a_span_tells_who_and_how_long() {
         let span = Span {
+            id: [b'0'; 40],
             command: "KEYS".to_owned(),
-            peer: "1.1.1.1:5".to_owned(),
+            peer: "[::1]:5".to_owned(),
             client: "a\"b".to_owned(),
             at: 2000,
             micros: 1500,
@@ -190,6 +258,8 @@ mod tests {
         let text = document("me:1", &[span]);
         for part in [
             r#""name":"KEYS","kind":2,"startTimeUnixNano":"1998500000","endTimeUnixNano":"2000000000""#,
+            r#"{"key":"network.peer.address","value":{"stringValue":"::1"}}"#,
+            r#"{"key":"network.peer.port","value":{"intValue":"5"}}"#,
             r#"{"key":"client.name","value":{"stringValue":"a\"b"}}"#,
             r#"{"key":"service.instance.id","value":{"stringValue":"me:1"}}"#,
         ] {

@@ -1,3 +1,4 @@
 //! The web console.
 
 mod peers;
+mod protected_mode;
