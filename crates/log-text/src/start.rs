@@ -62,6 +62,9 @@ pub fn no_such_group(name: &str) -> String {
 
 pub const NOWHERE: &str = "Configured to not listen anywhere, exiting.";
 
+/// Follows the line with the file and the reason.
+pub const TLS_FAILED: &str = "Failed to configure TLS. Check logs for more info.";
+
 pub const BY_SYSTEMD: &str = "Supervised by systemd. Please make sure you set appropriate values for TimeoutStartSec and \
                               TimeoutStopSec in your service unit.";
 pub const NO_SYSTEMD: &str = "systemd supervision error: NOTIFY_SOCKET not found!";

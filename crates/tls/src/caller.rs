@@ -55,17 +55,24 @@ impl Caller {
         let wishes =
             Wishes { protocols: None, ciphers: flags.ciphers.as_deref(), ciphersuites: flags.ciphersuites.as_deref() };
         let choice = choose(&wishes).map_err(|text| text.replace("tls-cipher", "--tls-cipher"))?;
-        let own = match (&flags.cert_file, &flags.key_file) {
-            (Some(certificate), Some(key)) => {
-                Some(identity::read(Place { certificate, key, phrase: None }, &choice.provider)?)
-            }
-            (None, None) => None,
-            _ => return Err("--cert and --key belong together: one of them is missing".to_owned()),
-        };
+        if flags.cert_file.is_some() != flags.key_file.is_some() {
+            return Err("--cert and --key belong together: one of them is missing".to_owned());
+        }
         let authorities = match (&flags.ca_file, &flags.ca_folder) {
             _ if flags.believes_all => None,
             (None, None) => Some(Authorities::of_system()?),
             (file, folder) => Some(Authorities::read(file.as_deref(), folder.as_deref())?),
+        };
+        // With `--insecure` the CA file still completes our own chain.
+        let unverified =
+            flags.believes_all.then(|| Authorities::read(flags.ca_file.as_deref(), flags.ca_folder.as_deref()));
+        let unverified = unverified.and_then(Result::ok);
+        let own = match (&flags.cert_file, &flags.key_file) {
+            (Some(certificate), Some(key)) => Some(identity::read(
+                Place { certificate, key, phrase: None },
+                authorities.as_ref().or(unverified.as_ref()),
+            )?),
+            _ => None,
         };
         let name =
             flags.name.clone().map(ServerName::try_from).transpose().map_err(|_| "--sni is no name of a host")?;

@@ -35,7 +35,7 @@ pub struct Choice {
 
 /// Understands the texts.
 pub fn choose(wishes: &Wishes<'_>) -> Result<Choice, String> {
-    let mut provider = provider();
+    let mut provider = crate::provider::provider();
     let mut warnings = Vec::new();
     let mut missing =
         |directive: &str, word: &str| warnings.push(format!("{directive}: {word} is not supported and skipped"));
@@ -55,14 +55,15 @@ pub fn choose(wishes: &Wishes<'_>) -> Result<Choice, String> {
     }
     let (of_13, of_12): (Vec<_>, Vec<_>) =
         provider.cipher_suites.iter().partition(|suite| matches!(suite, SupportedCipherSuite::Tls13(_)));
-    let of_12 = match wishes.ciphers {
+    // A list for a version that is turned off cannot keep the server from starting.
+    let of_12 = match wishes.ciphers.filter(|_| versions.contains(&&TLS12)) {
         None => of_12,
         Some(text) => {
             let chosen = ciphers(text, &of_12, |word| missing("tls-ciphers", word));
             some_of(chosen, "tls-ciphers", text)?
         }
     };
-    let of_13 = match wishes.ciphersuites {
+    let of_13 = match wishes.ciphersuites.filter(|_| versions.contains(&&TLS13)) {
         None => of_13,
         Some(text) => {
             let mut chosen = Vec::new();
@@ -77,13 +78,6 @@ pub fn choose(wishes: &Wishes<'_>) -> Result<Choice, String> {
     };
     provider.cipher_suites = of_13.into_iter().chain(of_12).collect();
     Ok(Choice { provider: Arc::new(provider), versions, warnings })
-}
-
-/// The library warns that `ring` has no key exchange that withstands quantum computers. What has takes a tool chain of its own
-/// and minutes to build.
-#[expect(deprecated)]
-fn provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 fn some_of(
@@ -102,9 +96,16 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 fn ciphers(text: &str, all: &[SupportedCipherSuite], mut missing: impl FnMut(&str)) -> Vec<SupportedCipherSuite> {
     let mut chosen: Vec<SupportedCipherSuite> = Vec::new();
     let mut never: Vec<SupportedCipherSuite> = Vec::new();
-    for word in words(text) {
-        // Security levels and orders: there is one of each.
-        if word.starts_with('@') {
+    // A command needs no separator before it: `DEFAULT@SECLEVEL=2`.
+    let text = text.replace('@', ":@");
+    for word in words(&text) {
+        if let Some(command) = word.strip_prefix('@') {
+            match command {
+                "STRENGTH" => chosen.sort_by_key(|suite| is_called(suite, "AES128")),
+                // All ciphers, keys and signatures here meet level 2.
+                "SECLEVEL=0" | "SECLEVEL=1" | "SECLEVEL=2" => {}
+                _ => missing(word),
+            }
             continue;
         }
         let (how, name) = match word.as_bytes()[0] {
@@ -140,13 +141,14 @@ fn ciphers(text: &str, all: &[SupportedCipherSuite], mut missing: impl FnMut(&st
 fn is_called(suite: &SupportedCipherSuite, word: &str) -> bool {
     let name = name(suite.suite());
     match word {
-        "ALL" | "DEFAULT" | "HIGH" | "ECDHE" | "EECDH" | "kECDHE" | "kEECDH" | "TLSv1.2" | "FIPS" => true,
+        "ALL" | "DEFAULT" | "HIGH" | "TLSv1.2" | "PROFILE=SYSTEM" => true,
+        "ECDH" | "ECDHE" | "EECDH" | "kECDHE" | "kEECDH" => true,
         "aRSA" => name.contains("-RSA-"),
         "aECDSA" | "ECDSA" => name.contains("-ECDSA-"),
-        "AES" | "AESGCM" => name.contains("AES"),
+        "AES" | "AESGCM" | "FIPS" => name.contains("AES"),
         "AES128" | "AES256" | "CHACHA20" => name.contains(word),
-        "SHA256" | "SHA384" => name.ends_with(word),
-        _ => name == word,
+        // `SHA256` and `SHA384` are classes of MACs, which AEAD ciphers do not have.
+        _ => name == word || format!("{:?}", suite.suite()) == word,
     }
 }
 
@@ -173,8 +175,19 @@ mod tests {
     fn lists_of_openssl_are_understood() {
         let all = "ECDHE-ECDSA-AES256-GCM-SHA384 ECDHE-ECDSA-AES128-GCM-SHA256 ECDHE-ECDSA-CHACHA20-POLY1305 \
                    ECDHE-RSA-AES256-GCM-SHA384 ECDHE-RSA-AES128-GCM-SHA256 ECDHE-RSA-CHACHA20-POLY1305";
-        assert_eq!(names("DEFAULT").0, all);
-        assert_eq!(names("DEFAULT:-AES128-SHA256:@SECLEVEL=1").0, all);
+        for text in [
+            "DEFAULT",
+            "DEFAULT:-AES128-SHA256:@SECLEVEL=1",
+            "DEFAULT@SECLEVEL=2",
+            "ECDH:!aNULL",
+            "HIGH:!SHA1:!SHA256:!SHA384:!RSA",
+        ] {
+            assert_eq!(names(text), (all.to_owned(), vec![]), "{text}");
+        }
+        assert_eq!(
+            names("aRSA@STRENGTH").0,
+            "ECDHE-RSA-AES256-GCM-SHA384 ECDHE-RSA-CHACHA20-POLY1305 ECDHE-RSA-AES128-GCM-SHA256"
+        );
         assert_eq!(
             names("aRSA+AESGCM:!AES128:ALL:-ECDSA").0,
             "ECDHE-RSA-AES256-GCM-SHA384 ECDHE-RSA-CHACHA20-POLY1305"

@@ -1,22 +1,17 @@
-//! Who one is in a handshake: a certificate with those that lead to its authority, and the private key.
+//! Our side of a handshake: a certificate, its chain and its private key.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::alg_id;
 use rustls::sign::CertifiedKey;
-use rustls::{Error, InconsistentKeys};
 
-use crate::files;
-use crate::unlock::{MOST_ROUNDS, unlock};
+use crate::certificate::{Certificate, PublicKey};
+use crate::trust::Authorities;
+use crate::unlock::{self, MOST_ROUNDS};
+use crate::{files, provider, signature};
 
-const LOCKED: &str = "ENCRYPTED PRIVATE KEY";
-/// How OpenSSL has locked keys before version 1.1.
-const LOCKED_OF_OLD: &[u8] = b"Proc-Type: 4,ENCRYPTED";
-
-/// Where certificate and key are, and the phrase that opens the key.
+/// The files of a certificate and its key, and the key's pass phrase.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
     pub certificate: &'a Path,
@@ -24,48 +19,33 @@ pub struct Place<'a> {
     pub phrase: Option<&'a [u8]>,
 }
 
-/// Reads a certificate and its key. The complaint is a line for the log.
-pub fn read(place: Place<'_>, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, String> {
+/// Reads a certificate and its key. If the file has no chain, the intermediates come from `authorities`, as with OpenSSL. The error
+/// is a line for the log.
+pub fn read(place: Place<'_>, authorities: Option<&Authorities>) -> Result<Arc<CertifiedKey>, String> {
     let of_certificate = |why: &str| format!("Failed to load certificate: {}: {why}", place.certificate.display());
     let of_key = |why: &str| format!("Failed to load private key: {}: {why}", place.key.display());
-    let chain =
-        files::read(place.certificate).and_then(|text| certificates(&text)).map_err(|why| of_certificate(&why))?;
+    let chain = files::read(place.certificate).and_then(|text| files::certificates(&text));
+    let mut chain = chain.map_err(|why| of_certificate(&why))?;
+    let leaf = Certificate::parse(&chain[0]).map_err(|why| of_certificate(&format!("it is damaged: {why}")))?;
     let text = files::read(place.key).map_err(|why| of_key(&why))?;
-    let key = key(&text, place.phrase, MOST_ROUNDS).map_err(|why| of_key(&why))?;
-    let key = provider.key_provider.load_private_key(key).map_err(|_| of_key("no key of a kind that can be used"))?;
-    let identity = CertifiedKey::new(chain, key);
-    match identity.keys_match() {
-        Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-            Err(of_key(&format!("it does not belong to the certificate {}", place.certificate.display())))
-        }
-        // Others may read a certificate that the library does not.
-        _ => Ok(Arc::new(identity)),
+    let key = unlock::key(&text, place.phrase, MOST_ROUNDS).map_err(of_key)?;
+    let key = provider::signing_key(&key).ok_or_else(|| of_key(&why_unusable(&leaf.key)))?;
+    if key.public_key().and_then(|der| PublicKey::parse(&der).ok()).as_ref() != Some(&leaf.key) {
+        return Err(of_key(&format!("it does not belong to the certificate {}", place.certificate.display())));
     }
+    if let Some(authorities) = authorities.filter(|_| chain.len() == 1) {
+        chain.extend(authorities.intermediates_of(&leaf).into_iter().map(|issuer| issuer.der.clone()));
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key)))
 }
 
-/// All certificates of a PEM text; there is at least one.
-pub fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
-    match all {
-        Ok(all) if all.is_empty() => Err("there is no certificate in it (PEM)".to_owned()),
-        Ok(all) => Ok(all),
-        Err(_) => Err("it is damaged".to_owned()),
-    }
-}
-
-/// The private key of a PEM text. One that is locked may ask for so many rounds of arithmetic.
-pub fn key(text: &[u8], phrase: Option<&[u8]>, most_rounds: u32) -> Result<PrivateKeyDer<'static>, String> {
-    if text.windows(LOCKED_OF_OLD.len()).any(|part| part == LOCKED_OF_OLD) {
-        return Err(
-            "it is locked in the old way of OpenSSL; `openssl pkcs8 -topk8` writes one that can be read".to_owned()
-        );
-    }
-    let shown = String::from_utf8_lossy(text);
-    if shown.contains(LOCKED) {
-        let phrase = phrase.ok_or("it is locked, and there is no pass phrase")?;
-        let locked = PrivatePkcs8KeyDer::from_pem_slice(shown.replace(LOCKED, "PRIVATE KEY").as_bytes());
-        let locked = locked.map_err(|_| "it is damaged")?;
-        return Ok(PrivatePkcs8KeyDer::from(unlock(locked.secret_pkcs8_der(), phrase, most_rounds)?).into());
-    }
-    PrivateKeyDer::from_pem_slice(text).map_err(|_| "there is no private key in it (PEM)".to_owned())
+/// Why the private key for this public key could not be loaded.
+fn why_unusable(key: &PublicKey) -> String {
+    let kind = match signature::rsa_bits(&key.bytes).filter(|_| *alg_id::RSA_ENCRYPTION == key.algorithm[..]) {
+        Some(2048 | 3072 | 4096) => "it is damaged, or its form is not supported".to_owned(),
+        Some(bits) => format!("RSA keys of {bits} bits are not supported"),
+        None if signature::is_supported(key) => "it is damaged, or its form is not supported".to_owned(),
+        None => format!("{} keys are not supported", key.describe()),
+    };
+    format!("{kind}; use RSA of 2048, 3072 or 4096 bits, ECDSA on P-256, P-384 or P-521, or Ed25519")
 }

@@ -5,8 +5,8 @@
 //!   flags of the tools ──► Caller ────┴─► Session (calls) ───┴──► runtime::Stream: the socket around it
 //! ```
 //!
-//! The cryptography is `rustls` over `ring`. Unlike OpenSSL it has no versions before TLS 1.2, no ciphers without forward
-//! secrecy, no finite-field Diffie-Hellman and no X.509 version 1 certificates.
+//! `rustls` speaks the protocol, over `ring` and RustCrypto. Certificates are verified by OpenSSL's rules (`chain.rs`). Not supported:
+//! versions before TLS 1.2, CBC ciphers, RSA and finite-field key exchange, and Ed448, RSA-PSS and DSA keys.
 //!
 //! Invariants
 //! 1. Credentials are immutable. A new set replaces the old one ([`Current`]) and sessions keep the set that they started
@@ -18,16 +18,22 @@
 mod accept;
 mod caller;
 mod certificate;
+mod chain;
 mod choice;
+mod constraints;
 mod current;
-mod der;
 mod files;
 pub mod hostile;
 mod identity;
+mod name;
+mod provider;
 mod reason;
 mod resumption;
+#[cfg(test)]
+mod samples;
 mod server;
 mod session;
+mod signature;
 #[cfg(test)]
 mod testing;
 mod trust;

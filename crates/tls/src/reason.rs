@@ -3,8 +3,9 @@
 //! Each side knows a part: who refuses says why, and the other is told by an alert. So both have a sentence.
 
 use std::fmt;
+use std::sync::Arc;
 
-use rustls::{AlertDescription, CertificateError, InvalidMessage, PeerIncompatible};
+use rustls::{AlertDescription, CertificateError, InvalidMessage, OtherError, PeerIncompatible, PeerMisbehaved};
 
 /// What has ended a session.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,9 +58,48 @@ impl fmt::Display for Error {
                 | PeerIncompatible::Tls12NotOfferedOrEnabled
                 | PeerIncompatible::Tls13RequiredForQuic,
             ) => "there is no version of TLS that both sides have",
+            E::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName) => {
+                "the client sent a server name (SNI) that is not a host name, for example one with a port"
+            }
             other => return write!(f, "{other}"),
         };
         f.write_str(text)
+    }
+}
+
+/// Reasons to refuse a certificate that `rustls` has no variant for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    IssuerExpired,
+    IssuerNotYetValid,
+    IssuerNotCa,
+    PathTooLong,
+    NameNotPermitted,
+    KeyUsage,
+    UnsupportedAlgorithm,
+    TooComplex,
+}
+
+impl fmt::Display for Defect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Defect::IssuerExpired => "a CA certificate in its chain has expired",
+            Defect::IssuerNotYetValid => "a CA certificate in its chain is not valid yet",
+            Defect::IssuerNotCa => "its issuer is not a CA (basic constraints, key usage)",
+            Defect::PathTooLong => "its chain is longer than a CA allows (path length)",
+            Defect::NameNotPermitted => "it has a name that a CA does not allow (name constraints)",
+            Defect::KeyUsage => "its key usage does not allow TLS",
+            Defect::UnsupportedAlgorithm => "its chain has an unsupported key type, key size or signature algorithm",
+            Defect::TooComplex => "it has too many possible chains",
+        })
+    }
+}
+
+impl std::error::Error for Defect {}
+
+impl From<Defect> for CertificateError {
+    fn from(defect: Defect) -> Self {
+        CertificateError::Other(OtherError(Arc::new(defect)))
     }
 }
 
@@ -75,6 +115,8 @@ fn certificate(why: &CertificateError, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         C::InvalidPurpose | C::InvalidPurposeContext { .. } => {
             "the certificate of the other side is not made for this use (extended key usage)"
         }
+        C::UnhandledCriticalExtension => "the certificate of the other side has an unknown critical extension",
+        C::Other(why) => return write!(f, "the certificate of the other side is not accepted: {why}"),
         other => return write!(f, "the certificate of the other side is not accepted: {other}"),
     })
 }

@@ -79,15 +79,15 @@ impl Credentials {
             ciphersuites: settings.ciphersuites.as_deref(),
         };
         let choice = choose(&wishes)?;
+        let authorities = Arc::new(Authorities::read(settings.ca_file.as_deref(), settings.ca_folder.as_deref())?);
         let read = |certificate: &Path, key: &Path, phrase: &Option<Vec<u8>>| {
-            identity::read(Place { certificate, key, phrase: phrase.as_deref() }, &choice.provider)
+            identity::read(Place { certificate, key, phrase: phrase.as_deref() }, Some(&authorities))
         };
         let own = read(cert_file, key_file, &settings.key_phrase)?;
         let calling = match (&settings.client_cert_file, &settings.client_key_file) {
             (Some(certificate), Some(key)) => Some(read(certificate, key, &settings.client_key_phrase)?),
             _ => None,
         };
-        let authorities = Arc::new(Authorities::read(settings.ca_file.as_deref(), settings.ca_folder.as_deref())?);
         let validity = Lifetimes {
             server: validity(&own),
             client: calling.as_ref().and_then(validity),
@@ -95,8 +95,9 @@ impl Credentials {
         };
         let clients = accepting(settings, &choice, &own, &authorities, proof)?;
         let servers = links.then(|| accepting(settings, &choice, &own, &authorities, Proof::Required)).transpose()?;
+        let warnings = [&choice.warnings[..], &authorities.warnings].concat();
         let calls = calling_config(&choice, Some(calling.unwrap_or(own)), Some(authorities))?;
-        Ok(Credentials { clients, servers, calls, validity, warnings: choice.warnings })
+        Ok(Credentials { clients, servers, calls, validity, warnings })
     }
 }
 
@@ -116,7 +117,7 @@ fn accepting(
         _ => None,
     };
     ServerConfig::new(&choice.provider, |provider| {
-        let check = client_check(authorities, proof, &provider)?;
+        let check = client_check(authorities, proof);
         let builder = rustls::ServerConfig::builder_with_provider(provider).with_protocol_versions(&choice.versions);
         let mut config = builder
             .map_err(|_| "the versions of tls-protocols and the ciphers do not fit each other".to_owned())?
@@ -140,7 +141,7 @@ pub(crate) fn calling_config(
     own: Option<Arc<CertifiedKey>>,
     authorities: Option<Arc<Authorities>>,
 ) -> Result<Arc<ClientConfig>, String> {
-    let check = ServerCheck { authorities, provider: choice.provider.clone() };
+    let check = ServerCheck { authorities };
     let builder = ClientConfig::builder_with_provider(choice.provider.clone()).with_protocol_versions(&choice.versions);
     let builder = builder
         .map_err(|_| "the versions of TLS and the ciphers do not fit each other".to_owned())?

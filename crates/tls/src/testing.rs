@@ -11,5 +11,5 @@ pub fn file(name: &str) -> PathBuf {
 }
 
 pub fn certificates(name: &str) -> Vec<CertificateDer<'static>> {
-    crate::identity::certificates(&std::fs::read(file(&format!("{name}.crt"))).unwrap()).unwrap()
+    crate::files::certificates(&std::fs::read(file(&format!("{name}.crt"))).unwrap()).unwrap()
 }

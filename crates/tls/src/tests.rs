@@ -4,6 +4,7 @@ use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::samples::{self, Sample};
 use crate::testing::file;
 use crate::{Caller, Credentials, Flags, Proof, Session, Settings};
 
@@ -111,6 +112,105 @@ fn each_side_says_what_is_wrong() {
     );
     let careless = Flags { believes_all: true, ..flags("client") };
     assert_eq!(both(&careless, &expired, Proof::None), [Ok(vec![]), Ok(vec![])]);
+}
+
+/// The settings of a sample's owner, who trusts the usual test CA.
+fn owner(sample: &Sample) -> Settings {
+    let (file, phrase) = (Some(sample.identity.clone()), Some(samples::PHRASE.into()));
+    Settings { cert_file: file.clone(), key_file: file, key_phrase: phrase, ..settings() }
+}
+
+/// What the client and the server make of a handshake in which each verifies the other.
+fn handshake(client: &Credentials, server: &Credentials) -> [Result<Vec<u8>, String>; 2] {
+    let mut ends = (Caller::from(client).session().unwrap(), Session::server(server.clients.clone()));
+    let results = talk(&mut ends.0, &mut ends.1);
+    assert!(results.iter().any(Result::is_err) || ends.0.is_open() && ends.1.is_open());
+    results
+}
+
+fn credentials(settings: &Settings) -> Credentials {
+    Credentials::read(settings, Proof::Required, false).unwrap()
+}
+
+#[test]
+fn every_sample_has_its_expected_result() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut wrong = Vec::new();
+    for sample in samples::unpack(directory.path()) {
+        let ca_file = Some(sample.ca_file.clone());
+        if let Some(expect) = sample.get("load") {
+            let error = Credentials::read(&Settings { ca_file, ..owner(&sample) }, Proof::Required, false).unwrap_err();
+            assert!(error.contains(expect) && error.contains(&sample.name), "{}: {error}", sample.name);
+            continue;
+        }
+        for version in ["TLSv1.2", "TLSv1.3"] {
+            let owner = credentials(&Settings { protocols: Some(version.to_owned()), ..owner(&sample) });
+            let verifier = credentials(&Settings { ca_file: ca_file.clone(), ..settings() });
+            let ([_, as_client], [as_server, _]) = (handshake(&owner, &verifier), handshake(&verifier, &owner));
+            for (side, result) in [("client", as_client), ("server", as_server)] {
+                let is_right = match sample.get(side).unwrap() {
+                    "accepted" => result.is_ok(),
+                    reason => result.as_ref().is_err_and(|error| error.contains(reason)),
+                };
+                wrong.extend((!is_right).then(|| format!("{} as {side}, {version}: {result:?}", sample.name)));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+fn sample(directory: &tempfile::TempDir, name: &str) -> Sample {
+    samples::unpack(directory.path()).into_iter().find(|sample| sample.name == name).unwrap()
+}
+
+#[test]
+fn a_chain_is_completed_from_the_ca_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let (listed, missing) = (sample(&directory, "intermediate-listed"), sample(&directory, "intermediate-missing"));
+    let both = directory.path().join("both");
+    let parts = [&listed.ca_file, &file("authority.crt")].map(|path| std::fs::read(path).unwrap());
+    std::fs::write(&both, parts.concat()).unwrap();
+    let owner = credentials(&Settings { ca_file: Some(both), ..owner(&listed) });
+    let trusts_root = credentials(&Settings { ca_file: Some(missing.ca_file), ..settings() });
+    assert_eq!(handshake(&owner, &trusts_root), [Ok(vec![]), Ok(vec![])]);
+    assert_eq!(handshake(&trusts_root, &owner), [Ok(vec![]), Ok(vec![])]);
+}
+
+#[test]
+fn a_valid_certificate_is_refused_without_its_private_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let p256_key = crate::unlock::key(&std::fs::read(file("client.key")).unwrap(), None, 1).unwrap();
+    for (name, other_key) in [("version-1-leaf", p256_key), ("p-521-sha512", p521_key())] {
+        let valid = sample(&directory, name);
+        let key = crate::provider::signing_key(&other_key);
+        let chain = crate::files::certificates(&std::fs::read(&valid.identity).unwrap()).unwrap();
+        let identity = Arc::new(rustls::sign::CertifiedKey::new(chain, key.unwrap()));
+        for version in ["TLSv1.2", "TLSv1.3"] {
+            let choice =
+                crate::choice::choose(&crate::choice::Wishes { protocols: Some(version), ..Default::default() });
+            let config = crate::server::calling_config(&choice.unwrap(), Some(identity.clone()), None).unwrap();
+            let mut server = server(&Settings { ca_file: Some(valid.ca_file.clone()), ..settings() }, Proof::Required);
+            let [_, result] = talk(&mut Session::client(config, None).unwrap(), &mut server);
+            assert!(result.unwrap_err().contains("wrong signature"), "{name}, {version}");
+        }
+    }
+}
+
+fn p521_key() -> rustls::pki_types::PrivateKeyDer<'static> {
+    let key = p521::SecretKey::from_slice(&[1; 66]).unwrap();
+    rustls::pki_types::PrivateKeyDer::Sec1(key.to_sec1_der().unwrap().to_vec().into())
+}
+
+#[test]
+fn a_peer_cannot_make_the_search_for_a_chain_long() {
+    let directory = tempfile::tempdir().unwrap();
+    let sample = sample(&directory, "unknown-root-sent");
+    let sent = crate::files::certificates(&std::fs::read(&sample.identity).unwrap()).unwrap();
+    let authorities = crate::trust::Authorities::read(Some(&sample.ca_file), None).unwrap();
+    // Each copy of the root names every other copy as its issuer.
+    let (copies, now) = (vec![sent[1].clone(); 100], rustls::pki_types::UnixTime::now());
+    let error = authorities.verify(&sent[0], &copies, crate::chain::Purpose::Client, now).unwrap_err();
+    assert!(crate::Error(error).to_string().contains("too many possible chains"));
 }
 
 #[test]

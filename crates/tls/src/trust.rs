@@ -1,25 +1,20 @@
-//! Whose certificates are believed.
+//! The certificates of the CA file and directory, and the verifiers that `rustls` asks about a peer. [`crate::chain`] has the rules.
 //!
-//! A certificate is good when it leads to an authority that is known, and its time has come and not gone. As with the peers
-//! and their tools, the name in it is not compared with the address that was called: the authority of an installation signs
-//! for its own servers only.
-//!
-//! A certificate that stands among the authorities itself is believed as well, as many installations have one certificate that
-//! has signed itself.
+//! As in Redis, Valkey and their tools, a server's certificate is not compared with the host name that was dialed.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use der::Encode;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::NoClientAuth;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::certificate::{self, Validity};
-use crate::{files, identity};
+use crate::certificate::{Certificate, Validity};
+use crate::chain::{self, MAX_DEPTH, Purpose};
+use crate::{files, signature};
 
 /// Where systems keep the authorities that they trust.
 const SYSTEM: [&str; 5] = [
@@ -30,38 +25,53 @@ const SYSTEM: [&str; 5] = [
     "/usr/local/etc/openssl/cert.pem",
 ];
 
-/// Certificates of authorities.
-#[derive(Debug)]
+/// The listed certificates.
+#[derive(Debug, Default)]
 pub struct Authorities {
-    certificates: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
+    certificates: Vec<Certificate>,
+    /// A line for the log about each certificate that was skipped.
+    pub warnings: Vec<String>,
 }
 
 impl Authorities {
-    /// Reads those in a file and in a folder; of neither, none.
-    pub fn read(file: Option<&Path>, folder: Option<&Path>) -> Result<Self, String> {
+    /// Reads a file and a directory. Certificates that cannot be used are skipped, since a system's bundle may have some; a file or
+    /// directory with no usable one is an error.
+    pub fn read(file: Option<&Path>, directory: Option<&Path>) -> Result<Self, String> {
         let failed = |path: &Path, why: &str| {
             format!("Failed to configure CA certificate(s) file/directory: {}: {why}", path.display())
         };
-        let mut certificates = Vec::new();
+        let mut authorities = Authorities::default();
         if let Some(path) = file {
-            let found = files::read(path).and_then(|text| identity::certificates(&text));
-            certificates.extend(found.map_err(|why| failed(path, &why))?);
+            let found = files::read(path).and_then(|text| files::certificates(&text));
+            found.and_then(|found| authorities.add(path, &found)).map_err(|why| failed(path, &why))?;
         }
-        if let Some(path) = folder {
+        if let Some(path) = directory {
             let entries = std::fs::read_dir(path).map_err(|_| failed(path, "it cannot be read"))?;
             let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(|p| p.is_file()).collect();
             paths.sort();
-            // Other files may lie there, too.
-            let found = paths.iter().filter_map(|path| identity::certificates(&files::read(path).ok()?).ok());
-            certificates.extend(found.flatten());
-            if certificates.is_empty() {
-                return Err(failed(path, "there is no certificate in it (PEM)"));
-            }
+            // The directory may have other files, too.
+            let found = paths.iter().filter_map(|path| files::certificates(&files::read(path).ok()?).ok());
+            authorities.add(path, &found.flatten().collect::<Vec<_>>()).map_err(|why| failed(path, &why))?;
         }
-        certificates.sort_by(|a, b| a.as_ref().cmp(b));
-        certificates.dedup();
-        Ok(Self::of(certificates))
+        authorities.certificates.sort_by(|a, b| a.der.as_ref().cmp(&b.der));
+        authorities.certificates.dedup_by(|a, b| a.der == b.der);
+        Ok(authorities)
+    }
+
+    /// Fails if none of the certificates can be used.
+    fn add(&mut self, path: &Path, found: &[CertificateDer<'_>]) -> Result<(), String> {
+        let mut result = Err("there is no certificate in it (PEM)".to_owned());
+        for der in found {
+            let parsed = Certificate::parse(der).map_err(|why| format!("a certificate is damaged: {why}"));
+            let verdict = parsed.as_ref().map_err(String::clone).and_then(check_usable);
+            if let Err(why) = &verdict {
+                self.warnings.push(format!("A CA certificate in {} cannot be used: {why}", path.display()));
+            }
+            // An unusable root stays listed, so that its intermediates do not become anchors in its place.
+            self.certificates.extend(parsed);
+            result = result.or(verdict);
+        }
+        result
     }
 
     /// Those that the system trusts.
@@ -74,35 +84,69 @@ impl Authorities {
         Self::read(Some(&path), None)
     }
 
-    fn of(certificates: Vec<CertificateDer<'static>>) -> Self {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().cloned());
-        Authorities { certificates, roots: Arc::new(roots) }
-    }
-
-    /// The one whose time ends first.
+    /// The certificate that expires first.
     pub fn first_to_end(&self) -> Option<Validity> {
-        self.certificates.iter().filter_map(|der| certificate::validity(der)).min_by_key(|validity| validity.until)
+        self.certificates.iter().min_by_key(|certificate| certificate.not_after).map(Certificate::validity)
     }
 
-    /// Whether this very certificate is one of them, and still valid.
-    fn have(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, Error> {
-        if !self.certificates.iter().any(|known| known == certificate) {
-            return Ok(false);
-        }
-        match certificate::validity(certificate) {
-            Some(validity) if validity.until >= now.as_secs() as i64 => Ok(true),
-            _ => Err(CertificateError::Expired.into()),
-        }
+    /// The listed issuers of a certificate, upwards, without the root. Of several versions of an issuer, a root or else the one that
+    /// expires last counts.
+    pub(crate) fn intermediates_of<'a>(&'a self, leaf: &'a Certificate) -> Vec<&'a Certificate> {
+        let issuer = |subject: &&'a Certificate| {
+            let issuers = self.certificates.iter().filter(|issuer| {
+                subject.names_as_issuer(issuer)
+                    && signature::verify_certificate(&subject.signature, &issuer.key).is_ok()
+            });
+            issuers.max_by_key(|issuer| (issuer.is_root(), issuer.not_after)).filter(|issuer| !issuer.is_root())
+        };
+        std::iter::successors(Some(leaf), issuer).take(MAX_DEPTH).skip(1).collect()
+    }
+
+    pub(crate) fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        sent: &[CertificateDer<'_>],
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let sent: Vec<Certificate> = sent.iter().filter_map(|der| parse(der).ok()).collect();
+        Ok(chain::verify(&parse(leaf)?, &sent, &self.certificates, purpose, now.as_secs())?)
     }
 }
 
-/// Looks at the certificate that a server shows.
+/// Fails if no chain with this certificate could ever be valid.
+fn check_usable(certificate: &Certificate) -> Result<(), String> {
+    let Certificate { subject, key, extensions, .. } = certificate;
+    if extensions.is_malformed || extensions.has_unknown_critical {
+        return Err(format!("'{subject}' has a damaged extension or an unknown critical one"));
+    }
+    if !signature::is_supported(key) {
+        let kind = key.describe();
+        let size = if kind == "RSA" { " (it needs 2048 to 8192 bits)" } else { "" };
+        return Err(format!("the {kind} key of '{subject}' is not supported{size}"));
+    }
+    Ok(())
+}
+
+fn parse(der: &CertificateDer<'_>) -> Result<Certificate, CertificateError> {
+    Certificate::parse(der).map_err(|_| CertificateError::BadEncoding)
+}
+
+fn verify_handshake(
+    message: &[u8],
+    leaf: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+    is_tls13: bool,
+) -> Result<HandshakeSignatureValid, Error> {
+    signature::verify_handshake(&parse(leaf)?.key, message, signed, is_tls13)?;
+    Ok(HandshakeSignatureValid::assertion())
+}
+
+/// Verifies the certificate of a server.
 #[derive(Debug)]
 pub struct ServerCheck {
-    /// `None` believes everybody.
+    /// `None` accepts every certificate.
     pub authorities: Option<Arc<Authorities>>,
-    pub provider: Arc<CryptoProvider>,
 }
 
 impl ServerCertVerifier for ServerCheck {
@@ -114,12 +158,8 @@ impl ServerCertVerifier for ServerCheck {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some(authorities) = &self.authorities
-            && !authorities.have(end_entity, now)?
-        {
-            let all = self.provider.signature_verification_algorithms.all;
-            let parsed = rustls::server::ParsedCertificate::try_from(end_entity)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &authorities.roots, intermediates, now, all)?;
+        if let Some(authorities) = &self.authorities {
+            authorities.verify(end_entity, intermediates, Purpose::Server, now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -130,7 +170,7 @@ impl ServerCertVerifier for ServerCheck {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, signed, &self.provider.signature_verification_algorithms)
+        verify_handshake(message, cert, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -139,11 +179,11 @@ impl ServerCertVerifier for ServerCheck {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, signed, &self.provider.signature_verification_algorithms)
+        verify_handshake(message, cert, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        signature::schemes()
     }
 }
 
@@ -158,35 +198,32 @@ pub enum Proof {
     Required,
 }
 
-/// Looks at the certificate that a client shows.
+/// Verifies the certificate of a client.
 #[derive(Debug)]
 struct ClientCheck {
     authorities: Arc<Authorities>,
-    inner: Arc<dyn ClientCertVerifier>,
+    is_required: bool,
+    /// Sent to clients, which choose their certificate by them.
+    subjects: Vec<DistinguishedName>,
 }
 
-/// What looks at clients.
-pub fn client_check(
-    authorities: &Arc<Authorities>,
-    proof: Proof,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, String> {
+/// The verifier for clients.
+pub fn client_check(authorities: &Arc<Authorities>, proof: Proof) -> Arc<dyn ClientCertVerifier> {
     if proof == Proof::None {
-        return Ok(WebPkiClientVerifier::no_client_auth());
+        return Arc::new(NoClientAuth);
     }
-    let builder = WebPkiClientVerifier::builder_with_provider(authorities.roots.clone(), provider.clone());
-    let builder = if proof == Proof::Optional { builder.allow_unauthenticated() } else { builder };
-    let inner = builder.build().map_err(|error| format!("Failed to configure CA certificate(s): {error}"))?;
-    Ok(Arc::new(ClientCheck { authorities: authorities.clone(), inner }))
+    let subjects = authorities.certificates.iter().filter_map(|listed| Some(listed.subject.to_der().ok()?.into()));
+    let is_required = proof == Proof::Required;
+    Arc::new(ClientCheck { authorities: authorities.clone(), is_required, subjects: subjects.collect() })
 }
 
 impl ClientCertVerifier for ClientCheck {
     fn client_auth_mandatory(&self) -> bool {
-        self.inner.client_auth_mandatory()
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.inner.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -195,10 +232,8 @@ impl ClientCertVerifier for ClientCheck {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.authorities.have(end_entity, now)? {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.inner.verify_client_cert(end_entity, intermediates, now)
+        self.authorities.verify(end_entity, intermediates, Purpose::Client, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -207,7 +242,7 @@ impl ClientCertVerifier for ClientCheck {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner.verify_tls12_signature(message, cert, signed)
+        verify_handshake(message, cert, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -216,10 +251,10 @@ impl ClientCertVerifier for ClientCheck {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner.verify_tls13_signature(message, cert, signed)
+        verify_handshake(message, cert, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
+        signature::schemes()
     }
 }

@@ -1,96 +1,100 @@
-//! Private keys that are locked with a pass phrase: PKCS #8, as `openssl` has written them since version 1.1.
+//! Private keys in PEM files, plain or encrypted with a pass phrase.
 //!
-//! ```text
-//!   pass phrase ─ PBKDF2 ─► key ─ AES in CBC mode ─► the private key ─ padding off ─► PKCS #8
-//! ```
+//! | header | written by | ciphers |
+//! |---|---|---|
+//! | `BEGIN ENCRYPTED PRIVATE KEY` | `openssl req`, `genpkey`, `pkcs8 -topk8` | PKCS #8 with PBES2: PBKDF2 or scrypt; AES or 3DES |
+//! | `Proc-Type: 4,ENCRYPTED` | `openssl ec`, `rsa -traditional`, `genrsa` before 3.0 | AES or 3DES in CBC mode, keyed by MD5 |
 
-use std::num::NonZeroU32;
+use aes::{Aes128, Aes192, Aes256};
+use cbc::cipher::block_padding::Pkcs7;
+use cbc::cipher::{BlockModeDecrypt, KeyIvInit};
+use der::Decode;
+use der::asn1::AnyRef;
+use des::TdesEde3;
+use md5::{Digest, Md5};
+use pkcs8::EncryptedPrivateKeyInfoRef;
+use pkcs8::pkcs5::pbes2::Kdf;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use aes::cipher::{BlockDecrypt, KeyInit};
-use ring::pbkdf2;
-
-use crate::der::{Der, INTEGER, OBJECT, OCTETS, SEQUENCE};
-
-const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
-const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
-/// The functions behind PBKDF2, by the last number of their names.
-const HMAC: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2];
-/// AES, by the last number of its modes.
-const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
-const BLOCK: usize = 16;
-/// More rounds would keep the server from starting for minutes.
+/// More iterations would delay the start for minutes.
 pub const MOST_ROUNDS: u32 = 100_000_000;
 
-const UNKNOWN: &str =
-    "it is locked in a way that is not supported; `openssl pkcs8 -topk8 -v2 aes-256-cbc` writes one that is";
-const WRONG: &str = "the pass phrase does not fit";
+const PKCS8_LABEL: &str = "ENCRYPTED PRIVATE KEY";
+const TRADITIONAL_HEADER: &str = "Proc-Type: 4,ENCRYPTED";
 
-/// Opens an `EncryptedPrivateKeyInfo` that asks for at most so many rounds; the answer is PKCS #8.
-pub fn unlock(locked: &[u8], phrase: &[u8], most_rounds: u32) -> Result<Vec<u8>, &'static str> {
-    let mut locked = Der(locked).sequence().ok_or(UNKNOWN)?;
-    let mut scheme = locked.sequence().ok_or(UNKNOWN)?;
-    let mut data = locked.expect(OCTETS).ok_or(UNKNOWN)?.to_vec();
-    let (key, iv) = key(&mut scheme, phrase, most_rounds).ok_or(UNKNOWN)?;
-    if data.is_empty() || !data.len().is_multiple_of(BLOCK) {
-        return Err(UNKNOWN);
+const DAMAGED: &str = "it is damaged";
+const NO_PHRASE: &str = "it is locked, and there is no pass phrase";
+const WRONG_PHRASE: &str = "the pass phrase does not fit";
+const UNSUPPORTED: &str = "its encryption is not supported; convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc`";
+
+/// The private key of a PEM text. Deriving the key of its cipher may take at most `most_rounds` iterations.
+pub fn key(text: &[u8], phrase: Option<&[u8]>, most_rounds: u32) -> Result<PrivateKeyDer<'static>, &'static str> {
+    let text = String::from_utf8_lossy(text);
+    let parse = |pem: &str| PrivateKeyDer::from_pem_slice(pem.as_bytes());
+    if let Some((before, rest)) = text.split_once(TRADITIONAL_HEADER) {
+        let (header, body) = rest.trim_start().split_once('\n').ok_or(DAMAGED)?;
+        // Without its two headers the section parses like a plain key of the same type.
+        let begin = &before[before.rfind("-----BEGIN").ok_or(DAMAGED)?..];
+        let encrypted = parse(&format!("{begin}{}", body.trim_start())).map_err(|_| DAMAGED)?;
+        let plain = decrypt_traditional(header.trim(), encrypted.secret_der(), phrase.ok_or(NO_PHRASE)?)?;
+        return match encrypted {
+            PrivateKeyDer::Pkcs1(_) => Ok(PrivateKeyDer::Pkcs1(plain.into())),
+            PrivateKeyDer::Sec1(_) => Ok(PrivateKeyDer::Sec1(plain.into())),
+            _ => Ok(PrivateKeyDer::Pkcs8(plain.into())),
+        };
     }
-    match key.len() {
-        16 => decrypt(&aes::Aes128::new_from_slice(&key).map_err(|_| UNKNOWN)?, iv, &mut data),
-        24 => decrypt(&aes::Aes192::new_from_slice(&key).map_err(|_| UNKNOWN)?, iv, &mut data),
-        _ => decrypt(&aes::Aes256::new_from_slice(&key).map_err(|_| UNKNOWN)?, iv, &mut data),
+    if text.contains(PKCS8_LABEL) {
+        let encrypted = PrivatePkcs8KeyDer::from_pem_slice(text.replace(PKCS8_LABEL, "PRIVATE KEY").as_bytes());
+        let encrypted = encrypted.map_err(|_| DAMAGED)?;
+        let plain = decrypt_pkcs8(encrypted.secret_pkcs8_der(), phrase.ok_or(NO_PHRASE)?, most_rounds)?;
+        return Ok(PrivateKeyDer::Pkcs8(plain.into()));
     }
-    let padding = usize::from(*data.last().unwrap_or(&0));
-    if !(1..=BLOCK).contains(&padding) || !data.ends_with(&vec![padding as u8; padding]) || data[0] != SEQUENCE {
-        return Err(WRONG);
-    }
-    data.truncate(data.len() - padding);
-    Ok(data)
+    parse(&text).map_err(|_| "there is no private key in it (PEM)")
 }
 
-/// The key that the phrase gives, and the first block to mix in.
-fn key(scheme: &mut Der<'_>, phrase: &[u8], most_rounds: u32) -> Option<(Vec<u8>, [u8; BLOCK])> {
-    (scheme.expect(OBJECT)? == PBES2).then_some(())?;
-    let mut parameters = scheme.sequence()?;
-    let mut derivation = parameters.sequence()?;
-    (derivation.expect(OBJECT)? == PBKDF2).then_some(())?;
-    let mut derivation = derivation.sequence()?;
-    let salt = derivation.expect(OCTETS)?;
-    let rounds = derivation.expect(INTEGER)?;
-    let rounds = rounds.iter().try_fold(0u32, |all, byte| all.checked_mul(256)?.checked_add(u32::from(*byte)))?;
-    // The length of the key, which the cipher tells as well.
-    derivation.optional(INTEGER);
-    let function = match derivation.sequence() {
-        None => pbkdf2::PBKDF2_HMAC_SHA1,
-        Some(mut named) => match named.expect(OBJECT)?.strip_prefix(HMAC)? {
-            [7] => pbkdf2::PBKDF2_HMAC_SHA1,
-            [9] => pbkdf2::PBKDF2_HMAC_SHA256,
-            [10] => pbkdf2::PBKDF2_HMAC_SHA384,
-            [11] => pbkdf2::PBKDF2_HMAC_SHA512,
-            _ => return None,
-        },
-    };
-    let mut cipher = parameters.sequence()?;
-    let len = match cipher.expect(OBJECT)?.strip_prefix(AES)? {
-        [2] => 16,
-        [22] => 24,
-        [42] => 32,
-        _ => return None,
-    };
-    let iv = cipher.expect(OCTETS)?.try_into().ok()?;
-    let mut key = vec![0; len];
-    pbkdf2::derive(function, NonZeroU32::new(rounds).filter(|r| r.get() <= most_rounds)?, salt, phrase, &mut key);
-    Some((key, iv))
-}
-
-fn decrypt<C: BlockDecrypt<BlockSize = aes::cipher::consts::U16>>(cipher: &C, iv: [u8; BLOCK], data: &mut [u8]) {
-    let mut mixed = iv;
-    for block in data.chunks_exact_mut(BLOCK) {
-        let mut plain = aes::cipher::Block::<C>::clone_from_slice(block);
-        cipher.decrypt_block(&mut plain);
-        for ((out, plain), mixed) in block.iter_mut().zip(plain).zip(&mut mixed) {
-            let crypted = *out;
-            *out = plain ^ *mixed;
-            *mixed = crypted;
+/// Decrypts an `EncryptedPrivateKeyInfo`.
+pub fn decrypt_pkcs8(der: &[u8], phrase: &[u8], most_rounds: u32) -> Result<Vec<u8>, &'static str> {
+    let info = EncryptedPrivateKeyInfoRef::from_der(der).map_err(|_| UNSUPPORTED)?;
+    let parameters = info.encryption_algorithm.pbes2().ok_or(UNSUPPORTED)?;
+    let rounds = match &parameters.kdf {
+        Kdf::Pbkdf2(kdf) => u64::from(kdf.iteration_count),
+        // Each unit of scrypt's cost also takes 128 bytes of memory.
+        Kdf::Scrypt(kdf) => {
+            kdf.cost_parameter.saturating_mul(64 * u64::from(kdf.block_size) * u64::from(kdf.parallelization))
         }
+        _ => return Err(UNSUPPORTED),
+    };
+    if !(1..=u64::from(most_rounds)).contains(&rounds) {
+        return Err(UNSUPPORTED);
     }
+    checked(parameters.decrypt(phrase, info.encrypted_data.as_bytes()).ok())
+}
+
+/// `header` is `DEK-Info: <cipher>,<IV in hexadecimal>`.
+fn decrypt_traditional(header: &str, data: &[u8], phrase: &[u8]) -> Result<Vec<u8>, &'static str> {
+    let (cipher, iv) = header.strip_prefix("DEK-Info:").and_then(|rest| rest.trim().split_once(',')).ok_or(DAMAGED)?;
+    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+    let iv: Vec<u8> = iv.as_bytes().chunks(2).map(byte).collect::<Option<_>>().ok_or(DAMAGED)?;
+    match cipher.to_ascii_uppercase().as_str() {
+        "AES-128-CBC" => decrypt::<cbc::Decryptor<Aes128>>(phrase, &iv, data),
+        "AES-192-CBC" => decrypt::<cbc::Decryptor<Aes192>>(phrase, &iv, data),
+        "AES-256-CBC" => decrypt::<cbc::Decryptor<Aes256>>(phrase, &iv, data),
+        "DES-EDE3-CBC" => decrypt::<cbc::Decryptor<TdesEde3>>(phrase, &iv, data),
+        _ => Err(UNSUPPORTED),
+    }
+}
+
+fn decrypt<C: KeyIvInit + BlockModeDecrypt>(phrase: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, &'static str> {
+    // OpenSSL's `EVP_BytesToKey` with one iteration.
+    let salt = iv.get(..8).ok_or(DAMAGED)?;
+    let first = Md5::digest([phrase, salt].concat());
+    let key = [first, Md5::digest([&first[..], phrase, salt].concat())].concat();
+    let cipher = C::new_from_slices(&key[..C::key_size()], iv).map_err(|_| DAMAGED)?;
+    checked(cipher.decrypt_padded_vec::<Pkcs7>(data).ok())
+}
+
+/// One wrong pass phrase in 256 yields valid padding, so the result must also be DER.
+fn checked(plain: Option<Vec<u8>>) -> Result<Vec<u8>, &'static str> {
+    plain.filter(|plain| Vec::<AnyRef<'_>>::from_der(plain).is_ok()).ok_or(WRONG_PHRASE)
 }

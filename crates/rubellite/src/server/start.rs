@@ -208,7 +208,13 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     )
     .map_err(during("cannot prepare for crash reports"))?;
     if let Err((directive, why)) = outside.begin(&mut config) {
-        log::warning(format!("{}: {why}", directive.name));
+        // All TLS directives take effect together, and the line before has named the one at fault.
+        let is_tls = directive.effect == config::Effect::Tls;
+        log::warning(if is_tls {
+            log_text::start::TLS_FAILED.to_owned()
+        } else {
+            format!("{}: {why}", directive.name)
+        });
         return Ok(1);
     }
     let own = PathBuf::from(OsStr::from_bytes(&config.aof.appenddirname));

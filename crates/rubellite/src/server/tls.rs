@@ -137,8 +137,9 @@ impl Keys {
         };
         let files = wanted.files();
         let credentials = wanted.read().map_err(|why| {
-            log::warning(why);
-            reason::CANNOT_SET_TLS
+            log::warning(&why);
+            // A reply is one line, whatever a path or a certificate's subject contains.
+            Reason::new(format!("{} {}", reason::CANNOT_SET_TLS, why.replace(char::is_control, " ")))
         })?;
         credentials.warnings.iter().for_each(log::warning);
         self.take(Some(&credentials), wanted.replication, wanted.cluster);

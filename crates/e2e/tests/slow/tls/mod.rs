@@ -1,3 +1,4 @@
 //! TLS with other implementations.
 
 mod peers;
+mod samples;
