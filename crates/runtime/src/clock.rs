@@ -2,10 +2,11 @@
 //!
 //! Two clocks for two uses. [`monotonic_ns`] measures durations and never steps. [`unix_us`] is the wall clock as it is; the
 //! engine makes of it a `now` that never goes back between units (`engine::Engine::now`).
+//!
+//! The CPU's time stamp counter is not read directly: some machines reset it on suspend, and a restored checkpoint meets another one.
 
-mod counter;
-
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::LazyLock;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// Microseconds since the Unix epoch.
 pub fn unix_us() -> i64 {
@@ -20,17 +21,13 @@ pub fn unix_ms() -> i64 {
 
 /// Nanoseconds since some moment at the start of the process; never steps. Every command is measured by it.
 pub fn monotonic_ns() -> u64 {
-    counter::nanos()
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed().as_nanos() as u64
 }
 
 /// The same in microseconds.
 pub fn monotonic_us() -> u64 {
     monotonic_ns() / 1000
-}
-
-/// To be called now and then: makes [`monotonic_ns`] cheaper when it has been called for a second.
-pub fn tune() {
-    counter::tune();
 }
 
 #[cfg(test)]

@@ -149,7 +149,6 @@ impl Handler for ControlThread<'_> {
     fn timeout(&mut self, _: i64, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
         if self.cron.is_due() {
-            clock::tune();
             self.cron.tick();
             self.feel_pulse(monotonic_ms());
         }
