@@ -20,6 +20,8 @@ pub enum Effect {
     Tls,
     /// When silent connections are probed.
     Keepalive,
+    /// Whether large values are sent without a copy.
+    ZeroCopy,
     /// How many files the process may open.
     Descriptors,
     /// The working directory.

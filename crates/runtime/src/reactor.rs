@@ -48,6 +48,7 @@ use mio::{Events, Interest, Poll, Token};
 use tls::Caller;
 
 pub use inbox::{ConnInfo, Inbox, Incoming};
+pub use loan::set_zero_copy;
 pub use waker::Waker;
 
 use self::crowd::Crowd;

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use crate::buffer::Buffer;
 
 /// The lengths that are sealed. Fewer bytes are copied as fast as they are lent; letting go of more would be a pause.
-pub const LENGTHS: RangeInclusive<usize> = 64 * 1024..=16 * 1024 * 1024;
+pub const LENGTHS: RangeInclusive<usize> = 256 * 1024..=16 * 1024 * 1024;
 /// How often a string is copied before it is lent.
 const WORTH: usize = 3;
 

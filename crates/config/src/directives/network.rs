@@ -26,6 +26,8 @@ section! {
     timeout: u32 = 0 => "timeout", int(0, INT_MAX);
     /// TCP keepalive interval in seconds; 0 disables it.
     tcp_keepalive: u32 = 300 => "tcp-keepalive", int(0, INT_MAX), takes Keepalive;
+    /// Send frequently read strings of 256 KB to 16 MB with `vmsplice` instead of copying them. Linux only; never with TLS.
+    zero_copy_replies: bool = true => "zero-copy-replies", YES_NO, takes ZeroCopy;
     /// Source address of outgoing connections to other servers.
     bind_source_addr: Option<Vec<u8>> = None => "bind-source-addr", optional_text(anything);
     /// Mark (`SO_MARK`) set on listening sockets, for routing rules.

@@ -20,7 +20,7 @@ fn expect(reply: &Reply, value: &[u8]) {
 
 #[test]
 fn a_reply_that_lies_in_a_socket_outlives_its_value() {
-    const LEN: usize = 70_000;
+    const LEN: usize = 300_000;
     let server = Server::start(&["--threads", "1"]);
     let (mut reader, mut writer) = (server.connect(), server.connect());
     let sent = || server.info("total_net_output_bytes").parse::<usize>().expect("a number");
@@ -43,7 +43,7 @@ fn a_reply_that_lies_in_a_socket_outlives_its_value() {
 fn everybody_gets_his_own_while_others_stall_and_go_away() {
     let server = Server::start(&["--threads", "1"]);
     let mut client = server.connect();
-    let lengths = [3, 20_000, 65_536, 65_537, 100_000, 131_072, 600_001, 3 << 20];
+    let lengths = [3, 20_000, 65_536, 262_143, 262_144, 262_145, 600_001, 3 << 20];
     let values: Vec<Vec<u8>> = lengths.into_iter().enumerate().map(|(seed, len)| value(seed, len)).collect();
     values.iter().enumerate().for_each(|(key, value)| set(&mut client, &key.to_string(), value));
     let keys = || (0..3 * values.len()).map(|turn| turn * 5 % values.len());

@@ -128,6 +128,7 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
         | Effect::Listeners
         | Effect::Tls
         | Effect::Keepalive
+        | Effect::ZeroCopy
         | Effect::Descriptors
         | Effect::Directory
         | Effect::Log

@@ -104,6 +104,10 @@ impl Outside {
                 self.watchdog.set(new.process.watchdog_period);
                 Ok(())
             }
+            Effect::ZeroCopy => {
+                runtime::reactor::set_zero_copy(new.network.zero_copy_replies);
+                Ok(())
+            }
             Effect::Descriptors => {
                 let wanted = u64::from(new.clients.maxclients);
                 let adjusted = rlimit::adjust(wanted);

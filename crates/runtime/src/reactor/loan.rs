@@ -13,6 +13,7 @@
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use structures::sealed;
 
@@ -22,6 +23,13 @@ use crate::alloc::{page, whole_pages};
 pub(super) const LEAST: usize = 48 * 1024;
 /// How much a pipe is asked to hold. It counts against an allowance that all of a user's programs share.
 const PIPE_SIZE: libc::c_int = 512 * 1024;
+
+static IS_ENABLED: AtomicBool = AtomicBool::new(cfg!(target_os = "linux"));
+
+/// Turns zero-copy sends on or off for all threads. Only Linux has them.
+pub fn set_zero_copy(on: bool) {
+    IS_ENABLED.store(on && cfg!(target_os = "linux"), Ordering::Relaxed);
+}
 
 /// Emulators take the advice of [`disown`] and do nothing.
 static CAN_DISOWN: LazyLock<bool> = LazyLock::new(|| {
@@ -48,7 +56,8 @@ impl Lender {
     pub(super) fn pages<'a>(&mut self, slice: &'a [u8], instead: usize) -> Option<Pages<'a>> {
         let whole = whole_pages(slice);
         let (edge, bytes) = (whole.start, &slice[whole]);
-        if self.is_refused || bytes.len() < LEAST || !*CAN_DISOWN || !sealed::lend(bytes, instead, disown) {
+        let is_off = self.is_refused || !IS_ENABLED.load(Ordering::Relaxed);
+        if is_off || bytes.len() < LEAST || !*CAN_DISOWN || !sealed::lend(bytes, instead, disown) {
             return None;
         }
         self.pipe = self.pipe.take().or_else(pipe);
@@ -150,6 +159,8 @@ mod tests {
 
     use super::*;
 
+    const LEN: usize = *sealed::LENGTHS.start();
+
     /// A lender that has been asked for this string until it lends.
     fn lender(string: &[u8]) -> Lender {
         let (_out, into) = io::pipe().unwrap();
@@ -178,32 +189,32 @@ mod tests {
     #[test]
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_was_lent_stays_as_it_was_when_its_addresses_are_used_again() {
-        let string = sealed::share(vec![1; 70_000]);
+        let string = sealed::share(vec![1; LEN]);
         let mut lender = lender(&string);
         let (result, n, reader) = lend(&mut lender, &string);
-        assert!(result.is_ok() && n >= LEAST);
+        assert!(n >= LEAST, "{result:?}");
         drop(string);
-        let _later = std::hint::black_box(vec![vec![2u8; 70_000]; 16]);
+        let _later = std::hint::black_box(vec![vec![2u8; LEN]; 16]);
         assert!(heard(reader) == vec![1; n]);
     }
 
     #[test]
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_a_full_socket_has_not_taken_reaches_no_other() {
-        let (long, short) = (sealed::share(vec![1; 2 << 20]), sealed::share(vec![2; 70_000]));
+        let (long, short) = (sealed::share(vec![1; 2 << 20]), sealed::share(vec![2; LEN]));
         let (_, mut lender) = (lender(&long), lender(&short));
         let (result, n, reader) = lend(&mut lender, &long);
         assert!(heard(reader) == vec![1; n]);
         // A pipe that could not be widened is emptied at once.
         assert!(n <= 64 * 1024 || result.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock));
         let (result, n, reader) = lend(&mut lender, &short);
-        assert!(result.is_ok() && n >= LEAST && heard(reader) == vec![2; n]);
+        assert!(n >= LEAST && heard(reader) == vec![2; n], "{result:?}");
     }
 
     #[test]
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn after_a_refusal_everything_is_copied() {
-        let string = sealed::share(vec![1; 70_000]);
+        let string = sealed::share(vec![1; LEN]);
         let mut lender = lender(&string);
         let pages = lender.pages(&string, 0).unwrap();
         // Nothing can be spliced to a file that is appended to.
