@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use client::{Address, Caller, Client, Stream, Value};
 use mio::net::{TcpStream, UnixStream};
+#[cfg(target_os = "linux")]
 use socket2::{Domain, Protocol, Socket as RawSocket, Type};
 
 use crate::Failure;

@@ -41,8 +41,12 @@ use tikv_jemalloc_sys as je;
 // SAFETY: jemalloc looks for an option string under this name, with this type.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static OPTIONS: Option<&'static c_char> = Some({
-    const TEXT: &CStr =
-        c"background_thread:true,max_background_threads:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0";
+    // On macOS jemalloc has no background thread, and asking for one aborts its initialization.
+    const TEXT: &CStr = if cfg!(target_os = "linux") {
+        c"background_thread:true,max_background_threads:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+    } else {
+        c"dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+    };
     // SAFETY: a C string has at least its zero byte.
     unsafe { &*TEXT.as_ptr() }
 });
@@ -63,7 +67,7 @@ pub struct Allocator;
 
 /// Alignment that every block has.
 const QUANTUM: usize = 8;
-/// Below this, aligned blocks come from a small class of a rounded size.
+/// Below this, aligned blocks come from a small class of a rounded size, whatever the page size.
 const LARGE: usize = 16 * 1024;
 
 #[repr(align(128))]
@@ -295,21 +299,30 @@ pub(crate) fn page() -> usize {
     *PAGE
 }
 
-/// Has the pages of memory that is about to be filled brought in at once, which costs less than a fault for each.
+/// Faults in the pages of memory that is about to be filled with one call, which costs less than a fault for each.
+#[cfg(target_os = "linux")]
 pub fn populate(room: &mut [std::mem::MaybeUninit<u8>]) {
     let whole = whole_pages(room);
     let pages = &mut room[whole];
-    #[cfg(target_os = "linux")]
-    if pages.len() >= 128 * 1024 {
-        // Memory that was in use a moment ago has its pages, and going through them would cost a tenth of filling them.
-        let (last, mut state) = (pages.len() - page(), 0);
-        // SAFETY: one byte is written for one page.
-        unsafe { libc::mincore(pages[last..].as_mut_ptr().cast(), page(), &raw mut state) };
-        if state & 1 == 0 {
-            // SAFETY: the advice changes no byte. A system that does not know it has its faults as usual.
-            unsafe { libc::madvise(pages.as_mut_ptr().cast(), pages.len(), libc::MADV_POPULATE_WRITE) };
-        }
+    if pages.len() >= 128 * 1024 && !is_resident(&pages[pages.len() - page()..]) {
+        // SAFETY: the advice changes no byte. A system that does not know it has its faults as usual.
+        unsafe { libc::madvise(pages.as_mut_ptr().cast(), pages.len(), libc::MADV_POPULATE_WRITE) };
     }
+}
+
+/// Other systems have no such call.
+#[cfg(not(target_os = "linux"))]
+pub fn populate(_: &mut [std::mem::MaybeUninit<u8>]) {}
+
+/// Whether a page is known to be in memory. Populating pages that are would cost a tenth of filling them.
+#[cfg(target_os = "linux")]
+fn is_resident(one_page: &[std::mem::MaybeUninit<u8>]) -> bool {
+    let mut state = 0;
+    if !crate::seccomp::is_filtered() {
+        // SAFETY: the memory is not accessed, and one byte is written for one page.
+        unsafe { libc::mincore(one_page.as_ptr().cast_mut().cast(), page(), &raw mut state) };
+    }
+    state & 1 == 1
 }
 
 /// Returns all free pages to the system now (MEMORY PURGE, the end of FLUSHALL).
@@ -364,11 +377,23 @@ pub fn report() -> Vec<u8> {
 }
 
 /// Resident memory of the process, in bytes, as the system sees it.
+#[cfg(not(target_os = "macos"))]
 pub fn resident_of_process() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm")
         .ok()
         .and_then(|text| text.split_ascii_whitespace().nth(1)?.parse::<u64>().ok());
     pages.unwrap_or(0) * page() as u64
+}
+
+/// Resident memory of the process, in bytes, as the system sees it.
+#[cfg(target_os = "macos")]
+pub fn resident_of_process() -> u64 {
+    // SAFETY: all bytes zero is a valid value of this plain structure.
+    let mut info: libc::proc_taskinfo = unsafe { std::mem::zeroed() };
+    let (process, len) = (std::process::id() as c_int, size_of::<libc::proc_taskinfo>() as c_int);
+    // SAFETY: the structure is writable for the length given. After a failure it is still zero.
+    unsafe { libc::proc_pidinfo(process, libc::PROC_PIDTASKINFO, 0, (&raw mut info).cast(), len) };
+    info.pti_resident_size
 }
 
 fn read<T: Default>(name: &CStr) -> T {

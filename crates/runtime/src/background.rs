@@ -104,7 +104,6 @@ impl Shared {
     fn work_off(&self) {
         // Without a second stack a crash here is told in fewer words.
         let _ = crash::arm_thread();
-        give_way();
         let mut queue = self.queue.lock();
         loop {
             let Some(job) = queue.jobs.pop_front() else {
@@ -121,18 +120,6 @@ impl Shared {
             queue.running = false;
             self.done.notify_all();
         }
-    }
-}
-
-/// The calling thread gets its share of the processor as before, but does not take it from another when it is woken: who has
-/// just given it work has a reply to send first.
-fn give_way() {
-    #[cfg(target_os = "linux")]
-    // SAFETY: zeroes are valid parameters, and the call changes nothing but the calling thread. Where it is refused the thread
-    // goes on as it was.
-    unsafe {
-        let parameters: libc::sched_param = std::mem::zeroed();
-        libc::sched_setscheduler(0, libc::SCHED_BATCH, &raw const parameters);
     }
 }
 

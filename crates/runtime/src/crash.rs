@@ -266,8 +266,13 @@ extern "C" fn on_alarm(_signal: libc::c_int, info: *mut libc::siginfo_t, _contex
         raw("\nThe report takes too long and ends here.\n");
         finish(crash);
     }
+    #[cfg(not(target_os = "macos"))]
+    const SI_USER: libc::c_int = libc::SI_USER;
+    // From <sys/signal.h>; `libc` does not declare it.
+    #[cfg(target_os = "macos")]
+    const SI_USER: libc::c_int = 0x10001;
     // SAFETY: the system gives a valid description of the signal; a timer's has no sender, which reads as 0.
-    let by_timer = unsafe { (*info).si_code != libc::SI_USER && (*info).si_pid() == 0 };
+    let by_timer = unsafe { (*info).si_code != SI_USER && (*info).si_pid() == 0 };
     raw(if by_timer { process::WATCHDOG_EXPIRED } else { process::SIGALRM });
     raw(process::STACK_TRACE);
     log::with_handler_file(trace_addresses);

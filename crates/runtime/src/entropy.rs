@@ -2,16 +2,8 @@
 
 /// Fills a buffer with random bytes.
 pub fn fill(buf: &mut [u8]) {
-    let mut rest = buf;
-    while !rest.is_empty() {
-        // At most 256 bytes at a time are never cut short by a signal.
-        let n = rest.len().min(256);
-        // SAFETY: the buffer is writable for the length given.
-        let done = unsafe { libc::getentropy(rest.as_mut_ptr().cast(), n) } == 0;
-        // Only a kernel without the call fails here, and without randomness no server is safe to run.
-        assert!(done, "the system gives no random bytes: {}", std::io::Error::last_os_error());
-        rest = &mut rest[n..];
-    }
+    // No server is safe to run without randomness.
+    getrandom::fill(buf).expect("the system gives no random bytes");
 }
 
 /// A random number.

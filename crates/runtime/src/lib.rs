@@ -37,6 +37,7 @@ pub mod reactor;
 pub mod resolve;
 pub mod rlimit;
 pub mod script;
+mod seccomp;
 pub mod signals;
 pub mod source;
 pub mod stand_in;

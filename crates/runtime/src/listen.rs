@@ -122,7 +122,8 @@ pub fn unix(path: &Path, permissions: Option<u32>, group: Option<u32>, backlog: 
     if let Some(mode) = permissions {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).map_err(failed("chmod"))?;
     }
-    if let Some(group) = group {
+    if let Some(group) = group.filter(|group| !std::fs::metadata(path).is_ok_and(|file| file.gid() == *group)) {
+        crate::seccomp::check_chown().map_err(failed("chown"))?;
         std::os::unix::fs::chown(path, None, Some(group)).map_err(failed("chown"))?;
     }
     let place = std::path::absolute(path).map_err(failed("bind"))?;

@@ -4,6 +4,7 @@
 //! first command of each kind would wait for that, and longest where the machine is short of memory. A server maps all of
 //! itself at its start. The pages are the file's, shared by all processes that run it, and the kernel may take them back.
 
+#[cfg(target_os = "linux")]
 use std::fs;
 
 /// Has the kernel map the running program's code. What cannot be done is left: it is a matter of time only.

@@ -12,7 +12,7 @@ const OTHERS: u32 = 0o007;
 pub(super) fn share_like(file: &File, model: &Metadata) {
     let Ok(own) = file.metadata() else { return };
     let mut same_group = own.gid() == model.gid();
-    if !same_group || own.uid() != model.uid() {
+    if (!same_group || own.uid() != model.uid()) && crate::seccomp::check_chown().is_ok() {
         // Only the superuser gives files away; but a group that we belong to can stay.
         let whole = fchown(file, Some(model.uid()), Some(model.gid()));
         same_group |= whole.or_else(|_| fchown(file, None, Some(model.gid()))).is_ok();

@@ -4,3 +4,5 @@ mod commands;
 mod migrate;
 mod rewritten_config;
 mod root;
+mod stalled_readers;
+mod syscall_filter;
