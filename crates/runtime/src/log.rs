@@ -292,7 +292,7 @@ fn local_time(unix_s: i64) -> libc::tm {
     {
         return tm;
     }
-    let time = unix_s as libc::time_t;
+    let time = unix_s as _;
     // SAFETY: a broken-down time of zeroes is a valid value of the type, which is plain data.
     let mut tm: libc::tm = unsafe { std::mem::zeroed() };
     // SAFETY: both pointers are valid for the call; on failure the zeroes stay.
