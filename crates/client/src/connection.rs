@@ -59,7 +59,12 @@ pub struct Client {
 impl Client {
     pub fn connect(address: &Address, options: &Options) -> Result<Client, Error> {
         let stream = stream::connect(address, options).map_err(Error::Connect)?;
-        Ok(Client {
+        Ok(Client::over(stream, options))
+    }
+
+    /// A client on a blocking connection that the caller has made.
+    pub fn over(stream: Stream, options: &Options) -> Client {
+        Client {
             stream,
             decoder: Decoder::new(options.limits),
             input: Vec::new(),
@@ -67,7 +72,7 @@ impl Client {
             output: Vec::new(),
             sent: 0,
             pushes: VecDeque::new(),
-        })
+        }
     }
 
     /// Sends one command and returns its reply; an error reply is a value as well.

@@ -156,7 +156,7 @@ impl Trial {
                 }
                 server => Some(Event::Reply { conn, value: server.answer(&args) }),
             },
-            Action::Resolve { name } => Some(Event::Resolved { name, ip: Some(HERE) }),
+            Action::Resolve { name, .. } => Some(Event::Resolved { name, ip: Some(HERE) }),
             Action::RunScript { id, .. } => Some(Event::ScriptStarted { id, pid: None }),
             Action::Save { generation, lines } => {
                 self.saved = lines;

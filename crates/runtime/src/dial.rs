@@ -1,28 +1,83 @@
-//! Calling a server from a thread that has only this connection.
+//! Outgoing connections: the source address, every address of a name, TLS.
 //!
 //! ```text
-//!   name ─► address ─► connection ─► handshake of TLS ─► a socket that blocks
+//!   name ─► addresses ─► connection, TLS handshake ─► a blocking socket
+//!                    └─► the next address, when one has failed or is slow; the first that succeeds is used
 //! ```
 //!
-//! Each step may hang: a name server is gone, a machine has died, a process stands still. That is just when the caller is told to
-//! call somebody else, so no step is waited for without asking whether it is still wanted.
+//! Each step may hang: a name server is gone, a host has died, a process is stopped. That is just when the caller is pointed at
+//! another server, so every wait asks whether the connection is still wanted.
 
+use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use mio::{Events, Interest, Poll, Token};
+use parking_lot::Mutex;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tls::Caller;
 
 use crate::resolve;
 use crate::stream::Stream;
 
+/// How long one address is tried alone before the next is tried as well (RFC 8305).
+const HEAD_START: Duration = Duration::from_millis(250);
+
+/// How long [`Names`] looks for an address that accepts connections.
+const PROBE: Duration = Duration::from_secs(1);
+
+/// The addresses of `bind-source-addr`.
+#[derive(Clone, Debug, Default)]
+pub struct Source(Vec<SocketAddr>);
+
+impl Source {
+    /// Resolves the value of the directive.
+    pub fn new(name: Option<&[u8]>) -> Self {
+        Source(name.map(resolve::all).unwrap_or_default())
+    }
+
+    /// The address to connect from; `None` if there is none of the target's family.
+    pub fn for_target(&self, target: IpAddr) -> Option<IpAddr> {
+        self.0.iter().map(SocketAddr::ip).find(|source| source.is_ipv4() == target.is_ipv4())
+    }
+}
+
+/// Chooses among the addresses of a name, for callers that know a server by one IP address.
+pub struct Names {
+    source: Option<Vec<u8>>,
+    /// The address of each name that last accepted a connection.
+    working: Mutex<HashMap<Vec<u8>, IpAddr>>,
+}
+
+impl Names {
+    /// `source` is the value of `bind-source-addr`.
+    pub fn new(source: Option<&[u8]>) -> Self {
+        Names { source: source.map(<[u8]>::to_vec), working: Mutex::default() }
+    }
+
+    /// The address at which `port` accepts connections. While none does, the choice stays what it was. May take a second.
+    pub fn choose(&self, name: &[u8], mut addresses: Vec<SocketAddr>, port: u16) -> Option<IpAddr> {
+        let known = self.working.lock().get(name).copied();
+        addresses.sort_by_key(|address| Some(address.ip()) != known);
+        let first = addresses.first()?.ip();
+        if addresses.len() == 1 {
+            return Some(first);
+        }
+        let probed = Dial::new(self.source.as_deref(), PROBE).race(addresses, port, Instant::now() + PROBE);
+        let Some(reached) = probed.ok().flatten().and_then(|stream| stream.peer_addr().ok()?) else {
+            return Some(first);
+        };
+        self.working.lock().insert(name.to_vec(), reached.ip());
+        Some(reached.ip())
+    }
+}
+
 /// How a server is called.
 pub struct Dial<'d> {
-    /// The address of this host to call from. One of the other family is left out.
-    pub source: Option<IpAddr>,
+    /// The value of `bind-source-addr`.
+    pub source: Option<&'d [u8]>,
     /// With TLS.
     pub secure: Option<&'d Caller>,
     /// How long all steps may take together.
@@ -33,45 +88,89 @@ pub struct Dial<'d> {
     pub is_wanted: &'d dyn Fn() -> bool,
 }
 
-impl Dial<'_> {
+impl<'d> Dial<'d> {
+    /// Without TLS, and wanted until `limit` is over.
+    pub fn new(source: Option<&'d [u8]>, limit: Duration) -> Self {
+        Dial { source, secure: None, limit, every: limit.min(HEAD_START), is_wanted: &|| true }
+    }
+
+    /// The connection, on which each read and write may take `limit` as well.
+    pub fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
+        let stream = self.call(host, port)?.ok_or(ErrorKind::Interrupted)?;
+        stream.set_timeouts(Some(self.limit), Some(self.limit))?;
+        Ok(stream)
+    }
+
     /// The connection; `None` when it is not wanted any more.
     pub fn call(&self, host: &str, port: u16) -> io::Result<Option<Stream>> {
-        let until = Instant::now() + self.limit;
-        let Some(mut address) = self.address(host, until)? else { return Ok(None) };
-        address.set_port(port);
-        let source = self.source.filter(|source| source.is_ipv4() == address.is_ipv4());
-        let mut stream = begin(address, source, self.secure)?;
+        // MIGRATE takes any timeout.
+        let until = Instant::now() + self.limit.min(Duration::from_secs(u32::MAX.into()));
+        let Some(addresses) = self.addresses(host, until)? else { return Ok(None) };
+        self.race(addresses, port, until)
+    }
+
+    /// Connects to the first of these addresses that accepts. The error is that of the last one to fail.
+    fn race(&self, mut addresses: Vec<SocketAddr>, port: u16, until: Instant) -> io::Result<Option<Stream>> {
+        let source = Source::new(self.source);
+        // An address of the other family could only be called from another source than the configured one.
+        if addresses.iter().any(|address| source.for_target(address.ip()).is_some()) {
+            addresses.retain(|address| source.for_target(address.ip()).is_some());
+        }
         let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
-        poll.registry().register(&mut stream, Token(0), Interest::READABLE | Interest::WRITABLE)?;
-        while !stream.is_connected()? {
-            let late = match stream.peer_addr() {
-                Ok(_) => "the handshake of TLS has taken too long",
-                Err(_) => "connection timed out",
+        let (mut untried, mut attempts) = (addresses.into_iter(), Vec::<Stream>::new());
+        let (mut next_at, mut failure) = (Instant::now(), io::Error::new(ErrorKind::NotFound, "no such host"));
+        loop {
+            if Instant::now() >= next_at
+                && let Some(mut address) = untried.next()
+            {
+                address.set_port(port);
+                match begin(address, source.for_target(address.ip()), self.secure) {
+                    Ok(mut stream) => {
+                        poll.registry().register(&mut stream, Token(0), Interest::READABLE | Interest::WRITABLE)?;
+                        attempts.push(stream);
+                        next_at = Instant::now() + HEAD_START;
+                    }
+                    Err(error) => failure = error,
+                }
+            }
+            for mut stream in std::mem::take(&mut attempts) {
+                match stream.is_connected() {
+                    Ok(true) => return SockRef::from(&stream).set_nonblocking(false).map(|()| Some(stream)),
+                    Ok(false) => attempts.push(stream),
+                    Err(error) => (failure, next_at) = (error, Instant::now()),
+                }
+            }
+            let wait = match untried.len() {
+                0 if attempts.is_empty() => return Err(failure),
+                0 => self.every,
+                _ => self.every.min(next_at.saturating_duration_since(Instant::now())),
+            };
+            let late = match attempts.iter().any(|stream| stream.peer_addr().is_ok()) {
+                true => "the handshake of TLS has taken too long",
+                false => "connection timed out",
             };
             if !self.goes_on(until, late)? {
                 return Ok(None);
             }
-            match poll.poll(&mut events, Some(self.every)) {
+            match poll.poll(&mut events, Some(wait)) {
                 Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
                 _ => {}
             }
         }
-        SockRef::from(&stream).set_nonblocking(false)?;
-        Ok(Some(stream))
     }
 
-    fn address(&self, host: &str, until: Instant) -> io::Result<Option<SocketAddr>> {
+    fn addresses(&self, host: &str, until: Instant) -> io::Result<Option<Vec<SocketAddr>>> {
         if let Ok(ip) = host.parse() {
-            return Ok(Some(SocketAddr::new(ip, 0)));
+            return Ok(Some(vec![SocketAddr::new(ip, 0)]));
         }
         let (answer, answered) = mpsc::channel();
-        resolve::later(host.into(), move |_, address| {
-            // Nobody may be listening any more.
-            let _ = answer.send(address);
+        resolve::later(host.into(), move |_, addresses| {
+            // The caller may have given up.
+            let _ = answer.send(addresses);
         });
         while self.goes_on(until, "the name server does not answer")? {
-            if let Ok(address) = answered.recv_timeout(self.every) {
-                return address.map(Some).ok_or_else(|| io::Error::new(ErrorKind::NotFound, "no such host"));
+            if let Ok(addresses) = answered.recv_timeout(self.every) {
+                return Ok(Some(addresses));
             }
         }
         Ok(None)
@@ -130,6 +229,35 @@ mod tests {
         // A port that is taken, and on which nobody listens.
         let taken = stream.local_addr().unwrap().unwrap().port();
         assert_eq!(dial(&|| true, LONG).call("localhost", taken).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    }
+
+    fn loopback(last: u8) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, last], 0))
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn every_address_is_tried_from_the_source_address() {
+        let listener = TcpListener::bind(loopback(3)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        // The first address does not answer, and the second refuses.
+        let silent = TcpListener::bind((loopback(1).ip(), port)).unwrap();
+        SockRef::from(&silent).listen(0).unwrap();
+        let _queued = TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+        let dial = Dial::new(Some(b"127.0.0.9"), LONG);
+        let stream = dial.race([1, 2, 3].map(loopback).to_vec(), port, Instant::now() + LONG).unwrap().unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), listener.local_addr().ok());
+        assert_eq!(listener.accept().unwrap().1.ip(), loopback(9).ip());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_name_keeps_the_address_that_last_worked() {
+        let listener = TcpListener::bind(loopback(3)).unwrap();
+        let (names, port) = (Names::new(None), listener.local_addr().unwrap().port());
+        assert_eq!(names.choose(b"db", [2, 3].map(loopback).to_vec(), port), Some(loopback(3).ip()));
+        drop(listener);
+        assert_eq!(names.choose(b"db", [2, 3].map(loopback).to_vec(), port), Some(loopback(3).ip()));
     }
 
     /// A listener whose queue is full says nothing at all, like a machine that has died.

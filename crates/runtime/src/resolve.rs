@@ -7,29 +7,30 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// The first address of a name, or of an address as text. As long as the resolver takes.
 pub fn now(name: &[u8]) -> Option<IpAddr> {
-    with_zone(name).map(|address| address.ip())
+    all(name).first().map(SocketAddr::ip)
 }
 
-/// The same with the zone that a local address of IPv6 may name. Its port is 0.
-fn with_zone(name: &[u8]) -> Option<SocketAddr> {
-    (std::str::from_utf8(name).ok()?, 0).to_socket_addrs().ok()?.next()
+/// All addresses of a name in the resolver's order, each with port 0 and with the zone that a link-local address may have.
+pub fn all(name: &[u8]) -> Vec<SocketAddr> {
+    let found = std::str::from_utf8(name).ok().and_then(|name| (name, 0).to_socket_addrs().ok());
+    found.map(Iterator::collect).unwrap_or_default()
 }
 
 /// The same on another thread, which calls `done` there. Without a thread to be had, the answer is that there is none.
-pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Option<SocketAddr>) + Send + Sync + 'static) {
+pub fn later(name: Vec<u8>, done: impl FnOnce(Vec<u8>, Vec<SocketAddr>) + Send + Sync + 'static) {
     let question = std::sync::Arc::new(parking_lot::Mutex::new(Some((name, done))));
     let there = question.clone();
     let answer = move || {
         if let Some((name, done)) = there.lock().take() {
-            let address = with_zone(&name);
-            done(name, address);
+            let addresses = all(&name);
+            done(name, addresses);
         }
     };
     let spawned = std::thread::Builder::new().name("resolve".to_owned()).stack_size(1024 * 1024).spawn(answer);
     if spawned.is_err()
         && let Some((name, done)) = question.lock().take()
     {
-        done(name, None);
+        done(name, Vec::new());
     }
 }
 
@@ -52,6 +53,6 @@ mod tests {
         let (tx, rx) = mpsc::channel();
         let tx = parking_lot::Mutex::new(tx);
         later(b"127.0.0.1".to_vec(), move |name, address| tx.lock().send((name, address)).unwrap());
-        assert_eq!(rx.recv().unwrap(), (b"127.0.0.1".to_vec(), Some(SocketAddr::from(([127, 0, 0, 1], 0)))));
+        assert_eq!(rx.recv().unwrap(), (b"127.0.0.1".to_vec(), vec![SocketAddr::from(([127, 0, 0, 1], 0))]));
     }
 }

@@ -105,8 +105,8 @@ pub enum Action {
     Close { conn: ConnId },
     /// Send one command.
     Send { conn: ConnId, args: Vec<Vec<u8>> },
-    /// Look a host name up, without blocking.
-    Resolve { name: Vec<u8> },
+    /// Look a host name up, without blocking. Of several addresses, one that accepts connections on `port` is wanted.
+    Resolve { name: Vec<u8>, port: u16 },
     /// Run `argv[0]` with its arguments, in the environment of the process, in the background.
     RunScript { id: ScriptId, argv: Vec<Vec<u8>> },
     /// Kill a running script (SIGKILL).

@@ -185,7 +185,7 @@ impl Sentinel {
         };
         if primary.ip.is_none() {
             // Known by the time of the next hello, two seconds from now.
-            out.push(Action::Resolve { name: primary.host });
+            out.push(Action::Resolve { name: primary.host, port: primary.port });
             return;
         }
         if !self.is_believable(group, &hello, &primary, heard_on) {

@@ -265,7 +265,7 @@ impl Sentinel {
         link.look_again = false;
         if resolve && addr.is_named() && link.commands.is_down() {
             link.resolving = Some(id);
-            out.push(Action::Resolve { name: addr.host });
+            out.push(Action::Resolve { name: addr.host, port: addr.port });
         } else {
             self.open(id, out);
         }

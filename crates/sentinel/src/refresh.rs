@@ -135,7 +135,7 @@ impl Sentinel {
             let Ok(addr) = self.names.addr(host, *port) else { continue };
             if addr.ip.is_none() {
                 // Its name in our tables depends on what it means; the next INFO brings it again.
-                out.push(Action::Resolve { name: addr.host });
+                out.push(Action::Resolve { name: addr.host, port: addr.port });
                 continue;
             }
             let name = self.names.joined(&addr);

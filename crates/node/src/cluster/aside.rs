@@ -476,6 +476,7 @@ fn ask(server: &Server, control: &Control, aside: &Aside, question: Question) {
     let order = Order {
         host,
         port: port.to_string().into_bytes(),
+        source: control.config.network.bind_source_addr.clone(),
         timeout: PATIENCE,
         auth,
         db: i64::from(db),

@@ -120,6 +120,7 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
     let order = Order {
         host: call.args.at(1).to_vec(),
         port: call.args.at(2).to_vec(),
+        source: call.executor.server.control.load().config.network.bind_source_addr.clone(),
         timeout: options.timeout,
         auth,
         db: options.db,

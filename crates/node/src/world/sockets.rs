@@ -36,6 +36,8 @@ pub struct Order {
     pub host: Vec<u8>,
     /// Its port as it was named.
     pub port: Vec<u8>,
+    /// `bind-source-addr`.
+    pub source: Option<Vec<u8>>,
     /// How long connecting, and each read and write, may take.
     pub timeout: Duration,
     /// AUTH, encoded; empty if the target asks for none.

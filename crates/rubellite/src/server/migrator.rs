@@ -15,11 +15,12 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::{Address, Client, Options};
+use client::{Client, Options};
 use node::migrate::conversation::{Delivered, Delivery, Lost, Way};
 use node::migrate::{Order, Sent};
 use parking_lot::{Condvar, Mutex};
 use resp::error;
+use runtime::dial::Dial;
 
 use super::tls::keys;
 
@@ -32,8 +33,8 @@ const MOST_THREADS: usize = 16;
 const STACK: usize = 256 * 1024;
 
 type Job = Box<dyn FnOnce(&Shared) + Send>;
-/// Host, port, and as whom: connections of one user are not for another.
-type Target = (Vec<u8>, Vec<u8>, Vec<u8>);
+/// Host, port, user and source address: connections of one user are not for another.
+type Target = (Vec<u8>, Vec<u8>, Vec<u8>, Option<Vec<u8>>);
 
 /// See the head of this file.
 #[derive(Default)]
@@ -160,22 +161,14 @@ impl Shared {
             return Ok(kept);
         }
         let port = std::str::from_utf8(&order.port).ok().and_then(|port| port.parse().ok()).unwrap_or(0);
-        let address = Address::tcp(String::from_utf8_lossy(&order.host), port);
-        let options = Options {
-            connect_timeout: Some(order.timeout),
-            read_timeout: Some(order.timeout),
-            write_timeout: Some(order.timeout),
-            secure: keys().for_bus().as_deref().cloned(),
-            ..Options::default()
-        };
-        match Client::connect(&address, &options) {
-            Ok(client) => Ok(Kept { client, db: None, used: Instant::now() }),
-            // The peers notice a refusal only when they write.
-            Err(client::Error::Connect(e)) if e.kind() == ErrorKind::ConnectionRefused => {
-                Err(error::keys::MIGRATE_WRITING)
-            }
-            Err(_) => Err(error::keys::MIGRATE_CONNECT),
-        }
+        let caller = keys().for_bus();
+        let dial = Dial { secure: caller.as_deref(), ..Dial::new(order.source.as_deref(), order.timeout) };
+        let stream = dial.connect(&String::from_utf8_lossy(&order.host), port).map_err(|e| match e.kind() {
+            // Redis and Valkey notice a refusal only when they write.
+            ErrorKind::ConnectionRefused => error::keys::MIGRATE_WRITING,
+            _ => error::keys::MIGRATE_CONNECT,
+        })?;
+        Ok(Kept { client: Client::over(stream, &Options::default()), db: None, used: Instant::now() })
     }
 
     fn keep(&self, order: &Order, mut kept: Kept) {
@@ -191,7 +184,7 @@ impl Shared {
 }
 
 fn target(order: &Order) -> Target {
-    (order.host.clone(), order.port.clone(), order.auth.clone())
+    (order.host.clone(), order.port.clone(), order.auth.clone(), order.source.clone())
 }
 
 impl Kept {
@@ -227,6 +220,7 @@ mod tests {
         Order {
             host: b"127.0.0.1".to_vec(),
             port: port.to_string().into_bytes(),
+            source: None,
             timeout: Duration::from_millis(500),
             auth: Vec::new(),
             db: 9,

@@ -18,7 +18,7 @@ use node::replication::replica::Target;
 use node::server::Server;
 use runtime::dial::Dial;
 use runtime::files::Replacement;
-use runtime::{Stream, clock, errno, files, resolve, stream};
+use runtime::{Stream, clock, errno, files, stream};
 use session::ClientCard;
 
 use super::tls::keys;
@@ -62,7 +62,7 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
     follower.connecting(target);
     let limit = Duration::from_secs(u64::from(config.replication.repl_timeout));
     follower.note(log_text::replica::STARTED);
-    let source = config.network.bind_source_addr.as_deref().and_then(resolve::now);
+    let source = config.network.bind_source_addr.as_deref();
     let caller = keys().for_links();
     let dial =
         Dial { source, secure: caller.as_deref(), limit, every: PATIENCE, is_wanted: &|| follower.wants(target) };

@@ -28,6 +28,7 @@ use parking_lot::Mutex;
 use resp::chain::Chain;
 use resp::encode;
 use resp::value::Decoder;
+use runtime::dial::{Names, Source};
 use runtime::reactor::MAX_SLICES;
 use runtime::script::{self, End, Running};
 use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, files, log, resolve};
@@ -125,7 +126,8 @@ impl Mail {
 struct SentinelThread<'s> {
     server: &'s Server,
     watch: &'s SentinelHost,
-    source: Option<IpAddr>,
+    source: Source,
+    names: Arc<Names>,
     links: HashMap<usize, Link>,
     tokens: HashMap<ConnId, usize>,
     scripts: HashMap<ScriptId, Running>,
@@ -136,11 +138,12 @@ struct SentinelThread<'s> {
 /// Runs until the server is over.
 pub fn run(server: &Server, watch: &SentinelHost, reactor: &mut Reactor, config: &Config) -> io::Result<()> {
     let mail = Mail { events: Arc::default(), waker: reactor.inbox().waker().clone() };
-    let source = config.network.bind_source_addr.as_deref().and_then(resolve::now);
+    let source = config.network.bind_source_addr.as_deref();
     let mut thread = SentinelThread {
         server,
         watch,
-        source,
+        source: Source::new(source),
+        names: Arc::new(Names::new(source)),
         links: HashMap::new(),
         tokens: HashMap::new(),
         scripts: HashMap::new(),
@@ -185,7 +188,7 @@ impl SentinelThread<'_> {
     fn perform(&mut self, action: Action, io: &mut dyn Reenter) {
         match action {
             Action::Connect { conn, ip, port, .. } => {
-                let source = self.source.filter(|source| source.is_ipv4() == ip.is_ipv4());
+                let source = self.source.for_target(ip);
                 match io.connect(SocketAddr::new(ip, port), source, keys().for_links().as_deref()) {
                     Ok(token) => {
                         self.tokens.insert(conn, token);
@@ -209,10 +212,11 @@ impl SentinelThread<'_> {
                     self.touched.push(*token);
                 }
             }
-            Action::Resolve { name } => {
-                let mail = self.mail.clone();
+            Action::Resolve { name, port } => {
+                let (mail, names) = (self.mail.clone(), self.names.clone());
                 resolve::later(name, move |name, found| {
-                    mail.post(Event::Resolved { name, ip: found.map(|address| address.ip()) })
+                    let ip = names.choose(&name, found, port);
+                    mail.post(Event::Resolved { name, ip });
                 });
             }
             Action::RunScript { id, argv } => {

@@ -9,7 +9,6 @@
 //! backoff. A span names the command and its client, never a key or a value.
 
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::thread;
 use std::time::Duration;
 
@@ -17,6 +16,7 @@ use config::Config;
 use node::run::commandlog::Kind;
 use node::server::Server;
 use plaintext::json::quoted;
+use runtime::dial::Dial;
 use runtime::{entropy, log};
 
 /// How often is looked for new ones.
@@ -65,7 +65,8 @@ pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
             if spans.is_empty() {
                 continue;
             }
-            let response = collector.post(&document(&server.life.run_id, &spans));
+            let source = server.control.load().config.network.bind_source_addr.clone();
+            let response = collector.post(source.as_deref(), &document(&server.life.run_id, &spans));
             if let Ok(Status { code: 429 | 502..=504, .. }) | Err(_) = response {
                 let retry_after = response.as_ref().map_or(Duration::ZERO, |status| status.retry_after);
                 pause = (if is_heard { PAUSE } else { pause * 2 }).max(retry_after).min(MAX_BACKOFF);
@@ -160,10 +161,10 @@ impl Collector {
         Ok(Collector { host, path: format!("/{path}") })
     }
 
-    fn post(&self, body: &str) -> io::Result<Status> {
-        let mut stream = connect(self.host.to_socket_addrs()?)?;
-        stream.set_write_timeout(Some(PATIENCE))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+    fn post(&self, source: Option<&[u8]>, body: &str) -> io::Result<Status> {
+        let (name, port) = self.host.rsplit_once(':').ok_or(io::ErrorKind::InvalidInput)?;
+        let port = port.parse().map_err(io::Error::other)?;
+        let mut stream = Dial::new(source, PATIENCE).connect(name.trim_matches(['[', ']']), port)?;
         let (path, host, length) = (&self.path, &self.host, body.len());
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\
@@ -173,14 +174,6 @@ impl Collector {
         stream.write_all(body.as_bytes())?;
         Status::read(stream)
     }
-}
-
-/// Connects to the first address that accepts.
-fn connect(addresses: impl IntoIterator<Item = SocketAddr>) -> io::Result<TcpStream> {
-    let none = Err(io::ErrorKind::NotFound.into());
-    addresses
-        .into_iter()
-        .fold(none, |stream, address| stream.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE)))
 }
 
 /// What matters of a collector's response.
@@ -227,15 +220,6 @@ mod tests {
         for text in ["127.0.0.1:4318", "https://h:4318", "http://", "http://a b"] {
             assert!(Collector::parse(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn every_address_of_a_collector_is_tried() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let open = listener.local_addr().unwrap();
-        // Nothing can listen on port 0.
-        let stream = connect([SocketAddr::new(open.ip(), 0), open]).unwrap();
-        assert_eq!(stream.peer_addr().unwrap(), open);
     }
 
     #[test]

@@ -428,7 +428,7 @@ impl Universe {
                         self.post(Delivery::ToServer { from: node, conn, place, args });
                     }
                 }
-                Action::Resolve { name } => {
+                Action::Resolve { name, .. } => {
                     let ip = self.hosts.get(&name).copied();
                     self.post_event(node, Event::Resolved { name, ip });
                 }

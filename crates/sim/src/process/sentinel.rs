@@ -199,7 +199,7 @@ impl<'s> Watcher<'s> {
                     u.send(*conn, CALLER, bytes);
                 }
             }
-            Action::Resolve { name } => {
+            Action::Resolve { name, .. } => {
                 let ip = Surroundings.resolve(&name);
                 self.events.push(Event::Resolved { name, ip });
             }
