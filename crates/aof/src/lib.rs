@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   appendonlydir/
-//!     appendonly.aof.manifest           which files, in which order, from which offset of the stream on     manifest
+//!     appendonly.aof.manifest           which files, in which order                                         manifest
+//!     appendonly.aof.position           replication id and offset, on primaries and replicas                position
 //!     appendonly.aof.3.base.rdb         the state at one point: a snapshot, or commands that make it
 //!     appendonly.aof.7.incr.aof         what came after it                                                  scan
 //!     appendonly.aof.8.incr.aof
@@ -15,6 +16,7 @@
 //! - [`name::Names`]: file names.
 //! - [`scan::Scanner`]: parses commands and annotations from chunks of any size, and tracks the end of the last complete
 //!   command or transaction, to which a truncated file is cut back.
+//! - [`position`]: the replication ID and offset of the files.
 //! - [`annotation`]: comment lines between commands.
 //!
 //! Invariants:
@@ -26,6 +28,7 @@
 pub mod annotation;
 pub mod manifest;
 pub mod name;
+pub mod position;
 pub mod scan;
 
 pub use annotation::Annotation;

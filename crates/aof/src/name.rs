@@ -32,6 +32,11 @@ impl Names {
         self.with(b"", b".manifest")
     }
 
+    /// `appendonly.aof.position`: the replication id and offset.
+    pub fn position(&self) -> Vec<u8> {
+        self.with(b"", b".position")
+    }
+
     /// `temp-appendonly.aof.manifest`: what the manifest is written as before it is renamed.
     pub fn temporary_manifest(&self) -> Vec<u8> {
         self.with(b"temp-", b".manifest")

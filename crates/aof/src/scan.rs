@@ -149,8 +149,6 @@ pub struct Scanner {
     ranges: Vec<ArgRange>,
     in_multi: bool,
     good_up_to: u64,
-    /// The offset in the stream of the next byte that is no annotation.
-    stream_offset: Option<u64>,
     lines: u64,
 }
 
@@ -165,7 +163,6 @@ impl Scanner {
             ranges: Vec::new(),
             in_multi: false,
             good_up_to: offset,
-            stream_offset: None,
             lines: 0,
         }
     }
@@ -195,16 +192,6 @@ impl Scanner {
     /// Where the last complete unit ends, annotations behind it included.
     pub fn good_up_to(&self) -> u64 {
         self.good_up_to
-    }
-
-    /// The offset in the replication stream of the next byte that is no annotation, once a line has told one.
-    pub fn stream_offset(&self) -> Option<u64> {
-        self.stream_offset
-    }
-
-    /// Sets the offset in the replication stream of the next byte that is no annotation.
-    pub fn set_stream_offset(&mut self, offset: u64) {
-        self.stream_offset = Some(offset);
     }
 
     /// The lines of commands that were read, damaged ones up to the damage: what the checking program calls a line.
@@ -260,9 +247,6 @@ impl Scanner {
         }
         let text = &self.buffer[start + 1..start + end];
         let annotation = Annotation::parse(text.strip_suffix(b"\r").unwrap_or(text));
-        if let Annotation::Offset(offset) = annotation {
-            self.stream_offset = Some(offset);
-        }
         Ok(Some(Item::Annotation(annotation)))
     }
 
@@ -327,7 +311,6 @@ impl Scanner {
         let place = self.place()?;
         let len = std::mem::take(&mut self.partial).at;
         self.at += len;
-        self.stream_offset = self.stream_offset.map(|offset| offset + len as u64);
         self.in_multi = matches!(place, Place::Opens | Place::Inside);
         if !self.in_multi {
             self.good_up_to = self.base + self.at as u64;
@@ -450,26 +433,6 @@ mod tests {
         }
         let nested = [command(&["multi"]), command(&["multi"])].concat();
         assert_eq!(scan(&nested, 9).1, Err(Error { offset: 15, fault: Fault::Multi }));
-    }
-
-    #[test]
-    fn offsets_follow_the_stream() {
-        let mut bytes = Vec::new();
-        Annotation::Timestamp(1).write(&mut bytes);
-        bytes.extend(command(&["select", "0"]));
-        Annotation::Offset(100).write(&mut bytes);
-        let set = command(&["set", "a", "1"]);
-        bytes.extend([&set[..], b"#TS:2\r\n", &set].concat());
-        let mut scanner = Scanner::new(7);
-        scanner.feed(&bytes);
-        let mut offsets = Vec::new();
-        while scanner.next().unwrap().is_some() {
-            offsets.push(scanner.stream_offset());
-        }
-        let len = set.len() as u64;
-        let at = |n| Some(100 + n * len);
-        assert_eq!(offsets, [None, None, at(0), at(1), at(1), at(2)]);
-        assert_eq!(scanner.good_up_to(), 7 + bytes.len() as u64);
     }
 
     proptest! {

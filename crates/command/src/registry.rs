@@ -12,8 +12,8 @@
 //! A [`RowId`] is the row's place among all rows of the tables. It does not depend on which commands are
 //! known here or how they are called, so handlers, statistics and ACL bits are arrays indexed by it.
 //!
-//! `rename-command` changes what a name leads to, never the row: error texts, ACL rules and the journal
-//! go on using the row's own name. A command that was renamed to nothing can still be found by
+//! `rename-command` changes what a name leads to, never the row: error texts, ACL rules and effects
+//! go on using the row's own name (`journal::renames` adds the new one). A command that was renamed to nothing can still be found by
 //! [`Registry::by_fullname`], which is how replication and AOF loading understand it.
 
 use resp::Args;
@@ -188,13 +188,21 @@ impl Registry {
         }
     }
 
-    /// The row for a command of a replication stream or an append-only file. Ours have the rows' own names in them, whatever
-    /// the commands are called here; in a peer's there may be new names.
-    pub fn lookup_logged(&self, args: &Args<'_>) -> Lookup {
-        if !self.renamed {
+    /// The original and the new name of each command that was renamed and not disabled.
+    pub fn renames(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let names = self.rows.iter().zip(&self.names);
+        let names = names.filter_map(|(row, name)| Some((row.name().as_bytes(), name.as_deref()?)));
+        names.filter(|(own, name)| !own.eq_ignore_ascii_case(name)).map(|(own, name)| (own.to_vec(), name.to_vec()))
+    }
+
+    /// The row for a command of a replication stream or an AOF: by the `original` name if the stream gives one, else by the name
+    /// in the command, be it an original name or a new one.
+    pub fn lookup_logged(&self, args: &Args<'_>, original: Option<&[u8]>) -> Lookup {
+        if !self.renamed && original.is_none() {
             return self.lookup(args);
         }
-        let own = args.get(0).and_then(|name| self.by_fullname(name)).filter(|id| self.parent(*id).is_none());
+        let own =
+            original.or(args.get(0)).and_then(|name| self.by_fullname(name)).filter(|id| self.parent(*id).is_none());
         let Some(id) = own else { return self.lookup(args) };
         if !self.containers[id.index()] {
             return Lookup::Found(id);
@@ -378,11 +386,11 @@ mod tests {
             (&["secret", "set", "x", "y"], "config|set"),
             (&["get", "x"], "get"),
         ] {
-            let found = registry.lookup_logged(&OwnedArgs::from_slices(words).as_args());
+            let found = registry.lookup_logged(&OwnedArgs::from_slices(words).as_args(), None);
             assert_eq!(found, Lookup::Found(registry.by_fullname(expect.as_bytes()).unwrap()), "{words:?}");
         }
         let args = OwnedArgs::from_slices(&["config|set"]);
-        assert_eq!(registry.lookup_logged(&args.as_args()), Lookup::UnknownCommand);
+        assert_eq!(registry.lookup_logged(&args.as_args(), None), Lookup::UnknownCommand);
     }
 
     proptest! {

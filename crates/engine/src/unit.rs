@@ -116,6 +116,11 @@ impl Scratch {
     pub fn count_dirty(&mut self, by: u64) {
         self.dirty += by;
     }
+
+    /// The commit serves the clients that are blocked on this key, though no command has changed it.
+    pub fn mark_ready(&mut self, db: DbIndex, key: &[u8]) {
+        self.ready.push((db, key.into()));
+    }
 }
 
 /// Where a unit's log goes. The journal implements it; so does a test that wants to look.

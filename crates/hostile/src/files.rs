@@ -49,8 +49,12 @@ pub fn restore(payload: &[u8]) {
     }
 }
 
-/// A manifest; what is accepted is written and read again as it was.
+/// A manifest, or the position file beside it; what is accepted is written and read again as it was.
 pub fn aof_manifest(bytes: &[u8]) {
+    if let Some(position) = aof::position::Position::parse(bytes) {
+        let again = aof::position::Position::parse(&position.to_bytes()).expect("it was just written");
+        assert_eq!((again.id, again.stream), (position.id, position.stream));
+    }
     let Ok(manifest) = Manifest::parse(bytes) else { return };
     let text = manifest.to_bytes();
     // Quoting makes a line longer; only such lines may not be read again.

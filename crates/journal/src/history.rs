@@ -41,6 +41,11 @@ impl ReplId {
         hex.iter().all(u8::is_ascii_hexdigit).then(|| ReplId(hex.map(|digit| digit.to_ascii_lowercase())))
     }
 
+    /// A copy of the digits.
+    pub fn digits(&self) -> [u8; 40] {
+        self.0
+    }
+
     /// The digits.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0

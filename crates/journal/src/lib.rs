@@ -14,6 +14,7 @@
 //! - `tail`: the bytes in memory and the operation boundaries in them.
 //! - `log`: the interface: append, read, hold, sleep, wake.
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
+//! - [`renames`]: how renamed commands are written.
 //! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
 //!
 //! The crate does no I/O, reads no clock and generates no random IDs.
@@ -21,6 +22,7 @@
 
 pub mod history;
 mod log;
+pub mod renames;
 mod sync;
 mod tail;
 pub mod unit;

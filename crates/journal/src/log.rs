@@ -20,6 +20,7 @@
 //! not be passed (the AOF writer, a snapshot under way, replicas within their limit) holds.
 
 use crate::history::{History, ReplId};
+use crate::renames::Renames;
 use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
 use crate::watermark::Watermark;
@@ -35,6 +36,7 @@ use units::{DbIndex, ReplOffset};
 pub struct Journal {
     state: Mutex<State>,
     awake: AtomicBool,
+    renames: Renames,
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
     leaving: AtomicU64,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
@@ -91,11 +93,17 @@ impl Journal {
         Journal {
             state: Mutex::new(state),
             awake: AtomicBool::new(false),
+            renames: Renames::default(),
             leaving: AtomicU64::new(0),
             applied: Watermark::new(at),
             written: Watermark::new(at),
             fsynced: Watermark::new(at),
         }
+    }
+
+    /// The same journal, writing these commands under their new names.
+    pub fn with_renames(self, renames: Renames) -> Self {
+        Journal { renames, ..self }
     }
 
     /// Whether anything is kept; if not, a unit need not even be encoded. Changes only inside a world unit.
@@ -110,11 +118,14 @@ impl Journal {
 
     /// Appends one unit and returns where it begins and ends. While the journal sleeps, nothing happens.
     pub fn append(&self, unit: &Unit) -> (ReplOffset, ReplOffset) {
+        let renamed = self.renames.apply(unit);
         self.write(|state| {
-            let before = state.tail.db();
-            let mut db = if state.select { None } else { before };
-            unit.write(&mut db, &mut InDb { tail: &mut state.tail, before });
-            state.select &= db.is_none();
+            for unit in renamed.as_deref().unwrap_or(std::slice::from_ref(unit)) {
+                let before = state.tail.db();
+                let mut db = if state.select { None } else { before };
+                unit.write(&mut db, &mut InDb { tail: &mut state.tail, before });
+                state.select &= db.is_none();
+            }
         })
     }
 

@@ -174,6 +174,14 @@ impl Unit {
         })
     }
 
+    /// The first piece of each record, which holds the command's name.
+    pub(crate) fn heads(&self) -> impl Iterator<Item = &[u8]> {
+        self.records.iter().map(|record| match self.links_of(record).first() {
+            Some((before, link)) if *before == record.bytes.0 => &link[..],
+            _ => &self.bytes[record.bytes.0..record.bytes.1],
+        })
+    }
+
     fn links_of(&self, record: &Record) -> &[(usize, Bytes)] {
         &self.links[record.links.0..record.links.1]
     }

@@ -206,3 +206,17 @@ pub fn damaged_tail(file: &str, bytes: u64) -> String {
 pub fn truncated(file: &str) -> String {
     format!("AOF {file} loaded anyway because aof-load-truncated is enabled")
 }
+
+pub const POSITION_UNUSABLE: &str = "The AOF does not match its recorded replication offset (truncated, edited or loaded with errors): a full sync is needed";
+
+pub fn position_recovered(id: &str, offset: u64, surplus: u64) -> String {
+    let text = format!("Recovered replication ID {id} and offset {offset} from the AOF");
+    match surplus {
+        0 => text,
+        _ => format!("{text}; the {surplus} bytes after that offset start a new replication history"),
+    }
+}
+
+pub fn position_not_written(file: &str, why: &str) -> String {
+    format!("Cannot write the replication offset to {file}: {why}. The next restart may need a full sync")
+}

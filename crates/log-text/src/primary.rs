@@ -76,6 +76,10 @@ pub fn succeeded(replica: &str) -> String {
     format!("Synchronization with replica {replica} succeeded")
 }
 
+pub fn full_sync_sent(replica: &str, keys: u64, bytes: u64, seconds: f64) -> String {
+    format!("Full sync sent to replica {replica}: {keys} keys, {bytes} bytes in {seconds:.3} seconds")
+}
+
 pub fn lost(replica: &str) -> String {
     format!("Connection with replica {replica} lost.")
 }

@@ -141,3 +141,7 @@ pub fn following(primary: &str, client: &str) -> String {
 pub fn promoted(client: &str) -> String {
     format!("MASTER MODE enabled (user request from '{client}')")
 }
+
+pub fn full_sync_loaded(keys: u64, bytes: u64, seconds: f64) -> String {
+    format!("Full sync received from the primary: {keys} keys, {bytes} bytes in {seconds:.3} seconds")
+}

@@ -169,3 +169,20 @@ pub const SPILLING: &str =
 pub fn cannot_spill(why: &str) -> String {
     format!("Cannot write the temporary file for snapshot-memory-limit: {why}. The old values stay in memory.")
 }
+
+pub fn origin(redis: &str) -> String {
+    format!("The data came from Redis {redis}: RDB files stay readable by it unless rdb-compatible-with is set")
+}
+
+pub fn origin_too_old(redis: &str) -> String {
+    format!(
+        "The data came from Redis {redis}, which cannot read the RDB files that Rubellite writes (they need Redis 7.0 or later). \
+         Keep a copy of the original file if you may go back"
+    )
+}
+
+pub fn origin_lacks(redis: &str, what: &str) -> String {
+    format!(
+        "The data came from Redis {redis}, which does not support {what}: it cannot load this file while there are any"
+    )
+}

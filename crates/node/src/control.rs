@@ -310,8 +310,8 @@ fn env_of(config: &Config) -> Env {
         lazy_server_del: config.lazyfree.lazy_server_del,
         lazy_expire: config.lazyfree.lazy_expire,
         lazy_user_flush: config.lazyfree.lazy_user_flush,
-        rdb_version: u32::from(newest_rdb(config.snapshot.rdb_compatible_with).0),
-        for_redis_8_8: config.snapshot.rdb_compatible_with == RdbCompatibleWith::Redis88,
+        rdb_version: u32::from(newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
+        for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         ..Env::default()
     }

@@ -134,11 +134,12 @@ impl Server {
             valkey_version: COMPATIBLE_VALKEY,
             server_name: "valkey",
         }));
-        let journal = Arc::new(Journal::new(
+        let journal = Journal::new(
             History::new(replication_id(&*host)),
             ReplOffset(0),
             control.config.replication.repl_backlog_size,
-        ));
+        );
+        let journal = Arc::new(journal.with_renames(registry.renames().collect()));
         let config = control.config.clone();
         let server = Server {
             quiet: NoLog(journal.clone()),

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node::world::disk::{
-    AppendFile, Disk, DiskError, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
 };
 use parking_lot::{Mutex, MutexGuard};
 
@@ -197,6 +197,18 @@ impl SimDisk {
         state.nodes.retain(|id, _| named.contains(id));
     }
 
+    /// Opens a file for writing, and creates it if it does not exist.
+    fn handle(&self, path: &Path) -> Result<Handle> {
+        let (mut state, what) = (self.0.lock(), Use(Operation::Open, path));
+        what.step(&mut state)?;
+        let node = match state.names.get(path) {
+            Some(node) => *node,
+            None if state.is_crowded => return Err(what.full()),
+            None => state.make(path, Vec::new()),
+        };
+        Ok(Handle { disk: self.clone(), node, path: path.to_owned() })
+    }
+
     /// Somebody puts a file there, for good.
     pub fn place(&self, name: &str, bytes: Vec<u8>) {
         let mut state = self.0.lock();
@@ -245,14 +257,11 @@ impl Disk for SimDisk {
     }
 
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>> {
-        let (mut state, what) = (self.0.lock(), Use(Operation::Open, path));
-        what.step(&mut state)?;
-        let node = match state.names.get(path) {
-            Some(node) => *node,
-            None if state.is_crowded => return Err(what.full()),
-            None => state.make(path, Vec::new()),
-        };
-        Ok(Box::new(Handle { disk: self.clone(), node, path: path.to_owned() }))
+        Ok(Box::new(self.handle(path)?))
+    }
+
+    fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
+        Ok(Box::new(self.handle(path)?))
     }
 
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>> {
@@ -354,6 +363,24 @@ struct Handle {
 impl Handle {
     fn begin(&self, operation: Operation) -> (MutexGuard<'_, State>, Use<'_>) {
         (self.disk.0.lock(), Use(operation, &self.path))
+    }
+}
+
+impl FixedFile for Handle {
+    fn overwrite(&mut self, bytes: &[u8]) -> Result<()> {
+        let (mut state, what) = self.begin(Operation::Write);
+        what.step(&mut state)?;
+        let is_full = state.is_full;
+        match state.nodes.get_mut(&self.node) {
+            Some(node) if is_full && node.bytes.len() < bytes.len() => return Err(what.full()),
+            Some(node) => (node.bytes, node.dropped) = (bytes.to_vec(), 0..0),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<()> {
+        AppendFile::sync(self)
     }
 }
 

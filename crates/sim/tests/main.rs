@@ -1,5 +1,6 @@
 //! Whole servers in invented universes, and the files that they leave.
 
+mod aof_position;
 mod append_only;
 mod nodes_file;
 mod seeds;

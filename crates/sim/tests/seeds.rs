@@ -33,6 +33,7 @@ scenarios! {
     files: "files.txt",
     planned: "planned.txt",
     replication: "replication.txt",
+    replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",
     sentinel_durable: "sentinel-durable.txt",
     threads: "threads.txt",

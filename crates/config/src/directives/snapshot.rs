@@ -1,7 +1,7 @@
 //! Snapshots: when they are taken, where they go, and how they are read.
 
 use super::{INT_MAX, MB};
-use crate::kind::{SavePoint, YES_NO, choice, int, memory, save_points, text};
+use crate::kind::{Given, Kind, RewriteLine, SavePoint, YES_NO, choice, int, memory, save_points, text};
 use crate::reason::{self, Reason};
 
 choice! {
@@ -33,6 +33,71 @@ choice! {
     }
 }
 
+/// The major and minor version of a Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RedisVersion(pub u32, pub u32);
+
+impl RedisVersion {
+    /// Reads `8.0` or `8.0.6`.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let mut numbers = std::str::from_utf8(text).ok()?.split('.').map(str::parse);
+        Some(RedisVersion(numbers.next()?.ok()?, numbers.next()?.ok()?))
+    }
+}
+
+impl std::fmt::Display for RedisVersion {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}.{}", self.0, self.1)
+    }
+}
+
+/// The value of `rdb-compatible-with`: the user's choice, or else what follows from the origin of the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RdbCompatibility {
+    chosen: Option<RdbCompatibleWith>,
+    /// The Redis from which the data came, if any. The server sets it when it loads them.
+    pub origin: Option<RedisVersion>,
+}
+
+impl RdbCompatibility {
+    /// Nothing is chosen, and the data did not come from Redis.
+    pub const DEFAULT: Self = RdbCompatibility { chosen: None, origin: None };
+
+    /// The Redis that must be able to read files because the user has not chosen another reader.
+    pub fn inherited(self) -> Option<RedisVersion> {
+        self.origin.filter(|_| self.chosen.is_none())
+    }
+
+    /// The value in effect.
+    pub fn reader(self) -> RdbCompatibleWith {
+        self.chosen.unwrap_or(match self.origin {
+            None => RdbCompatibleWith::Valkey,
+            Some(redis) if redis < RedisVersion(7, 2) => RdbCompatibleWith::Redis70,
+            Some(_) => RdbCompatibleWith::Redis,
+        })
+    }
+}
+
+/// Shows the value in effect, and writes a line only for a choice.
+struct Compatibility;
+
+impl Kind for Compatibility {
+    type Value = RdbCompatibility;
+
+    fn parse(&self, words: &[Vec<u8>], given: Given<'_, RdbCompatibility>) -> Result<RdbCompatibility, Reason> {
+        let chosen = choice().parse(words, Given { current: &given.current.reader(), again: given.again })?;
+        Ok(RdbCompatibility { chosen: Some(chosen), ..*given.current })
+    }
+
+    fn show(&self, value: &RdbCompatibility) -> Vec<u8> {
+        value.reader().name().into()
+    }
+
+    fn lines(&self, name: &str, value: &RdbCompatibility, _: &RdbCompatibility) -> Vec<RewriteLine> {
+        vec![RewriteLine::new(name, &self.show(value), value.chosen.is_some())]
+    }
+}
+
 choice! {
     /// From whom payloads are checked in full.
     SanitizeDumpPayload {
@@ -60,8 +125,9 @@ section! {
     /// Whether to reject an RDB file that contains module data, or load it without those keys.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();
     /// Which server must be able to read RDB files and `DUMP` payloads where the formats differ. `redis-7.0` also writes
-    /// streams in that version's format; `redis-8.8` also uses its stream commands in replication.
-    rdb_compatible_with: RdbCompatibleWith = RdbCompatibleWith::Valkey => "rdb-compatible-with", choice();
+    /// streams in that version's format; `redis-8.8` also uses its stream commands in replication. If it is not set, data
+    /// that came from Redis stays readable by that Redis.
+    rdb_compatible_with: RdbCompatibility = RdbCompatibility::DEFAULT => "rdb-compatible-with", Compatibility;
     /// Name of the RDB file, inside `dir`.
     dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected];
     /// Delete RDB files that were written only for a full sync.

@@ -26,6 +26,7 @@ mod long_values;
 mod memory;
 mod migrate;
 mod page;
+mod partial_resync;
 mod redis_8_8;
 mod replicas;
 mod saved_files;

@@ -259,6 +259,9 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         server.journal.wake(id);
         notice(&log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()));
     }
+    if !replica.announced.rdb_only {
+        server.persistence.aof.record_position();
+    }
     client.card.set(Flag::Replica, true);
     server.replication.replicas.lock().push(replica.clone());
     server.replication.alone_since.store(0, Ordering::Relaxed);

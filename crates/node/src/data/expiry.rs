@@ -46,8 +46,9 @@ const LONGEST_SLICE: u64 = 25_000_000;
 /// How many keys of a replica's own clients are looked at in one cycle.
 const MOST_OWN: usize = 64;
 
-/// Remembers the keys that a client of a writable replica has given an expiry.
+/// A client has written to a writable replica: remembers that, and the keys that it has given an expiry.
 pub(crate) fn note_own(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
+    server.replication.has_local_writes.store(true, std::sync::atomic::Ordering::Relaxed);
     for at in row.keys_of(&args).into_iter().flatten() {
         let name = args.at(at.index as usize);
         if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {

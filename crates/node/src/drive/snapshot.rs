@@ -75,6 +75,9 @@ pub fn work(server: &Server, me: usize, job: Job) {
         (Target::Sync(..), Ok(())) => Ok(()),
         (Target::AofBase(path, snapshot), Ok(())) => {
             server.host.log(LogLevel::Notice, log_text::aof::REWRITE_TERMINATED);
+            if !job.snapshot.spool().missing().is_empty() {
+                server.persistence.aof.base_diverges();
+            }
             let finished = server.persistence.aof.finish_rewrite(path, *snapshot, &server.control.load().config);
             finished.inspect(|()| server.host.log(LogLevel::Notice, log_text::aof::REWRITE_DONE))
         }

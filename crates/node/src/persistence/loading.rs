@@ -108,6 +108,8 @@ pub struct Told {
     pub functions: Vec<Vec<u8>>,
     /// Keys, and notes of modules, that this server does not hold and was told to leave out.
     pub left_out: u64,
+    /// Which program wrote it.
+    pub writer: super::origin::Writer,
 }
 
 /// A snapshot file on its way into the keyspace.
@@ -203,6 +205,11 @@ impl Loader {
         self.decoder.rest()
     }
 
+    /// What has been read so far.
+    pub fn told(&self) -> &Told {
+        &self.told
+    }
+
     /// Keys that the file has told of so far.
     pub fn keys(&self) -> u64 {
         self.told.keys + self.told.expired
@@ -224,6 +231,9 @@ impl Loader {
                 Ok(None) => return Ok(()),
                 Err(e) => return Err(describe(&self.decoder.refusal(e))),
             };
+            if let Event::Header(header) = &event {
+                self.told.writer.note_format(header.version);
+            }
             match event {
                 Event::Aux { .. } | Event::Key(_) | Event::ModuleAux { .. } | Event::Eof(_) if self.how.tries => {}
                 Event::Header(_) if self.how.flush => {
@@ -337,7 +347,7 @@ impl Told {
 
 impl Loader {
     /// The position that the file names, before its first key, becomes that of the journal, if replicas may go on from there.
-    /// A restarted server has a new id; the one it finds becomes the second.
+    /// A restarted primary has a new id, and the one it finds becomes the second. A replica keeps it, for a later promotion.
     fn go_on(&mut self, server: &Server) {
         if !self.how.goes_on || std::mem::replace(&mut self.adopted, true) {
             return;
@@ -345,7 +355,9 @@ impl Loader {
         let (Some(id), Some(offset)) = (&self.told.repl_id, self.told.repl_offset) else { return };
         let Some(id) = ReplId::parse(id) else { return };
         let mut history = History::new(id);
-        history.shift(replication_id(&*server.host), ReplOffset(offset));
+        if !server.control.load().is_replica() {
+            history.shift(replication_id(&*server.host), ReplOffset(offset));
+        }
         server.journal.restart(history, ReplOffset(offset), self.told.stream_db.map(journal::DbIndex));
     }
 
@@ -371,6 +383,7 @@ fn accessed(clock: &AccessClock, idle: Option<u64>, freq: Option<u8>) -> Option<
 pub(crate) fn flush(executor: &mut Executor<'_>) {
     let control = executor.control();
     let databases = control.env.databases;
+    executor.server.persistence.aof.diverge();
     let mut space = executor.lease.space(DbIndex(0));
     for db in 0..databases {
         space.flush(DbIndex(db));
@@ -405,6 +418,7 @@ fn describe(refusal: &Refusal) -> String {
 fn note(server: &Server, told: &mut Told, name: &[u8], value: &[u8]) {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse::<u64>().ok());
     let tell = |line: &str| server.host.log(LogLevel::Notice, line);
+    told.writer.note_field(name, value);
     match name {
         b"redis-ver" => tell(&log_text::snapshot::produced_by("Redis", &String::from_utf8_lossy(value))),
         b"valkey-ver" => tell(&log_text::snapshot::produced_by("Valkey", &String::from_utf8_lossy(value))),

@@ -4,6 +4,7 @@ pub mod aof;
 pub mod jobs;
 pub mod loading;
 pub mod moves;
+pub mod origin;
 pub mod saving;
 pub(crate) mod snapshot_version;
 pub mod users;
@@ -28,6 +29,8 @@ pub struct Persistence {
     pub snapshots: Jobs,
     /// How far a load is.
     pub loading: Progress,
+    /// The types that were reported as unreadable by the Redis from which the data came.
+    warned: origin::Warned,
     /// How many of all changes are in a file.
     saved_changes: AtomicU64,
     /// What was to be loaded at the start could not be: the server has no data and must write none.
@@ -43,6 +46,7 @@ impl Persistence {
             saving: Mutex::new(saving),
             snapshots: Jobs::default(),
             loading: Progress::default(),
+            warned: origin::Warned::default(),
             saved_changes: AtomicU64::new(0),
             unrecovered: AtomicBool::new(false),
         }

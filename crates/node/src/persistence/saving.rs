@@ -218,6 +218,9 @@ pub fn begin_rewrite(executor: &mut Executor<'_>) -> Result<(), Error> {
             return Err(error::persistence::REWRITE_FAILED);
         }
     };
+    if server.replication.has_local_writes.load(Ordering::Relaxed) {
+        server.persistence.aof.base_diverges();
+    }
     begin_for(executor, Target::AofBase(path, control.config.aof.aof_use_rdb_preamble))
 }
 
@@ -241,7 +244,7 @@ fn begin_for(executor: &mut Executor<'_>, target: Target) -> Result<(), Error> {
     }
     let version = match &target {
         Target::Sync(_, sync) => sync.written.version,
-        _ => snapshot_version::of_file(config, executor.lease.all_shards()),
+        _ => snapshot_version::of_file(server, config, executor.lease.all_shards()),
     };
     let form = match target {
         Target::AofBase(_, false) => Records::Commands,
@@ -255,11 +258,17 @@ fn begin_for(executor: &mut Executor<'_>, target: Target) -> Result<(), Error> {
         Snapshot::cut(SnapshotId(0), form, accesses, offset, now.0, databases, executor.lease.all_shards());
     saving.last_cut_nanos = server.engine.clock().nanos() - began;
     server.stats.latency.note("fork", saving.last_cut_nanos, server.engine.now());
+    if let Target::Sync(_, sync) = &target {
+        sync.keys.store(snapshot.keys(), Ordering::Relaxed);
+    }
     snapshot.functions = server.functions.codes();
     let rewrite = matches!(target, Target::AofBase(..));
     let mut preamble = Vec::new();
     if rewrite && form == Records::Commands && config.aof.aof_timestamp_enabled {
         preamble = format!("#TS:{}\r\n", now.0 / 1000).into_bytes();
+    }
+    if let Some(redis) = config.snapshot.rdb_compatible_with.origin.filter(|_| form == Records::Commands) {
+        preamble.extend_from_slice(format!("#{}:{redis}\r\n", super::origin::FIELD).as_bytes());
     }
     match target {
         Target::Dump(_) => saving.last_try = now.0 / 1000,
@@ -308,7 +317,7 @@ pub fn save_alone(executor: &mut Executor<'_>) -> Result<(), String> {
     let control = executor.control();
     let config = &control.config;
     let now = executor.lease.now().0 / 1000;
-    let version = snapshot_version::of_file(config, executor.lease.all_shards());
+    let version = snapshot_version::of_file(server, config, executor.lease.all_shards());
     let form = Form { version, compress: config.snapshot.rdbcompression };
     let mut head = Vec::new();
     form.header(&mut head);
@@ -440,6 +449,9 @@ pub fn aux(server: &Server, seconds: i64, offset: u64, aof_base: bool) -> Vec<(V
     if server.journal.is_awake() {
         fields.push(("repl-id", String::from_utf8_lossy(server.journal.history().id.as_bytes()).into_owned()));
         fields.push(("repl-offset", offset.to_string()));
+    }
+    if let Some(redis) = server.control.load().config.snapshot.rdb_compatible_with.origin {
+        fields.push((super::origin::FIELD, redis.to_string()));
     }
     fields.push(("aof-base", u8::from(aof_base).to_string()));
     fields.into_iter().map(|(name, value)| (name.as_bytes().to_vec(), value.into_bytes())).collect()

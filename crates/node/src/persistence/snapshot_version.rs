@@ -8,6 +8,7 @@
 //! | a replica that knows `rdb-channel-repl`: any Redis 8 | 11 | 12 | as a note | as a consumer |
 //! | the same under `redis-8.8`; files under that and under `redis` | 11 | 12 | 13 | 14 |
 //! | files under `redis-7.0` | 10: without active times | as under `redis` | as a note | as a consumer |
+//! | files of data that came from Redis (`origin.rs`) | as that Redis reads them | 12 | as that Redis reads them | as that Redis reads them |
 //! | any other replica | 10: without active times | without it: their end comes as HDEL | as a note | as a consumer |
 //!
 //! Arrays have no form but that of version 14, which holds everything else, too.
@@ -15,12 +16,14 @@
 //! Valkey's own primary gives no copy to a replica of another make as soon as one field has a time.
 
 use config::Config;
-use config::directives::snapshot::RdbCompatibleWith;
+use config::directives::snapshot::{RdbCompatibility, RdbCompatibleWith};
 use keyspace::{Rare, Shard};
 use rdb::Version;
 
+use super::origin;
 use crate::control::newest_rdb;
 use crate::replication::Announced;
+use crate::server::Server;
 
 /// The oldest version that holds these things for one who reads up to `newest`.
 fn oldest(rare: Rare, newest: Version) -> Version {
@@ -38,20 +41,28 @@ fn oldest(rare: Rare, newest: Version) -> Version {
 }
 
 /// The version of a file that holds what is in these shards.
-pub(crate) fn of_file<'s>(config: &Config, shards: impl Iterator<Item = &'s mut Shard>) -> Version {
-    in_file(Rare::among(shards), config.snapshot.rdb_compatible_with)
+pub(crate) fn of_file<'s>(server: &Server, config: &Config, shards: impl Iterator<Item = &'s mut Shard>) -> Version {
+    let rare = Rare::among(shards);
+    origin::warn(server, config, rare);
+    in_file(rare, config.snapshot.rdb_compatible_with)
 }
 
 /// A file never goes without the times of fields, whoever is to read it.
-fn in_file(rare: Rare, with: RdbCompatibleWith) -> Version {
-    let is_for_7_0 = with == RdbCompatibleWith::Redis70 && !rare.has(Rare::FIELD_TIMES);
-    oldest(rare, if is_for_7_0 { Version::COMMON } else { newest_rdb(with) })
+fn in_file(rare: Rare, with: RdbCompatibility) -> Version {
+    let has_times = rare.has(Rare::FIELD_TIMES);
+    let newest = match with.inherited().map(origin::newest_format) {
+        Some(newest) if has_times => newest.max(Version::REDIS_FIELD_EXPIRY),
+        Some(newest) => newest,
+        None if with.reader() == RdbCompatibleWith::Redis70 && !has_times => Version::COMMON,
+        None => newest_rdb(with.reader()),
+    };
+    oldest(rare, newest)
 }
 
 /// Neither does a backup: no stream follows that would tell of their end.
-fn in_copy(rare: Rare, announced: &Announced, with: RdbCompatibleWith) -> Version {
+fn in_copy(rare: Rare, announced: &Announced, with: RdbCompatibility) -> Version {
     let is_file = announced.rdb_only && rare.has(Rare::FIELD_TIMES);
-    if is_file { in_file(rare, with) } else { oldest(rare, reads(announced, with)) }
+    if is_file { in_file(rare, with) } else { oldest(rare, reads(announced, with.reader())) }
 }
 
 /// The version of a copy for replicas.
@@ -60,13 +71,13 @@ pub struct Written {
     /// The version. Who would get another one for itself gets another copy.
     pub version: Version,
     rare: Rare,
-    with: RdbCompatibleWith,
+    with: RdbCompatibility,
 }
 
 impl Written {
     /// What every replica reads whole.
     pub(crate) const FOR_ALL: Self =
-        Written { version: Version::COMMON, rare: Rare::NONE, with: RdbCompatibleWith::Valkey };
+        Written { version: Version::COMMON, rare: Rare::NONE, with: RdbCompatibility::DEFAULT };
 
     /// As this replica reads these things.
     pub(crate) fn for_replica(config: &Config, announced: &Announced, rare: Rare) -> Self {

@@ -266,6 +266,8 @@ pub struct Replication {
     pub hurry: AtomicBool,
     /// Keys that clients of this replica have given an expiry: no DEL of the primary will end them.
     pub own_expiring: Mutex<BTreeSet<(DbIndex, Box<[u8]>)>>,
+    /// Clients have written to this replica since its last full sync, so its data are not its primary's.
+    pub has_local_writes: AtomicBool,
     /// Somebody has waited for replicas since the start, so acknowledgements are news.
     pub waited: AtomicBool,
     /// Ends the connection of the link under way, as soon as it is of no use.

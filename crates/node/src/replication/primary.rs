@@ -127,6 +127,7 @@ impl Feed {
             At::Waits => {
                 let Some(sync) = self.replica.sync.lock().clone() else { return false };
                 self.hold = server.journal.hold(sync.cut);
+                write_ahead(server, sync.cut);
                 if !self.replica.announced.old_sync {
                     client.out.raw(format!("+FULLRESYNC {} {}\r\n", sync.id, sync.cut).as_bytes());
                 }
@@ -162,8 +163,8 @@ impl Feed {
                         false
                     }
                     Part::End => {
-                        let sync = sync.clone();
-                        self.end_of_snapshot(server, client, &sync)
+                        let (sync, bytes) = (sync.clone(), *at);
+                        self.end_of_snapshot(server, client, &sync, bytes)
                     }
                 }
             }
@@ -183,6 +184,7 @@ impl Feed {
                 if reader.at >= end {
                     return false;
                 }
+                write_ahead(server, end);
                 match reader.next(&server.journal, PIECE.min((end.0 - reader.at.0) as usize)) {
                     Ok(chunk) => {
                         let any = !chunk.pieces.is_empty();
@@ -200,7 +202,7 @@ impl Feed {
         }
     }
 
-    fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Sync) -> bool {
+    fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Sync, bytes: u64) -> bool {
         self.at = if sync.streamed { At::Acks(sync.cut) } else { At::Stream(Reader { at: sync.cut }) };
         self.replica.has_acked.store(false, Ordering::Relaxed);
         self.replica.sent.store(sync.cut.0, Ordering::Relaxed);
@@ -214,9 +216,17 @@ impl Feed {
         }
         *self.replica.stage.lock() = Stage::Online;
         server.host.log(LogLevel::Notice, &log_text::primary::succeeded(&self.replica.name()));
+        let (keys, ms) = (sync.keys.load(Ordering::Relaxed), server.engine.now().0 - self.replica.since);
+        let summary = log_text::primary::full_sync_sent(&self.replica.name(), keys, bytes, ms.max(0) as f64 / 1e3);
+        server.host.log(LogLevel::Notice, &summary);
         server.host.wake_control();
         true
     }
+}
+
+/// A replica is sent only what the AOF has.
+fn write_ahead(server: &Server, to: ReplOffset) {
+    server.persistence.aof.write_ahead(to, || server.control.load().config.clone());
 }
 
 /// Tells a thread that the journal has grown.

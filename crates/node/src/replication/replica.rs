@@ -80,6 +80,8 @@ pub struct Applier<'s> {
     client: Box<Client>,
     generation: u64,
     load: Option<Load>,
+    /// When the primary announced the current full sync, in nanoseconds of the monotonic clock.
+    sync_began: u64,
     /// When it was last told that nothing can be written, in ms.
     complained: i64,
 }
@@ -152,6 +154,7 @@ impl<'s> Applier<'s> {
             client: Box::new(Client::new(card, true)),
             generation: 0,
             load: None,
+            sync_began: 0,
             complained: 0,
         }
     }
@@ -213,6 +216,9 @@ impl<'s> Applier<'s> {
     pub fn note_stage(&mut self, stage: LinkStage) {
         let mut link = self.server.replication.link.lock();
         link.stage = stage;
+        if stage == LinkStage::Sync {
+            self.sync_began = self.server.engine.clock().nanos();
+        }
         link.has_stood |= stage == LinkStage::Connected;
         if stage == LinkStage::Connected {
             *self.server.replication.trouble.lock() = None;
@@ -243,6 +249,7 @@ impl<'s> Applier<'s> {
             self.server.disconnect_replicas();
         }
         self.server.replication.id_is_given.store(true, Ordering::Relaxed);
+        self.server.persistence.aof.record_position();
         self.client.db = self.server.journal.stream_db().unwrap_or_default();
         self.executor.publish_control(|control| set_online(control, true));
         self.note_stage(LinkStage::Connected);
@@ -267,7 +274,12 @@ impl<'s> Applier<'s> {
 
     /// Applies one unit.
     pub fn apply(&mut self, unit: &::replication::stream::Unit) -> Result<Applied, Halt> {
-        let commands: Vec<(Meaning, Args<'_>)> = unit.commands().map(|args| (self.meaning(&args), args)).collect();
+        let mut original = None;
+        let understand = |args| {
+            let original = std::mem::replace(&mut original, journal::renames::original_name(&args));
+            (self.meaning(&args, original), args)
+        };
+        let commands: Vec<(Meaning, Args<'_>)> = unit.commands().map(understand).collect();
         let is_unknown = |(meaning, _): &(Meaning, Args<'_>)| *meaning == Meaning::Unknown;
         // Whatever follows would be written to another database.
         if let Some(db) = commands.iter().find_map(|(_, args)| self.missing_database(args)) {
@@ -340,9 +352,9 @@ impl<'s> Applier<'s> {
         Ok(())
     }
 
-    fn meaning(&self, args: &Args<'_>) -> Meaning {
+    fn meaning(&self, args: &Args<'_>, original: Option<&[u8]>) -> Meaning {
         let registry = &self.server.registry;
-        match registry.lookup_logged(args) {
+        match registry.lookup_logged(args, original) {
             Lookup::Found(id) if !registry.row(id).accepts(args.len()) => Meaning::Unknown,
             Lookup::Found(id) if self.server.handlers.has(id) => Meaning::Runs(id),
             Lookup::Found(id) if !registry.row(id).has(Flags::WRITE) && !registry.row(id).has(Flags::MAY_REPLICATE) => {

@@ -73,6 +73,7 @@ fn take_log_over(server: &Server, config: &config::Config) {
     }
     // They were flushed for a full sync that has not ended: what follows must not be read behind the old data.
     let hollow = server.replication.hollow.swap(false, Ordering::Relaxed);
+    let has_local_writes = server.replication.has_local_writes.swap(false, Ordering::Relaxed);
     if !server.persistence.aof.is_on() {
         return;
     }
@@ -80,7 +81,10 @@ fn take_log_over(server: &Server, config: &config::Config) {
         server.persistence.aof.follow_restart();
     }
     // What clients have written to a replica is in no journal. Until the new base is there, the old files go on.
-    if hollow || !config.replication.replica_read_only {
+    if has_local_writes {
+        server.persistence.aof.diverge();
+    }
+    if hollow || has_local_writes || !config.replication.replica_read_only {
         server.persistence.saving.lock().ask_rewrite();
     }
 }

@@ -15,6 +15,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,6 +49,8 @@ pub struct Sync {
     pub kept: bool,
     /// In which version of the format it is written.
     pub written: Written,
+    /// How many keys it holds.
+    pub keys: AtomicU64,
     /// Keeps the stream behind the cut for as long as a replica may join.
     hold: Mutex<Option<Hold>>,
     /// What a streamed copy ends with.
@@ -102,6 +105,7 @@ impl Sync {
             streamed,
             kept,
             written,
+            keys: AtomicU64::new(0),
             hold: Mutex::new(server.journal.hold(cut)),
             mark: std::array::from_fn(|at| mark.as_bytes()[at]),
             progress: Mutex::default(),

@@ -31,14 +31,30 @@ pub enum Refused {
 pub struct Replay {
     /// Whose commands they are; its database is the stream's.
     client: Box<Client>,
+    renamed: Renamed,
     /// Commands executed.
     pub commands: u64,
+}
+
+/// The original name of the next command, if that was renamed (`journal::renames`).
+#[derive(Default)]
+pub struct Renamed(Option<Vec<u8>>);
+
+impl Renamed {
+    /// Takes the next command, and returns the original name that the command before gave for it.
+    fn next(&mut self, args: &Args<'_>) -> Option<Vec<u8>> {
+        std::mem::replace(&mut self.0, journal::renames::original_name(args).map(<[u8]>::to_vec))
+    }
 }
 
 /// A replay at the beginning of a stream.
 impl Default for Replay {
     fn default() -> Self {
-        Replay { client: Box::new(Client::new(Arc::new(ClientCard::new(0, 0, -1, 0)), true)), commands: 0 }
+        Replay {
+            client: Box::new(Client::new(Arc::new(ClientCard::new(0, 0, -1, 0)), true)),
+            renamed: Renamed::default(),
+            commands: 0,
+        }
     }
 }
 
@@ -55,7 +71,8 @@ impl Replay {
         args: Args<'_>,
         meanwhile: &mut dyn Meanwhile,
     ) -> Result<(), Refused> {
-        let name = args.at(0);
+        let original = self.renamed.next(&args);
+        let name = original.as_deref().unwrap_or(args.at(0));
         if name.eq_ignore_ascii_case(b"select") {
             let databases = i64::from(executor.control().env.databases);
             let db = args.get(1).and_then(number::parse_i64).filter(|db| (0..databases).contains(db));
@@ -69,7 +86,8 @@ impl Replay {
             }
             return Ok(());
         }
-        let (id, runs) = understand(&executor.server.registry, |id| executor.server.handlers.bound[id.index()], &args)?;
+        let bound = |id: RowId| executor.server.handlers.bound[id.index()];
+        let (id, runs) = understand(&executor.server.registry, bound, &args, original.as_deref())?;
         if !runs {
             return Ok(());
         }
@@ -93,9 +111,14 @@ impl Replay {
 }
 
 /// Finds a command, and whether it runs: others can have changed nothing that is loaded. The error is one that ends the start.
-fn understand(registry: &Registry, bound: impl Fn(RowId) -> Bound, args: &Args<'_>) -> Result<(RowId, bool), Refused> {
+fn understand(
+    registry: &Registry,
+    bound: impl Fn(RowId) -> Bound,
+    args: &Args<'_>,
+    original: Option<&[u8]>,
+) -> Result<(RowId, bool), Refused> {
     let unknown = |e: error::Error| Err(Refused::Unknown(e.text().to_vec()));
-    let id = match registry.lookup_logged(args) {
+    let id = match registry.lookup_logged(args, original) {
         Lookup::Found(id) => id,
         Lookup::UnknownSubcommand(container) => {
             let name = registry.row(container).fullname;
@@ -114,7 +137,9 @@ fn understand(registry: &Registry, bound: impl Fn(RowId) -> Bound, args: &Args<'
         Bound::Data(..) => Ok((id, true)),
         // Older servers logged scripts themselves.
         Bound::Control(..) if row.is(Traits::RUNS_SCRIPT) => Ok((id, true)),
-        Bound::Control(..) => Ok((id, row.fullname.starts_with("function|") && writes)),
+        Bound::Control(..) => {
+            Ok((id, row.fullname.starts_with("function|") && writes || row.fullname == "cluster|flushslot"))
+        }
         Bound::Absent if !writes && !row.has(Flags::MAY_REPLICATE) => Ok((id, false)),
         Bound::Absent => unknown(error::persistence::cannot_replay(row.fullname)),
     }
@@ -122,11 +147,18 @@ fn understand(registry: &Registry, bound: impl Fn(RowId) -> Bound, args: &Args<'
 
 /// Whether a start would know this command of an append-only file; the error is what it would say. For the program that checks
 /// such files.
-pub fn knows(registry: &Registry, commands: &super::call::Commands, args: &Args<'_>) -> Result<(), Vec<u8>> {
-    if args.at(0).eq_ignore_ascii_case(b"select") || is_for_the_moment(args.at(0)) {
+pub fn knows(
+    registry: &Registry,
+    commands: &super::call::Commands,
+    renamed: &mut Renamed,
+    args: &Args<'_>,
+) -> Result<(), Vec<u8>> {
+    let original = renamed.next(args);
+    let name = original.as_deref().unwrap_or(args.at(0));
+    if name.eq_ignore_ascii_case(b"select") || is_for_the_moment(name) {
         return Ok(());
     }
-    match understand(registry, |id| super::handlers::bind(registry.row(id), commands), args) {
+    match understand(registry, |id| super::handlers::bind(registry.row(id), commands), args, original.as_deref()) {
         Ok(_) => Ok(()),
         Err(Refused::Unknown(error) | Refused::Failed(error)) => Err(error),
     }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::world::disk::{
-    AppendFile, Disk, DiskError, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
+    Syncer,
 };
 
 type Bytes = Arc<Mutex<Vec<u8>>>;
@@ -59,6 +60,10 @@ impl Disk for MemoryDisk {
     }
 
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>> {
+        Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0)))
+    }
+
+    fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
         Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0)))
     }
 
@@ -124,6 +129,17 @@ impl Disk for MemoryDisk {
 
 /// A file, and how far it was read.
 struct Open(Bytes, u64);
+
+impl FixedFile for Open {
+    fn overwrite(&mut self, bytes: &[u8]) -> Result<()> {
+        *self.0.lock() = bytes.to_vec();
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<()> {
+        Ok(())
+    }
+}
 
 impl AppendFile for Open {
     fn len(&self) -> u64 {

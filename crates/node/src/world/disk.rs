@@ -87,6 +87,8 @@ pub trait Disk: Send + Sync {
     fn share_like(&self, _path: &Path, _model: &Path) {}
     /// Opens a file for appending, and makes it when it is not there.
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>>;
+    /// Opens a file for overwriting in place, and creates it if it does not exist.
+    fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>>;
     /// Opens a file for reading; `None` when it is not there.
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>>;
     /// Begins a file that will take the place of another, or of none, when it is complete.
@@ -160,6 +162,14 @@ pub trait AppendFile: Send {
     fn sync(&self) -> Result<()>;
     /// Syncs what was appended so far, while others append more.
     fn syncer(&self) -> Result<Box<dyn Syncer>>;
+}
+
+/// A short file of a fixed length that is overwritten in place. After a power failure it may hold any earlier content.
+pub trait FixedFile: Send {
+    /// Replaces its content.
+    fn overwrite(&mut self, bytes: &[u8]) -> Result<()>;
+    /// Returns when the content is on the disk.
+    fn sync(&self) -> Result<()>;
 }
 
 /// Syncs a file that another thread appends to.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use node::world::disk::{
-    AppendFile, Disk, DiskError, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
 };
 use runtime::files::{CommitError, Replacement, Step};
 use runtime::{errno, files, source};
@@ -34,6 +34,11 @@ impl Disk for SystemDisk {
 
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>> {
         Ok(Box::new(Appended(files::AppendFile::open(path).map_err(failed(Operation::Open, path))?)))
+    }
+
+    fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
+        let file = std::fs::OpenOptions::new().write(true).create(true).truncate(false).open(path);
+        Ok(Box::new(Fixed(file.map_err(failed(Operation::Open, path))?, path.to_owned())))
     }
 
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>> {
@@ -114,6 +119,18 @@ impl Disk for SystemDisk {
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failed(Operation::Read, path)(e)),
         }
+    }
+}
+
+struct Fixed(std::fs::File, PathBuf);
+
+impl FixedFile for Fixed {
+    fn overwrite(&mut self, bytes: &[u8]) -> Result<()> {
+        std::os::unix::fs::FileExt::write_all_at(&self.0, bytes, 0).map_err(failed(Operation::Write, &self.1))
+    }
+
+    fn sync(&self) -> Result<()> {
+        self.0.sync_data().map_err(failed(Operation::Sync, &self.1))
     }
 }
 

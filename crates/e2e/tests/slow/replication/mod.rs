@@ -6,3 +6,4 @@ mod newer;
 mod peers;
 mod redis_8_8;
 mod vectors;
+mod way_back;

@@ -43,6 +43,9 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
             return Err(error::common::BARE);
         }
     }
+    if !save {
+        server.persistence.aof.diverge();
+    }
     let ends_fields = !executor.control().is_replica();
     let how = How { keep_expired: true, ends_fields, flush, no_duplicates: !flush && !merge, ..How::default() };
     if let Err(reason) = load::load_snapshot(executor, how) {

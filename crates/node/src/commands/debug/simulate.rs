@@ -117,6 +117,7 @@ fn populate(call: &mut Call<'_, '_>) -> Done {
     if size > call.executor.control().env.max_string {
         return Err(error::common::MUST_BE_POSITIVE);
     }
+    call.executor.server.persistence.aof.diverge();
     let mut space = call.executor.lease.space(call.client.db);
     for n in 0..count {
         let name = [prefix, format!(":{n}").as_bytes()].concat();

@@ -20,6 +20,7 @@ use resp::args::{Args, OwnedArgs};
 
 use super::recover::read_manifest;
 use crate::persistence::loading::{How, Loader, Told};
+use crate::persistence::origin;
 use crate::run::Executor;
 use crate::run::busy::Meanwhile;
 use crate::run::replay::{Refused, Replay};
@@ -70,6 +71,8 @@ pub struct Reader<'c, 's> {
     pub world: &'c World,
     turns: Option<Turns>,
     piece: usize,
+    /// A command has failed, or a key was left out: the data are not those that the files' writer had.
+    pub(super) is_incomplete: bool,
     /// The other clients of the thread, if it has any.
     meanwhile: Option<&'c mut dyn Meanwhile>,
 }
@@ -83,7 +86,7 @@ impl<'c, 's> Reader<'c, 's> {
     /// Loads under the world that the executor has.
     pub fn alone(executor: &'c mut Executor<'s>) -> Self {
         let world = &executor.server.persistence.aof.world;
-        Reader { executor, world, turns: None, piece: READ, meanwhile: None }
+        Reader { executor, world, turns: None, piece: READ, is_incomplete: false, meanwhile: None }
     }
 
     /// Loads in turns. The executor's wakes go to `sleeper`; `attempt` is its own.
@@ -95,6 +98,7 @@ impl<'c, 's> Reader<'c, 's> {
             world,
             turns: Some(Turns { sleeper, attempt }),
             piece: interval.min(READ),
+            is_incomplete: false,
             meanwhile: None,
         };
         reader.take_world();
@@ -102,7 +106,7 @@ impl<'c, 's> Reader<'c, 's> {
     }
 
     /// Lets the others in between two pieces, the last of which held so many keys or commands.
-    fn pause(&mut self, bytes: usize, keys: u64) -> Result<(), Failure> {
+    pub(super) fn pause(&mut self, bytes: usize, keys: u64) -> Result<(), Failure> {
         let server = self.executor.server;
         server.persistence.loading.advance(bytes as u64);
         if self.turns.is_none() {
@@ -152,7 +156,9 @@ impl<'c, 's> Reader<'c, 's> {
             loader.feed(self.executor, &buffer[..n])?;
             self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
         }
-        Ok(Some(loader.finish(self.executor)?))
+        let told = loader.finish(self.executor)?;
+        origin::inherit(self.executor, told.writer);
+        Ok(Some(told))
     }
 
     /// Loads the files that a manifest names, in order. Answers whether there was anything.
@@ -210,6 +216,8 @@ impl<'c, 's> Reader<'c, 's> {
                     n = file.read(&mut buffer).map_err(fail)?;
                 }
             }
+            self.is_incomplete |= loader.told().left_out > 0;
+            origin::inherit(self.executor, loader.told().writer);
             let behind = loader.rest().to_vec();
             scanner = Scanner::new(read - behind.len() as u64);
             rest = Some(behind);
@@ -238,7 +246,11 @@ impl<'c, 's> Reader<'c, 's> {
                             self.execute(&mut replay, args.as_args(), &name, begins)?;
                         }
                     }
-                    Ok(Some(Item::Annotation(_))) => {}
+                    Ok(Some(Item::Annotation(annotation))) => {
+                        if let Some(writer) = origin::Writer::of_annotation(annotation) {
+                            origin::inherit(self.executor, writer);
+                        }
+                    }
                     Ok(None) => break,
                     Err(e) => {
                         let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
@@ -282,6 +294,7 @@ impl<'c, 's> Reader<'c, 's> {
             None => replay.execute(self.executor, args),
         };
         let Err(refused) = done else { return Ok(()) };
+        self.is_incomplete = true;
         crate::stats::add(&self.executor.counters.unexpected_errors, 1);
         let behavior = self.executor.control().config.replication.propagation_error_behavior;
         match refused {

@@ -16,6 +16,7 @@
 //! | a primary's snapshot as the base | `received.rs` |
 //! | how files become keys again | `load.rs` |
 //! | what a start finds | `recover.rs` |
+//! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | what a disk promises | `world/disk.rs` |
 
 use std::path::{Path, PathBuf};
@@ -33,11 +34,15 @@ use parking_lot::Mutex;
 use crate::world::disk::{self, Disk, DiskError};
 use crate::world::{World, replication_id};
 
+mod digest;
 pub mod load;
+mod position;
 pub mod received;
 pub mod recover;
+pub mod resume;
 mod writer;
 
+use digest::Digest;
 use recover::read_manifest;
 use writer::{Writer, place};
 
@@ -50,6 +55,8 @@ pub struct Aof {
     on: AtomicBool,
     /// The last write has failed, and nothing could be written since.
     has_failed: AtomicBool,
+    /// This server has a primary or replicas, or had them: the position file is kept up to date.
+    replicates: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
     offline: Mutex<Option<Offline>>,
     /// Held while a running server reads the files that the manifest names, and while a rewrite replaces them. Taken before `state`.
@@ -101,6 +108,7 @@ impl Aof {
             state: Mutex::new(None),
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            replicates: AtomicBool::new(false),
             offline: Mutex::new(None),
             files: Mutex::new(()),
             flush_sleep: AtomicU64::new(0),
@@ -114,7 +122,7 @@ impl Aof {
     /// Begins to write behind what `manifest` names: to its last increment, or to a new one. `first_base`: nothing is promised
     /// before the base of the rewrite that follows is there, so what was there before stays as it is.
     pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), String> {
-        let log = Writer::open(&self.world, &self.journal, config, manifest, first_base)?;
+        let log = self.writer(config, manifest, first_base)?;
         if !first_base {
             write_manifest(&*self.world.disk, &log.dir, &log.names, &log.manifest)?;
             self.measure(&log);
@@ -123,6 +131,54 @@ impl Aof {
         *self.state.lock() = Some(State { log, next: None, fault: None });
         self.on.store(true, Ordering::Release);
         Ok(())
+    }
+
+    fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, String> {
+        let mut log = Writer::open(&self.world, &self.journal, config, manifest, first_base)?;
+        log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
+        Ok(log)
+    }
+
+    /// Continues the files that were loaded at startup, which have this digest. `replicates`: they have a position file.
+    pub fn resume(&self, config: &Config, manifest: Manifest, digest: Digest, replicates: bool) -> Result<(), String> {
+        self.replicates.fetch_or(replicates, Ordering::Relaxed);
+        self.open(config, manifest, false)?;
+        self.each_log(|log| log.position.resume(digest.clone()));
+        Ok(())
+    }
+
+    fn each_log(&self, change: impl FnMut(&mut Writer)) {
+        if let Some(State { log, next, .. }) = &mut *self.state.lock() {
+            std::iter::once(log).chain(next).for_each(change);
+        }
+    }
+
+    /// Another server knows the current replication id: it is recorded now, and with every write from now on.
+    pub fn record_position(&self) {
+        self.replicates.store(true, Ordering::Relaxed);
+        self.each_log(|log| log.recorder(&self.journal).share(&self.journal));
+    }
+
+    /// The data have changed in a way that the journal does not show. No position is recorded until a later rewrite ends.
+    pub fn diverge(&self) {
+        self.each_log(|log| log.position.diverge());
+    }
+
+    /// The base of the rewrite in progress is not what the replication stream gives: no position is recorded once it is in force.
+    pub fn base_diverges(&self) {
+        self.each_log(|log| log.position.next_is_exact = false);
+    }
+
+    /// Writes the journal up to `to` before a replica is sent those bytes, so that no replica is ahead of the files after `kill -9`.
+    /// A disk that fails holds up no replica; [`Aof::flush`] reports it.
+    pub fn write_ahead(&self, to: ReplOffset, config: impl FnOnce() -> Arc<Config>) {
+        let is_done = || self.journal.written.get() >= to || self.has_failed.load(Ordering::Acquire);
+        if self.is_on()
+            && !is_done()
+            && let Some(state) = self.state.lock().as_mut().filter(|_| !is_done())
+        {
+            let _ = self.write(state, &config());
+        }
     }
 
     /// Begins while the server runs, behind whatever an earlier append-only file has left: its files are in force until the
@@ -262,8 +318,9 @@ impl Aof {
     /// Syncs what has been written, once a second. After an error nothing counts as synced until it has been written again.
     pub fn sync(&self) -> Result<(), String> {
         self.sync_one(|state| Some(&mut state.log))?;
-        if let Some(state) = &*self.state.lock() {
+        if let Some(state) = &mut *self.state.lock() {
             self.tell_durable(&state.log);
+            state.log.position.sync();
         }
         Ok(())
     }
@@ -311,7 +368,7 @@ impl Aof {
                 true => log.manifest.clone(),
                 false => read_manifest(&self.world, &dir, &names)?.unwrap_or_default(),
             };
-            let mut next = Writer::open(&self.world, &self.journal, config, manifest, true)?;
+            let mut next = self.writer(config, manifest, true)?;
             next.rewriting = next.manifest.increments().last().map(|file| file.seq);
             state.next = Some(next);
         } else if log.first_base && !log.is_over && log.start.0 == offset {
@@ -320,6 +377,7 @@ impl Aof {
         } else {
             log.cut = Some(ReplOffset(offset));
         }
+        state.next.as_mut().unwrap_or(&mut state.log).position.next_is_exact = true;
         // The next increment is read without what stands before it, so its first record selects its database.
         self.journal.reset_db();
         Ok(path)
@@ -340,6 +398,7 @@ impl Aof {
     pub fn finish_rewrite(&self, path: &Path, snapshot: bool, config: &Config) -> Result<(), String> {
         // Most of it while others write; what they write meanwhile is synced below.
         self.sync_one(|state| state.next.as_mut())?;
+        let digest = digest::of_base(&*self.world.disk, path, snapshot)?;
         let _files = self.files.lock();
         let mut state = self.state.lock();
         let offline = self.offline.lock().take();
@@ -366,9 +425,8 @@ impl Aof {
         };
         let Some(seq) = log.rewriting else { return Err(log_text::aof::NO_INCREMENT.to_owned()) };
         let new = NewBase { path, snapshot, seq };
-        finish(&self.world, &log.dir, &log.names, &mut log.manifest, &new, config)?;
+        self.switch_base(log, &new, digest, config)?;
         log.rewriting = None;
-        log.first_base = false;
         if let Some(next) = state.next.take() {
             let former = std::mem::replace(&mut state.log, next);
             if former.dir != state.log.dir {
@@ -382,6 +440,21 @@ impl Aof {
         }
         self.measure(&state.log);
         Ok(())
+    }
+
+    /// Puts a new base with this digest in force before the log's last increment, and returns its name.
+    fn switch_base(
+        &self,
+        log: &mut Writer,
+        new: &NewBase<'_>,
+        digest: u64,
+        config: &Config,
+    ) -> Result<PathBuf, String> {
+        log.recorder(&self.journal).prepare_base(&self.journal, digest);
+        let name = finish(&self.world, &log.dir, &log.names, &mut log.manifest, new, config)?;
+        log.position.take_base(digest);
+        log.first_base = false;
+        Ok(name)
     }
 
     /// The rewrite under way has failed; its increment stays in use. True if there is no base without another rewrite.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use config::Config;
 
 use super::writer::place;
-use super::{Aof, NewBase, finish};
+use super::{Aof, NewBase, digest};
 use crate::world::disk::{Disk, Making, NewFile};
 
 /// The file while the copy comes. One that is dropped leaves nothing.
@@ -27,6 +27,7 @@ pub struct Receiving {
 pub struct Received {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    digest: u64,
 }
 
 impl Receiving {
@@ -37,8 +38,10 @@ impl Receiving {
 
     /// It is whole. Takes as long as the disk takes.
     pub fn finish(self) -> Result<Received, String> {
-        self.file.commit()?;
-        Ok(self.received)
+        let Receiving { file, mut received } = self;
+        file.commit()?;
+        received.digest = digest::of_base(&*received.disk, &received.path, true)?;
+        Ok(received)
     }
 }
 
@@ -60,7 +63,7 @@ impl Aof {
         let path = dir.join(format!("temp-received-{}.rdb", self.world.host.process().pid));
         let base = self.base();
         let how = Making { temporary: None, in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref() };
-        Ok(Some(Receiving { file: disk.create(&path, how)?, received: Received { disk, path } }))
+        Ok(Some(Receiving { file: disk.create(&path, how)?, received: Received { disk, path, digest: 0 } }))
     }
 
     /// Puts it in force, right behind [`Aof::restart`]; answers its name. After an error only a rewrite gives the log a base.
@@ -71,8 +74,8 @@ impl Aof {
         let increment = log.manifest.increments().last().filter(|_| is_sound && !log.is_over);
         let seq = increment.ok_or(log_text::aof::NO_INCREMENT)?.seq;
         let new = NewBase { path: &received.path, snapshot: true, seq };
-        let base = finish(&self.world, &log.dir, &log.names, &mut log.manifest, &new, config)?;
-        log.first_base = false;
+        log.position.next_is_exact = true;
+        let base = self.switch_base(log, &new, received.digest, config)?;
         self.measure(log);
         Ok(base)
     }

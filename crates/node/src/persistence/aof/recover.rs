@@ -9,6 +9,7 @@
 //! Clients are let in before: until everything is there, `Control::loading` is set, and they are told so.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 
 use ::aof::{Manifest, Names};
 use config::Config;
@@ -17,6 +18,7 @@ use rdb::Version;
 use rdb::encode::{Checksum, Form};
 
 use super::load::{Failure, Reader};
+use super::resume::{self, Found};
 use super::write_manifest;
 use crate::control::Guard;
 use crate::life::watched;
@@ -67,8 +69,8 @@ fn recover_snapshot(reader: &mut Reader<'_, '_>, dump: &Path, goes_on: bool) -> 
     let size = world.disk.len(dump).unwrap_or(0);
     let server = reader.executor.server;
     server.persistence.loading.begin(world.clock.unix_millis() / 1000, size);
-    // A replica is told of what expires.
-    let keep_expired = reader.executor.control().is_replica();
+    // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
+    let keep_expired = reader.executor.control().is_replica() || !goes_on;
     match reader.snapshot(dump, How { keep_expired, ends_fields: !keep_expired, goes_on, ..How::default() }) {
         Err(Failure::Fatal(reason)) => {
             if reason.starts_with(log_text::snapshot::DAMAGED) {
@@ -83,7 +85,7 @@ fn recover_snapshot(reader: &mut Reader<'_, '_>, dump: &Path, goes_on: bool) -> 
 }
 
 fn recover_log(reader: &mut Reader<'_, '_>, config: &Config, began: u64) -> Result<(), Failure> {
-    let (server, world) = (reader.executor.server, reader.world);
+    let world = reader.world;
     let dir = PathBuf::from(disk::path(&config.aof.appenddirname));
     let names = Names::new(&config.aof.appendfilename);
     let old = disk::path(&config.aof.appendfilename);
@@ -103,10 +105,32 @@ fn recover_log(reader: &mut Reader<'_, '_>, config: &Config, began: u64) -> Resu
         }
         None => first_base(reader, &dir, &names, config)?,
     };
-    if !server.journal.is_awake() {
-        server.journal.wake(replication_id(&*server.host));
+    let size = config.replication.repl_backlog_size;
+    let found = resume::find(&*world.disk, (&dir, &names, &manifest), size, &mut || reader.pause(0, 0))?;
+    continue_log(reader, manifest, found, config)
+}
+
+/// Starts the journal where the loaded files end, and goes on writing them.
+fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, config: &Config) -> Result<(), Failure> {
+    let (server, world) = (reader.executor.server, reader.world);
+    let Found { digest, has_file, recovered } = found;
+    let new_id = replication_id(&*server.host);
+    // A cluster node may have been sent to another shard during the load.
+    let is_usable = !reader.is_incomplete && !server.replication.hollow.load(Ordering::Relaxed);
+    match recovered.filter(|_| is_usable) {
+        Some(recovered) => {
+            let (id, offset) = recovered.position();
+            world.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
+            recovered.install(&server.journal, reader.executor.control().is_replica(), new_id);
+        }
+        None => {
+            if has_file {
+                world.notice(log_text::aof::POSITION_UNUSABLE);
+            }
+            server.journal.wake(new_id);
+        }
     }
-    Ok(server.persistence.aof.open(config, manifest, false)?)
+    Ok(server.persistence.aof.resume(config, manifest, digest, has_file)?)
 }
 
 /// The manifest of a log; `None` when there is none. Faults are logged line by line.

@@ -24,6 +24,7 @@ use ::aof::{File, Names};
 use config::Config;
 use journal::{Chunk, Hold, Journal, ReplOffset};
 
+use super::position::{Point, Recorder};
 use super::write_manifest;
 use crate::world::World;
 use crate::world::disk::{self, AppendFile, Disk, DiskError, Syncer};
@@ -62,6 +63,7 @@ pub(super) struct Sync {
     to: Mark,
     from: Option<Mark>,
     file: u64,
+    point: Option<Point>,
 }
 
 impl Sync {
@@ -103,12 +105,16 @@ pub(super) struct Writer {
     pub(super) rewriting: Option<u64>,
     /// Nothing was written to the increment since it was opened.
     begins: bool,
+    /// What has been written ends between two units.
+    is_between: bool,
     /// The last second that was noted in it.
     stamped: i64,
     /// Bytes written and not synced.
     pub(super) dirty: bool,
     /// The manifest names nothing yet that can be loaded without the base that is being written.
     pub(super) first_base: bool,
+    /// Where its files stand in the replication stream.
+    pub(super) position: Recorder,
 }
 
 impl Writer {
@@ -134,6 +140,8 @@ impl Writer {
         };
         let whole = file.len();
         Ok(Writer {
+            position: Recorder::new(world, dir.join(disk::path(&names.position()))),
+            is_between: true,
             dir,
             names,
             manifest,
@@ -162,6 +170,7 @@ impl Writer {
     pub(super) fn restart(&mut self, journal: &Arc<Journal>, disk: &dyn Disk) -> Result<(), String> {
         let at = journal.end();
         self.is_over = true;
+        self.position.diverge();
         self.at = at;
         self.start = at;
         self.hold = journal.hold(at);
@@ -174,8 +183,6 @@ impl Writer {
 
     /// Writes everything that the journal has. After an error the next call goes on where this one has stopped.
     pub(super) fn write(&mut self, world: &World, journal: &Arc<Journal>, config: &Config) -> Result<(), String> {
-        // Every call that succeeds ends between two units, so the first chunk of the next begins there.
-        let mut between = true;
         if self.is_over {
             self.begin_increment(&*world.disk)?;
         }
@@ -190,11 +197,16 @@ impl Writer {
                     log_text::aof::TRIMMED.to_owned()
                 })?;
                 if chunk.end > self.at {
-                    let head = if between { self.head(world, journal, config) } else { Vec::new() };
-                    self.append(&chunk, head)?;
-                    between = false;
+                    let head = if self.is_between { self.head(world, journal, config) } else { Vec::new() };
+                    // The journal ends between two units, and so does a cut.
+                    let is_whole = chunk.end.0 - chunk.start.0 < PIECE as u64;
+                    self.append(journal, &chunk, head, is_whole)?;
                     continue;
                 }
+            }
+            if !std::mem::replace(&mut self.is_between, true) {
+                self.position.reached(self.whole, self.at);
+                self.position.record(journal, None);
             }
             if self.cut != Some(self.at) {
                 return Ok(());
@@ -210,15 +222,23 @@ impl Writer {
             }
             self.cut = None;
             self.rewriting = self.manifest.increments().last().map(|file| file.seq);
-            between = true;
         }
     }
 
-    /// Appends a chunk, as a whole or not at all.
-    fn append(&mut self, chunk: &Chunk, head: Vec<u8>) -> Result<(), String> {
-        let begins = std::mem::take(&mut self.begins);
+    /// Appends a chunk, as a whole or not at all. `is_whole`: it ends between two units.
+    fn append(&mut self, journal: &Journal, chunk: &Chunk, head: Vec<u8>, is_whole: bool) -> Result<(), String> {
         if self.file.len() > self.whole {
             self.file.truncate(self.whole)?;
+        }
+        let begins = std::mem::take(&mut self.begins);
+        if begins {
+            self.position.begin_stream(journal, self.whole, head.len(), self.at);
+        }
+        let pieces = std::iter::once(&head[..]).chain(chunk.pieces.iter().map(|piece| &piece[..]));
+        let digest = self.position.digest_with(pieces);
+        if is_whole {
+            let len = self.whole + head.len() as u64 + (chunk.end.0 - chunk.start.0);
+            self.position.announce(journal, &digest, len, chunk.end);
         }
         let written = self.file.append(&head);
         let written = written.and_then(|()| chunk.pieces.iter().try_for_each(|piece| self.file.append(piece)));
@@ -233,9 +253,22 @@ impl Writer {
         }
         self.whole = self.file.len();
         self.at = chunk.end;
+        self.is_between = is_whole;
+        self.position.appended(digest);
+        if is_whole {
+            self.position.reached(self.whole, self.at);
+        }
         self.dirty = true;
         self.let_go();
         Ok(())
+    }
+
+    /// The recorder, aware of an increment to which nothing was written yet.
+    pub(super) fn recorder(&mut self, journal: &Journal) -> &mut Recorder {
+        if self.begins {
+            self.position.begin_stream(journal, self.whole, 0, self.at);
+        }
+        &mut self.position
     }
 
     fn remember(&mut self, head: Vec<u8>) {
@@ -301,6 +334,8 @@ impl Writer {
     fn start_empty(&mut self) {
         self.files += 1;
         self.begins = true;
+        self.is_between = true;
+        self.position.next_increment();
         self.start = self.at;
         self.whole = 0;
         self.heads.clear();
@@ -346,7 +381,7 @@ impl Writer {
         self.dirty = false;
         let to = Mark { at: self.at, len: self.whole };
         let syncer = self.file.syncer().inspect_err(|_| self.dirty = true)?;
-        Ok(Sync { syncer, to, from: self.synced, file: self.files })
+        Ok(Sync { syncer, to, from: self.synced, file: self.files, point: self.position.written() })
     }
 
     /// A sync has succeeded or failed.
@@ -356,6 +391,7 @@ impl Writer {
             (true, true) if self.unsynced != Unsynced::Lost => {
                 self.unsynced = Unsynced::Written;
                 self.synced = Some(sync.to);
+                self.position.synced(sync.point);
                 self.heads.retain(|(at, _)| *at >= sync.to.len);
                 self.let_go();
             }
@@ -386,7 +422,8 @@ impl Writer {
         if self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);
             self.heads.clear();
-            self.begins = true;
+            (self.begins, self.is_between) = (true, true);
+            self.position.diverge();
             self.unsynced = Unsynced::Written;
         }
     }

@@ -10,9 +10,10 @@ use rdb::{Acceptance, Header};
 use super::{Applier, Gone, Halt, resume_point, set_online};
 use crate::persistence::aof::received::{Received, Receiving};
 use crate::persistence::loading::{Loader, flush};
-use crate::persistence::{saving, snapshot_version};
+use crate::persistence::{origin, saving, snapshot_version};
 use crate::replication::LinkStage;
 use crate::replication::staging::Staging;
+use crate::run::Purpose;
 use crate::server::{LogLevel, Server};
 use crate::world::replication_id;
 
@@ -123,7 +124,9 @@ impl Applier<'_> {
         self.server.replication.id_is_given.store(true, Ordering::Relaxed);
         self.server.journal.restart(History::new(load.id), load.offset, Some(db));
         self.server.replication.hollow.store(false, Ordering::Relaxed);
+        self.server.replication.has_local_writes.store(false, Ordering::Relaxed);
         self.server.replication.missed.lock().clear();
+        origin::inherit(&mut self.executor, told.writer);
         let base = if self.server.persistence.aof.is_on() { self.restart_log(base) } else { None };
         self.executor.publish_control(|control| {
             control.loading = false;
@@ -136,15 +139,33 @@ impl Applier<'_> {
             node.with(|machine, out| machine.open_slots(self.server.engine.now(), &open, out));
             self.executor.carry_out();
         }
+        self.wake_blocked_clients();
         self.executor.lease.release();
         self.server.host.log(LogLevel::Notice, log_text::replica::FINISHED);
+        let seconds = self.server.engine.clock().nanos().saturating_sub(self.sync_began) as f64 / 1e9;
+        self.server.host.log(LogLevel::Notice, &log_text::replica::full_sync_loaded(told.keys, load.read, seconds));
         Ok(base)
+    }
+
+    /// Blocked clients look at their keys again, which may have come or gone. The lease has the global lock.
+    fn wake_blocked_clients(&mut self) {
+        let is_writable = !self.executor.control().config.replication.replica_read_only;
+        self.executor.begin(Purpose::Stream);
+        for shard in self.executor.lease.all_shards() {
+            if is_writable && !shard.waiting.is_empty() {
+                // Such a client may pop what has come.
+                self.server.replication.has_local_writes.store(true, Ordering::Relaxed);
+            }
+            shard.waiting.keys().for_each(|(db, key)| self.executor.scratch.mark_ready(db, key));
+        }
+        self.executor.commit(self.client.db);
     }
 
     /// The append-only file begins anew with the data that have come. The lease has the world.
     fn restart_log(&mut self, received: Option<(Received, Header)>) -> Option<PathBuf> {
         let (server, control) = (self.server, self.executor.control());
         server.persistence.aof.follow_restart();
+        server.persistence.aof.record_position();
         saving::overtake_rewrite(server);
         let base = received.as_ref().and_then(|(received, _)| {
             // What was set aside may be in the old files only.
@@ -153,7 +174,7 @@ impl Applier<'_> {
             for_base(server, kept.and_then(|()| server.persistence.aof.take_as_base(received, &control.config)))
         });
         // Files have the version that `rdb-compatible-with` asks for, whatever the primary writes.
-        let wanted = Header::of(snapshot_version::of_file(&control.config, self.executor.lease.all_shards()));
+        let wanted = Header::of(snapshot_version::of_file(server, &control.config, self.executor.lease.all_shards()));
         if base.is_none() || received.is_none_or(|(_, header)| header != wanted) {
             server.persistence.saving.lock().ask_rewrite();
         }

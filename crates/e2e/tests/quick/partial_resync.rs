@@ -1,0 +1,188 @@
+//! Restarts with an AOF: a partial resync where the histories agree, and a full sync where they do not.
+
+use std::path::{Path, PathBuf};
+
+use e2e::dataset::wait_until_equal;
+use e2e::{Server, wait};
+
+/// A primary and its replica, both with an AOF, that have replicated writes to two databases.
+fn pair(primary: &[&str], replica: &[&str]) -> (Server, Server) {
+    let primary = Server::start(&[&["--appendonly", "yes"], primary].concat());
+    primary.run("SET before-sync 1");
+    let port = primary.port().to_string();
+    let replica = Server::start(&[&["--appendonly", "yes", "--replicaof", "127.0.0.1", &port], replica].concat());
+    replica.wait_for_info("master_link_status", "up");
+    write(&primary, "first");
+    settle(&primary, &replica);
+    (primary, replica)
+}
+
+/// Leaves the stream in database 3, which the next write does not select again.
+fn write(primary: &Server, key: &str) {
+    let mut client = primary.connect();
+    client.expect("SELECT 3", "OK");
+    client.expect(&format!("RPUSH {key} x"), "(integer) 1");
+}
+
+fn settle(primary: &Server, replica: &Server) {
+    wait::until("the replica to catch up", || {
+        let position = |server: &Server| (server.info("master_replid"), server.info("master_repl_offset"));
+        replica.info("master_link_status") == "up" && position(replica) == position(primary)
+    });
+    assert_eq!(replica.run("DEBUG DIGEST").to_string(), primary.run("DEBUG DIGEST").to_string());
+}
+
+fn stop(server: &mut Server, is_clean: bool) {
+    match is_clean {
+        true => assert!(server.shut_down("NOW").success()),
+        false => server.kill(),
+    }
+}
+
+fn rewrite(server: &Server) {
+    let done = "Background AOF rewrite finished successfully";
+    wait::until("no rewrite", || {
+        server.info("aof_rewrite_in_progress") == "0" && server.info("aof_rewrite_scheduled") == "0"
+    });
+    let before = server.log().matches(done).count();
+    server.run("BGREWRITEAOF");
+    server.wait_for_log_count(done, before + 1);
+    server.wait_for_info("aof_rewrite_in_progress", "0");
+}
+
+fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
+}
+
+#[test]
+fn a_restarted_replica_resyncs_partially() {
+    let (primary, mut replica) = pair(&[], &[]);
+    for (round, (is_clean, rewrites)) in [(true, false), (false, false), (false, true)].into_iter().enumerate() {
+        if rewrites {
+            rewrite(&replica);
+        }
+        stop(&mut replica, is_clean);
+        write(&primary, &format!("missed-{round}"));
+        replica.boot();
+        settle(&primary, &replica);
+    }
+    assert_eq!((primary.info("sync_full").as_str(), primary.info("sync_partial_ok").as_str()), ("1", "3"));
+}
+
+#[test]
+fn a_restarted_primary_serves_a_partial_resync_from_its_files() {
+    for (is_clean, preamble) in [(true, "yes"), (false, "yes"), (false, "no")] {
+        let (mut primary, mut replica) = pair(&["--aof-use-rdb-preamble", preamble], &[]);
+        rewrite(&primary);
+        replica.kill();
+        write(&primary, "missed");
+        stop(&mut primary, is_clean);
+        primary.boot();
+        write(&primary, "after");
+        replica.boot();
+        settle(&primary, &replica);
+        assert_eq!((primary.info("sync_full").as_str(), primary.info("sync_partial_ok").as_str()), ("0", "1"));
+    }
+}
+
+#[test]
+fn keys_that_expire_while_the_primary_is_down_are_deleted_on_the_replica() {
+    let (mut primary, replica) = pair(&[], &[]);
+    primary.run("DEBUG SET-ACTIVE-EXPIRE 0");
+    primary.run("SET in-base 1 PX 1");
+    rewrite(&primary);
+    primary.run("SET in-increment 1 PX 1");
+    primary.run("HSETEX hash PX 1 FIELDS 1 field 1");
+    wait::until("the writes", || replica.info("master_repl_offset") == primary.info("master_repl_offset"));
+    primary.kill_and_restart();
+    wait::until("the deletions", || replica.run("DBSIZE").to_string() == "(integer) 1");
+    settle(&primary, &replica);
+    assert_eq!(primary.info("sync_full"), "0");
+}
+
+#[test]
+fn an_edited_or_restored_aof_causes_a_full_sync() {
+    for restores in [false, true] {
+        let (mut primary, replica) = pair(&[], &[]);
+        let backup = files(&primary.file("appendonlydir"));
+        write(&primary, "second");
+        settle(&primary, &replica);
+        primary.kill();
+        let edit = |(path, bytes): (PathBuf, Vec<u8>)| match String::from_utf8(bytes) {
+            Ok(text) => (path, text.replace("second", "edited").into_bytes()),
+            Err(binary) => (path, binary.into_bytes()),
+        };
+        let edited = files(&primary.file("appendonlydir")).into_iter().map(edit).collect();
+        for (path, bytes) in if restores { backup } else { edited } {
+            std::fs::write(path, bytes).unwrap();
+        }
+        primary.boot();
+        // Past the replica's offset, with other bytes.
+        ["third", "fourth"].iter().for_each(|key| write(&primary, key));
+        settle(&primary, &replica);
+        assert_eq!(primary.info("sync_full"), "1");
+    }
+}
+
+#[test]
+fn local_writes_of_a_writable_replica_do_not_survive_in_a_partial_resync() {
+    for rewrites in [false, true] {
+        let (primary, mut replica) = pair(&[], &["--replica-read-only", "no"]);
+        replica.run("SET local 1");
+        if rewrites {
+            rewrite(&replica);
+        }
+        replica.kill_and_restart();
+        settle(&primary, &replica);
+        assert_eq!(primary.info("sync_full"), if rewrites { "2" } else { "1" });
+    }
+}
+
+#[test]
+fn a_full_sync_wakes_blocked_clients_and_is_summed_up_in_both_logs() {
+    let (primary, replica) = (Server::start(&[]), Server::start(&["--replicaof", "127.0.0.1", "0"]));
+    primary.run("XADD stream 1-1 field value");
+    let mut reader = replica.connect();
+    reader.send(&["XREAD", "BLOCK", "0", "STREAMS", "stream", "0"]).unwrap();
+    replica.wait_for_info("blocked_clients", "1");
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    assert!(reader.receive().unwrap().to_string().contains("1-1"));
+    primary.wait_for_log(&format!("Full sync sent to replica 127.0.0.1:{}: 1 keys, ", replica.port()));
+    replica.wait_for_log("Full sync received from the primary: 1 keys, ");
+}
+
+#[test]
+fn renamed_commands_need_no_rename_lines_on_a_replica_or_in_its_aof() {
+    let (primary, mut replica) = pair(&["--rename-command", "DEL", "drop", "--rename-command", "FLUSHDB", "DEL"], &[]);
+    for command in ["SET a 1", "DEL", "SET b 1", "SET c 1", "drop b"] {
+        assert!(!primary.run(command).to_string().contains("error"), "{command}");
+    }
+    wait_until_equal(&primary, &replica);
+    replica.kill_and_restart();
+    settle(&primary, &replica);
+    assert_eq!((replica.run("KEYS *").to_string().as_str(), primary.info("sync_full").as_str()), ("1) \"c\"", "1"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn migrate_connects_from_the_source_address() {
+    let (source, target) =
+        (Server::start(&["--bind-source-addr", "127.0.0.9"]), Server::start(&["--protected-mode", "no"]));
+    source.run("SET key 1");
+    source.connect().expect(&format!("MIGRATE 127.0.0.1 {} key 0 60000", target.port()), "OK");
+    assert!(target.run("CLIENT LIST").text().contains("addr=127.0.0.9:"));
+}
+
+#[test]
+fn a_key_that_had_expired_in_a_dump_does_not_return_from_the_aof() {
+    let mut server = Server::start(&[]);
+    for command in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET key string PX 1", "SAVE"] {
+        server.run(command);
+    }
+    server.add_arguments(&["--appendonly", "yes"]);
+    server.kill_and_restart();
+    wait::until("the key to expire", || server.run("RPUSH key element").to_string() == "(integer) 1");
+    server.kill_and_restart();
+    server.connect().expect("LRANGE key 0 -1", "1) \"element\"");
+}

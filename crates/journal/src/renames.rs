@@ -1,0 +1,104 @@
+//! Commands that `rename-command` has renamed, in the replication stream and the AOF.
+//!
+//! ```text
+//!   FLUSHDB, renamed to startover:   MULTI · PING renamed-command:flushdb · startover · EXEC
+//! ```
+//!
+//! Redis and Valkey look a replicated command up under its new name, so the stream must carry that name. The PING before it, which
+//! they ignore, gives the original name: a Rubellite replica or a restart needs no `rename-command` lines. The transaction keeps the two
+//! together. A command that was disabled (renamed to nothing) keeps its original name.
+
+use resp::args::Args;
+use resp::encode;
+
+use crate::unit::{Kind, Unit};
+
+const MARKER: &[u8] = b"renamed-command:";
+
+/// The original and the new names of the renamed commands.
+#[derive(Debug, Default)]
+pub struct Renames(Vec<(Vec<u8>, Vec<u8>)>);
+
+impl FromIterator<(Vec<u8>, Vec<u8>)> for Renames {
+    fn from_iter<I: IntoIterator<Item = (Vec<u8>, Vec<u8>)>>(names: I) -> Self {
+        // Readers recognise these by name, before any lookup.
+        const PROTOCOL: [&[u8]; 5] = [b"ping", b"multi", b"exec", b"select", b"replconf"];
+        Renames(names.into_iter().filter(|(original, _)| !PROTOCOL.contains(&&original[..])).collect())
+    }
+}
+
+impl Renames {
+    /// What is appended in place of a unit; `None` if it has no renamed command.
+    #[inline]
+    pub(crate) fn apply(&self, unit: &Unit) -> Option<Vec<Unit>> {
+        if self.0.is_empty() || unit.heads().all(|head| self.find(head).is_none()) {
+            return None;
+        }
+        Some(self.rename(unit))
+    }
+
+    #[cold]
+    fn rename(&self, unit: &Unit) -> Vec<Unit> {
+        let mut units = Vec::new();
+        for (db, kind, bytes) in unit.iter() {
+            if unit.unframed || units.is_empty() {
+                units.push(Unit::new());
+            }
+            let out = units.last_mut().expect("there is one");
+            let Some(((original, new), count, rest)) = self.find(&bytes) else {
+                out.raw(db, kind, &bytes);
+                continue;
+            };
+            let mut record = Vec::new();
+            encode::command(&mut record, &[&b"PING"[..], &[MARKER, original].concat()]);
+            out.raw(db, Kind::StreamOnly, &record);
+            record = count.to_vec();
+            encode::arg(&mut record, new);
+            record.extend_from_slice(rest);
+            out.raw(db, kind, &record);
+        }
+        units
+    }
+
+    /// For an encoded command that was renamed: its names, the bytes before its name, and those after it.
+    #[allow(clippy::type_complexity)]
+    fn find<'b>(&self, command: &'b [u8]) -> Option<(&(Vec<u8>, Vec<u8>), &'b [u8], &'b [u8])> {
+        let mut lines = command.split_inclusive(|byte| *byte == b'\n');
+        let (count, len, name) = (lines.next()?, lines.next()?, lines.next()?);
+        let names = self.0.iter().find(|(original, _)| original.eq_ignore_ascii_case(name.trim_ascii_end()))?;
+        Some((names, count, &command[count.len() + len.len() + name.len()..]))
+    }
+}
+
+/// The original name of the command that follows this one, if this one is the PING that gives it.
+pub fn original_name<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
+    args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?.strip_prefix(MARKER)
+}
+
+#[cfg(test)]
+mod tests {
+    use units::DbIndex;
+
+    use super::*;
+
+    /// The words of each unit that is appended for these commands.
+    fn appended(commands: &[&[&[u8]]], unframed: bool) -> Option<Vec<String>> {
+        let renames: Renames = [(b"del".to_vec(), b"drop".to_vec())].into_iter().collect();
+        let mut unit = Unit::new();
+        unit.unframed = unframed;
+        commands.iter().for_each(|words| unit.command(DbIndex(0), Kind::Command, words, None));
+        let words = |unit: &Unit| {
+            let text = String::from_utf8(unit.iter().flat_map(|(_, _, bytes)| bytes).collect()).unwrap();
+            text.lines().filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
+        };
+        Some(renames.apply(&unit)?.iter().map(words).collect())
+    }
+
+    #[test]
+    fn a_renamed_command_follows_its_original_name_in_one_transaction() {
+        assert_eq!(appended(&[&[b"SET", b"del", b"1"]], false), None);
+        let both: [&[&[u8]]; 2] = [&[b"SET", b"a", b"1"], &[b"DEL", b"b"]];
+        assert_eq!(appended(&both, false).unwrap(), ["SET a 1 PING renamed-command:del drop b"]);
+        assert_eq!(appended(&both, true).unwrap(), ["SET a 1", "PING renamed-command:del drop b"]);
+    }
+}

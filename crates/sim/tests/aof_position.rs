@@ -1,0 +1,171 @@
+//! The replication offset that a restart recovers from the AOF, wherever the process or the power stops.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use aof::{Manifest, Names};
+use config::Config;
+use journal::{DbIndex, History, Journal, Kind, ReplId, ReplOffset, Unit};
+use node::persistence::aof::Aof;
+use node::persistence::aof::resume::{Found, find};
+use node::world::disk::Disk;
+use sim::disk::SimDisk;
+use sim::process::host::{Desk, world};
+use sim::random::Random;
+use sim::world::Universe;
+
+const DIR: &str = "appendonlydir";
+
+fn id(byte: u8) -> ReplId {
+    ReplId::from_entropy([byte; 20])
+}
+
+fn journal() -> Arc<Journal> {
+    Arc::new(Journal::new(History::new(id(0)), ReplOffset(0), 1 << 20))
+}
+
+fn manifest(disk: &SimDisk) -> Manifest {
+    let bytes = disk.look(&Path::new(DIR).join("appendonly.aof.manifest"));
+    bytes.map(|bytes| Manifest::parse(&bytes).expect("a manifest")).unwrap_or_default()
+}
+
+fn found(disk: &SimDisk) -> Found {
+    find(disk, (Path::new(DIR), &Names::new(b"appendonly.aof"), &manifest(disk)), 1 << 20, &mut || Ok(()))
+        .expect("files")
+}
+
+/// The journal of a primary that restarts on this disk; `None` if it recovers no offset.
+fn restarted(disk: &SimDisk) -> Option<Arc<Journal>> {
+    let journal = journal();
+    found(disk).recovered?.install(&journal, false, id(2));
+    Some(journal)
+}
+
+fn bytes(journal: &Journal, from: ReplOffset, to: ReplOffset) -> Vec<u8> {
+    journal.read(from, (to.0 - from.0) as usize).expect("it is in the backlog").pieces.concat()
+}
+
+/// A primary with a replica.
+struct Primary {
+    disk: SimDisk,
+    journal: Arc<Journal>,
+    aof: Aof,
+    config: Config,
+}
+
+impl Primary {
+    fn start() -> Primary {
+        let (disk, journal, mut config) = (SimDisk::default(), journal(), Config::default());
+        config.aof.aof_timestamp_enabled = true;
+        journal.wake(id(1));
+        let aof = Aof::new(
+            journal.clone(),
+            world(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock()),
+        );
+        aof.resume(&config, Manifest::default(), found(&disk).digest, false).expect("it opens");
+        aof.record_position();
+        Primary { disk, journal, aof, config }
+    }
+
+    fn set(&self, db: u16, key: &str) -> Result<(), String> {
+        let mut unit = Unit::new();
+        unit.command(DbIndex(db), Kind::Command, &[b"SET", key.as_bytes(), b"1"], None);
+        self.aof.flush(self.journal.append(&unit).1.0, &self.config)
+    }
+
+    /// Writes, syncs and a rewrite, until the disk stops.
+    fn work(&self) -> Result<(), String> {
+        self.set(0, "a")?;
+        self.aof.sync()?;
+        self.set(3, "b")?;
+        let base = self.aof.begin_rewrite(self.journal.end().0, &self.config)?;
+        self.set(3, "c")?;
+        self.disk.replace(&base, b"a base, and its checksum")?;
+        self.aof.finish_rewrite(&base, true, &self.config)?;
+        self.set(5, "d")?;
+        self.set(5, "e")
+    }
+
+    fn increment(&self) -> PathBuf {
+        let name = manifest(&self.disk).increments().last().expect("an increment").name.clone();
+        Path::new(DIR).join(String::from_utf8(name).expect("a name"))
+    }
+
+    fn edit(&self, edit: impl FnOnce(String) -> String) {
+        let text = String::from_utf8(self.disk.look(&self.increment()).expect("it exists")).expect("text");
+        self.disk.replace(&self.increment(), edit(text).as_bytes()).expect("it fits");
+    }
+}
+
+#[test]
+fn after_kill_at_any_moment_a_replica_continues_from_all_that_was_written() {
+    let mut has_ended = false;
+    for operations in 1..80 {
+        let primary = Primary::start();
+        primary.disk.light(operations);
+        has_ended |= primary.work().is_ok();
+        primary.disk.restart();
+        let (again, sent) = (restarted(&primary.disk).expect("an offset"), primary.journal.written.get());
+        assert!(again.can_continue(&id(1), sent), "killed after {operations} operations");
+        let start = again.backlog().expect("it is awake").start;
+        assert_eq!(bytes(&again, start, again.end()), bytes(&primary.journal, start, again.end()), "{operations}");
+    }
+    assert!(has_ended, "the last runs are not cut short");
+}
+
+#[test]
+fn after_a_power_failure_the_old_id_covers_only_what_the_files_hold() {
+    let (mut recovered, mut short) = (0, 0);
+    for (operations, seed) in (1..80).flat_map(|operations| (0..10).map(move |seed| (operations, seed))) {
+        let primary = Primary::start();
+        primary.disk.light(operations);
+        let _ = primary.work();
+        primary.disk.lose(&mut Random::new(seed));
+        primary.disk.restart();
+        let Some(again) = restarted(&primary.disk) else { continue };
+        let (start, (old, limit)) =
+            (again.backlog().expect("it is awake").start, again.history().second.expect("two ids"));
+        assert_eq!((again.history().id, old), (id(2), id(1)));
+        assert_eq!(bytes(&again, start, limit), bytes(&primary.journal, start, limit), "{operations}, {seed}");
+        recovered += 1;
+        short += usize::from(!again.can_continue(&id(1), primary.journal.written.get()));
+    }
+    assert!(recovered > 500 && short > 50, "{recovered} {short}");
+}
+
+#[test]
+fn an_edit_ends_the_old_history_before_it() {
+    let edits: [fn(String) -> String; 3] = [
+        |text| text.replace("$1\r\nd\r\n", "$1\r\nx\r\n"),
+        |text| text.replace("*3\r\n$3\r\nSET\r\n$1\r\nd\r\n$1\r\n1\r\n", ""),
+        |text| text.replace("$1\r\nc\r\n", "$1\r\nx\r\n"),
+    ];
+    for edit in edits {
+        let primary = Primary::start();
+        primary.work().expect("the disk works");
+        primary.edit(edit);
+        // The SELECT and the two writes after the rewrite.
+        let before = ReplOffset(primary.journal.end().0 - 23 - 2 * 27);
+        let limit = restarted(&primary.disk).and_then(|again| again.history().second).map(|(_, limit)| limit);
+        assert!(limit.is_none_or(|limit| limit <= before), "{limit:?}");
+    }
+}
+
+#[test]
+fn what_another_program_appended_is_sent_to_replicas_under_the_new_id() {
+    let primary = Primary::start();
+    primary.work().expect("the disk works");
+    let appended = "*2\r\n$3\r\nDEL\r\n$1\r\ne\r\n";
+    primary.edit(|text| text + appended);
+    let (again, end) = (restarted(&primary.disk).expect("an offset"), primary.journal.end());
+    assert_eq!(again.history(), History { id: id(2), second: Some((id(1), end)) });
+    assert_eq!(bytes(&again, end, again.end()), format!("*2\r\n$6\r\nSELECT\r\n$1\r\n5\r\n{appended}").as_bytes());
+}
+
+#[test]
+fn another_base_has_no_offset() {
+    let primary = Primary::start();
+    primary.work().expect("the disk works");
+    primary.disk.replace(&primary.aof.base().expect("a base"), b"a base, and its Checksum").expect("it fits");
+    assert!(restarted(&primary.disk).is_none());
+}
