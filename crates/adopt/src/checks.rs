@@ -5,13 +5,17 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use config::directives::snapshot::RedisVersion;
+use inspect::access::Access;
 use inspect::picture::Server;
 use inspect::text::{bytes, several, shell_word};
 
 use crate::deployment::{Deployment, is_here};
 use crate::finding::Finding;
 use crate::record::Record;
-use crate::settings::{self, Told};
+use crate::settings;
+use crate::words::Request;
+use crate::work::Link;
 
 /// Commands that are named.
 const NAMED: usize = 8;
@@ -20,14 +24,15 @@ const NAMED: usize = 8;
 const NEEDED: [&str; 3] = ["CONFIG GET *", "INFO all", "CLIENT LIST"];
 
 /// Looks at the old servers, and at the folder where ours will be.
-pub fn findings(deployment: &Deployment, folder: &Path) -> Vec<Finding> {
+pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
+    let folder = request.folder.as_path();
     let old: Vec<&Server> = deployment.picture.data().filter(|server| server.program().0 != "Rubellite").collect();
     let mut findings = Vec::new();
     for server in &old {
         let (program, version) = server.program();
         let keys = several(server.keys(), "key");
         let size = bytes(server.info.int("used_memory").unwrap_or(0));
-        findings.push(Finding::fits(format!(
+        findings.push(Finding::ok(format!(
             "{program} {version} at {}: {}, {keys}, {size}",
             server.address,
             server.role()
@@ -36,7 +41,11 @@ pub fn findings(deployment: &Deployment, folder: &Path) -> Vec<Finding> {
     for server in &old {
         findings.extend(rights(server));
         findings.extend(commands(server));
-        findings.extend(configuration(server));
+        if is_here(server) {
+            findings.extend(configuration(server, &request.access));
+            findings.extend(unix_socket(server, request.drops_socket));
+            findings.push(way_back(server));
+        }
         findings.extend(owner(server));
     }
     let silent = deployment.picture.servers.iter().filter(|server| server.info.is_empty());
@@ -44,6 +53,7 @@ pub fn findings(deployment: &Deployment, folder: &Path) -> Vec<Finding> {
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
     findings.extend(memory(deployment, &old));
     findings.extend(disk(&old, folder));
+    findings.extend(permanence(folder));
     // What holds for several servers is told once.
     let mut told = BTreeSet::new();
     findings.retain(|finding| told.insert((finding.what.clone(), finding.why.clone())));
@@ -52,23 +62,25 @@ pub fn findings(deployment: &Deployment, folder: &Path) -> Vec<Finding> {
 
 /// Somebody whom the others have named. A replica that is down is nothing new to them; a primary is.
 fn silent_one(deployment: &Deployment, server: &Server) -> Finding {
-    let what = format!("{} was named by the others and cannot be asked", server.address);
+    let what = format!("{} belongs to the deployment but is unreachable", server.address);
     let address = server.address.to_string();
     let follows =
         |other: &Server| format!("{}:{}", other.info.text("master_host"), other.info.text("master_port")) == address;
     match deployment.picture.data().any(follows) {
-        true => Finding::blocks(what, server.silence(), "start it: the others follow it"),
-        false => Finding::mind(what, server.silence(), "it is left out; start it if it is to be adopted as well"),
+        true => Finding::blocker(what, server.silence(), "start it: it is the primary of other servers"),
+        false => Finding::warning(what, server.silence(), "it is skipped; start it to adopt it as well"),
     }
 }
 
 fn rights(server: &Server) -> Vec<Finding> {
     let refused = server.unseen.iter().filter(|(words, _)| NEEDED.contains(&words.as_str()));
     let finding = |(words, why): &(String, String)| {
-        Finding::blocks(
+        Finding::blocker(
             format!("{} refuses {words}", server.address),
-            format!("{why}. Without it ours cannot take its place: it may be renamed, or this is a managed server"),
-            "ask as a user who may do everything (--user); or follow it and move clients by hand: docs/guide/moving.md",
+            format!(
+                "{why}. Rubellite cannot replace the server without this command, which may be renamed, or disabled by a managed service"
+            ),
+            "connect as a user with all permissions (--user), or replicate from it and move the clients by hand: docs/guide/moving.md",
         )
     };
     refused.map(finding).collect()
@@ -91,33 +103,94 @@ fn commands(server: &Server) -> Vec<Finding> {
     let named = |names: &[String]| names.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
     let mut findings = Vec::new();
     if !modules.is_empty() {
-        findings.push(Finding::blocks(
-            format!("{} has used commands of modules: {}", server.address, named(&modules)),
-            "modules cannot be loaded here, and neither can their data",
-            "if these data are not needed any more: delete them, then CONFIG RESETSTAT",
+        findings.push(Finding::blocker(
+            format!("{} has run module commands: {}", server.address, named(&modules)),
+            "Rubellite loads neither modules nor their data",
+            "if the data are no longer needed, delete them, then CONFIG RESETSTAT",
         ));
     }
     if !others.is_empty() {
-        findings.push(Finding::blocks(
-            format!("{} has used commands that are not here: {}", server.address, named(&others)),
-            "whoever uses them would get errors",
-            "if nobody needs them: CONFIG RESETSTAT, and look again after a while",
+        findings.push(Finding::blocker(
+            format!("{} has run commands that Rubellite does not have: {}", server.address, named(&others)),
+            "clients that use them would get errors",
+            "if no client needs them, run CONFIG RESETSTAT and check again later",
         ));
     }
     findings
 }
 
-/// Settings and users that cannot be taken over as they are.
-fn configuration(server: &Server) -> Vec<Finding> {
-    let settings = server.config.iter().map(|(name, value)| (name.to_owned(), value.as_bytes().to_vec())).collect();
-    let users = server.users.iter().map(|line| without_hashes(line).into_bytes()).collect();
-    let lines = if is_here(server) { settings::lines_of(server.info.text("config_file")) } else { Vec::new() };
-    settings::translate(&Told { settings, users, lines }).findings
+/// Settings and users that are not carried over as they are. A server that does not show them is a finding of [`rights`].
+fn configuration(server: &Server, access: &Access) -> Vec<Finding> {
+    match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, true)) {
+        Ok(told) => settings::translate(&told).findings,
+        Err(_) if !rights(server).is_empty() => Vec::new(),
+        Err(why) => vec![Finding::blocker(format!("the settings of {} cannot be read", server.address), why, "")],
+    }
 }
 
-/// The survey keeps of a password only that there is one.
-fn without_hashes(line: &str) -> String {
-    line.split(' ').filter(|word| *word != "#").collect::<Vec<_>>().join(" ")
+/// A Unix socket stays with the old server: no running server can give one up, and the old one removes it when it exits.
+fn unix_socket(server: &Server, is_accepted: bool) -> Option<Finding> {
+    let (address, path) = (&server.address, server.config.get("unixsocket").filter(|path| !path.is_empty())?);
+    let what = format!("{address} also listens on the Unix socket {path}");
+    let why = "the socket stays with the old server, which refuses writes after the switchover";
+    let clients = server.clients.iter().filter(|client| client.text("flags").contains('U')).count();
+    Some(match (clients, is_accepted) {
+        (0, true) => Finding::warning(
+            what,
+            why,
+            "to use it again, stop the old server and add unixsocket to Rubellite's configuration",
+        ),
+        (0, false) => Finding::blocker(
+            what,
+            why,
+            format!("point its clients at {address}, then rerun with --without-unix-socket"),
+        ),
+        _ => Finding::blocker(
+            format!("{what}, with {} connected", several(clients as i64, "client")),
+            why,
+            format!("point them at {address}, then rerun with --without-unix-socket"),
+        ),
+    })
+}
+
+/// Whether the old server can read Rubellite's files and replication stream.
+fn way_back(server: &Server) -> Finding {
+    let (program, version) = server.program();
+    let redis = RedisVersion::parse(version.as_bytes()).filter(|_| program == "Redis");
+    if redis.is_some_and(|redis| redis < RedisVersion(7, 0)) {
+        return Finding::warning(
+            format!("Redis {version} cannot read Rubellite's RDB files"),
+            "`rubellite adopt back` works only as long as the old server needs no full sync",
+            "keep a backup from before the switchover",
+        );
+    }
+    let types =
+        [("hash field TTLs", RedisVersion(7, 4)), ("vector sets", RedisVersion(8, 0)), ("arrays", RedisVersion(8, 8))];
+    let lacks = |(at, (_, since)): &(usize, &(&str, RedisVersion))| match redis {
+        Some(redis) => redis < *since,
+        None => *at > 0 || RedisVersion::parse(version.as_bytes()) < Some(RedisVersion(9, 0)),
+    };
+    let lacking: Vec<&str> = types.iter().enumerate().filter(lacks).map(|(_, (name, _))| *name).collect();
+    match lacking.is_empty() {
+        true => Finding::ok(format!("Rubellite's files stay readable by {program} {version}")),
+        false => Finding::warning(
+            format!("{program} {version} does not support {}", lacking.join(", ")),
+            format!("Rubellite's files stay readable by {program} {version} as long as you store none of these"),
+            "",
+        ),
+    }
+}
+
+/// The live data stay in the adoption's directory.
+fn permanence(folder: &Path) -> Option<Finding> {
+    let is_temporary = folder.is_relative() || folder.starts_with("/tmp") || folder.starts_with("/var/tmp");
+    is_temporary.then(|| {
+        Finding::warning(
+            format!("Rubellite's data will be in {}", std::path::absolute(folder).unwrap_or_default().display()),
+            "this is where the live data and the configuration stay after the adoption",
+            "for production choose a permanent directory, such as --dir /var/lib/rubellite",
+        )
+    })
 }
 
 /// Ours runs as who calls us. That should be the user of the old server, who can read its certificates, say.
@@ -131,10 +204,10 @@ fn owner(server: &Server) -> Option<Finding> {
         user.and_then(|line| line.split(':').next()).map_or_else(|| id.to_string(), str::to_owned)
     };
     (theirs != mine).then(|| {
-        Finding::mind(
-            format!("{} runs as {}, and ours would run as {}", server.address, name(theirs), name(mine)),
-            "its files would belong to somebody else",
-            format!("sudo -u {} rubellite adopt … --dir <a folder of that user>", shell_word(&name(theirs))),
+        Finding::warning(
+            format!("{} runs as {}, and Rubellite would run as {}", server.address, name(theirs), name(mine)),
+            "its files would belong to another user",
+            format!("sudo -u {} rubellite adopt … --dir <a directory of that user>", shell_word(&name(theirs))),
         )
     })
 }
@@ -144,10 +217,10 @@ fn adopted(server: &Server, folder: &Path) -> Option<Finding> {
     let theirs = Path::new(server.info.get("config_file")?).parent()?.parent()?;
     let is_another = fs::canonicalize(folder).map_or(true, |folder| folder != theirs);
     (is_here(server) && is_another && Record::is_unfinished(theirs)).then(|| {
-        Finding::blocks(
+        Finding::blocker(
             format!("{} belongs to an adoption that is not finished", server.address),
-            "two of them would take each other's place",
-            format!("go on with that one: --dir {}", shell_word(&theirs.to_string_lossy())),
+            "two adoptions would compete for the same address",
+            format!("resume that one: --dir {}", shell_word(&theirs.to_string_lossy())),
         )
     })
 }
@@ -159,17 +232,17 @@ fn memory(deployment: &Deployment, old: &[&Server]) -> Option<Finding> {
         old.iter().filter(|server| is_here(server)).filter_map(|server| server.info.int("used_memory")).sum();
     let (has, needs) = (bytes(available), bytes(needed));
     Some(match needed {
-        needed if needed > available => Finding::blocks(
-            format!("the copies need {needs} of memory, and {has} are free"),
-            "the system would end one of the servers",
-            "add memory; or adopt the replicas of another machine first",
+        needed if needed > available => Finding::blocker(
+            format!("Rubellite needs {needs} of memory, and {has} are free"),
+            "the kernel would kill one of the servers",
+            "add memory, or adopt the replicas on another host first",
         ),
-        needed if needed > available / 2 => Finding::mind(
-            format!("the copies need {needs} of memory, and {has} are free"),
-            "the old server needs more as well while it writes a snapshot for them",
-            "do it when little is written",
+        needed if needed > available / 2 => Finding::warning(
+            format!("Rubellite needs {needs} of memory, and {has} are free"),
+            "the old server also needs extra memory during the full sync",
+            "adopt when the write load is low",
         ),
-        _ => Finding::fits(format!("memory: the copies need {needs}, and {has} are free")),
+        _ => Finding::ok(format!("memory: Rubellite needs {needs}, and {has} are free")),
     })
 }
 
@@ -181,10 +254,12 @@ fn disk(old: &[&Server], folder: &Path) -> Option<Finding> {
     let free = i64::try_from(disk.f_bavail.saturating_mul(disk.f_frsize)).unwrap_or(i64::MAX);
     let needed: i64 =
         old.iter().filter(|server| is_here(server)).filter_map(|server| server.info.int("used_memory")).sum();
-    let text = format!("disk: {} free in {}, for copies of up to {}", bytes(free), there.display(), bytes(needed));
+    let text = format!("disk: {} free in {}, for up to {} of data", bytes(free), there.display(), bytes(needed));
     Some(match needed > free {
-        true => Finding::blocks(text, "a copy that finds no place is given up", "choose another folder with --dir"),
-        false => Finding::fits(text),
+        true => {
+            Finding::blocker(text, "the full sync would fail on a full disk", "choose another directory with --dir")
+        }
+        false => Finding::ok(text),
     })
 }
 
@@ -204,7 +279,7 @@ mod tests {
         let found: Vec<String> = commands(&server).into_iter().map(|finding| finding.what).collect();
         assert_eq!(
             found,
-            ["h:1 has used commands of modules: json.set", "h:1 has used commands that are not here: later"]
+            ["h:1 has run module commands: json.set", "h:1 has run commands that Rubellite does not have: later"]
         );
     }
 
@@ -214,6 +289,5 @@ mod tests {
         server.unseen.push(("CONFIG GET *".to_owned(), "ERR unknown command 'CONFIG'".to_owned()));
         server.unseen.push(("LATENCY LATEST".to_owned(), "NOPERM".to_owned()));
         assert_eq!(rights(&server).len(), 1);
-        assert_eq!(without_hashes("user a on # ~* +@all"), "user a on ~* +@all");
     }
 }

@@ -59,7 +59,7 @@ impl Compared {
             false => format!("all {} keys", self.looked_at),
         };
         match self.different.len() {
-            0 => format!("compared {which}: they are the same"),
+            0 => format!("compared {which}: no differences"),
             count => format!("compared {which}: {count} differ"),
         }
     }
@@ -134,7 +134,7 @@ fn settle(
     let mut open: Vec<(Key, Option<Value>, Instant)> = open.into_iter().map(|key| (key, None, begun)).collect();
     while !open.is_empty() && begun.elapsed() < LONGEST {
         work.interrupt.check()?;
-        work.screen.progress(&format!("{} keys have changed meanwhile, and are looked at again", open.len()));
+        work.screen.progress(&format!("comparing {} changed keys again", open.len()));
         let mut left = Vec::new();
         for (key, seen, since) in open {
             select(old, ours, key.0)?;

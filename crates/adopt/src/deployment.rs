@@ -45,7 +45,7 @@ impl Kind {
         match self {
             Kind::One => "one server",
             Kind::Replicas => "a primary with replicas",
-            Kind::Sentinels => "a primary with replicas, watched by Sentinels",
+            Kind::Sentinels => "a primary with replicas, monitored by Sentinel",
             Kind::Cluster => "a cluster",
         }
     }
@@ -65,7 +65,7 @@ impl Deployment {
     }
 
     pub fn of(picture: Picture) -> Result<Deployment, String> {
-        let asked = picture.servers.first().ok_or("there is no server to ask")?;
+        let asked = picture.servers.first().ok_or("no server was given")?;
         if asked.info.is_empty() {
             return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));
         }

@@ -24,6 +24,7 @@
 //! | `words`, `screen` | command line and output |
 //! | `deployment`, `finding` | the surveyed deployment, its kind, and preflight findings |
 //! | `checks`, `settings` | checks common to all kinds; configuration and users to carry over |
+//! | `config_file`, `renames` | an old server's files with their includes; its renamed commands |
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
 //! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
@@ -37,12 +38,14 @@
 mod checks;
 mod cluster;
 mod compare;
+mod config_file;
 mod deployment;
 mod finding;
 mod ours;
 mod place;
 mod recipe;
 mod record;
+mod renames;
 mod run;
 mod screen;
 mod settings;

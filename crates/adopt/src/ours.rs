@@ -5,14 +5,16 @@
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
 use client::{Address, os_text};
 use topology::node::{Files, Node};
 use topology::process;
 
+use crate::config_file::ConfigFile;
 use crate::recipe::Pair;
 use crate::record::Record;
-use crate::settings;
+use crate::settings::{ACL_FILE, Settings};
 use crate::work::{Seen, Work};
 
 /// Lines of a log that are shown when a server does not start.
@@ -31,27 +33,26 @@ pub fn start(
     work: &mut Work,
     pair: &Pair,
     address: &Address,
-    configure: impl FnOnce(&mut Work) -> Result<String, String>,
+    configure: impl FnOnce(&mut Work) -> Result<Settings, String>,
 ) -> Result<(), String> {
     let (node, files) = node(&work.record, pair);
     if !files.config.exists() {
-        let text = configure(work)?;
-        write_config(&files, &text)?;
+        write_config(&files, &configure(work)?)?;
     }
     if process::running(&node, &files)?.is_none() {
         let at = files.port().unwrap_or(pair.port);
         process::start(&Node { port: at, ..node }, &files)?;
     }
-    work.wait("waiting for a server of ours", |work| {
+    work.wait("waiting for Rubellite to start", |work| {
         if work.connect(address).and_then(|mut link| link.info()).is_ok_and(|info| !info.is_empty()) {
             return Ok(Seen::Is(()));
         }
         let has_ended = files.process_id().is_some_and(|process_id| !process::is_alive(process_id));
         if has_ended {
             let (log, words) = (files.log.display(), files.last_words(LAST_WORDS));
-            return Err(format!("{} has ended. The end of {log}:\n{words}", pair.name()));
+            return Err(format!("{} has exited. The end of {log}:\n{words}", pair.name()));
         }
-        Ok(Seen::NotYet(format!("{} starts", pair.name())))
+        Ok(Seen::NotYet(format!("{} is starting", pair.name())))
     })
 }
 
@@ -63,7 +64,7 @@ pub fn revive(work: &mut Work) -> Result<(), String> {
         if !files.config.exists() || process::running(&node, &files)?.is_some() {
             continue;
         }
-        let lines = settings::lines_of(&files.config.to_string_lossy());
+        let lines = ConfigFile::read(&files.config.to_string_lossy(), &files.folder).lines;
         let says = |name: &str, value: &str| {
             let is_it = |word: &Vec<u8>, text: &str| word.eq_ignore_ascii_case(text.as_bytes());
             lines.iter().any(|words| {
@@ -73,15 +74,15 @@ pub fn revive(work: &mut Work) -> Result<(), String> {
         // In a cluster the others know who leads.
         if !says("replicaof", "") && !says("appendonly", "yes") && !says("cluster-enabled", "yes") {
             return Err(format!(
-                "{} does not run, and may have less on its disk than the old server, which has followed it: \
-                 `rubellite adopt back` makes that the primary again",
+                "{} is not running, and its files may hold less than the old server, which was its replica: \
+                 `rubellite adopt back` makes the old server the primary again",
                 pair.name()
             ));
         }
         let port = files.port().unwrap_or(pair.port);
         let address = Address::tcp(pair.host(), port);
-        start(work, &pair, &address, |_| Err("its configuration is gone".to_owned()))?;
-        work.screen.tell(&format!("{} did not run, and was started again", pair.name()));
+        start(work, &pair, &address, |_| Err("its configuration file is missing".to_owned()))?;
+        work.screen.tell(&format!("{} was not running, and was restarted", pair.name()));
     }
     Ok(())
 }
@@ -95,21 +96,28 @@ pub fn stop(work: &Work, pair: &Pair) -> Result<(), String> {
     }
 }
 
-/// Passwords may stand in it, so nobody else reads it. It appears whole or not at all.
-fn write_config(files: &Files, text: &str) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("{}: {}", files.config.display(), os_text(&error));
-    fs::create_dir_all(&files.folder).map_err(failed)?;
-    let new = files.config.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new).map_err(failed)?;
+/// The configuration file comes last: a start that is resumed takes it for a sign that everything is there.
+fn write_config(files: &Files, settings: &Settings) -> Result<(), String> {
+    fs::create_dir_all(&files.folder).map_err(|error| format!("{}: {}", files.folder.display(), os_text(&error)))?;
+    if let Some(users) = &settings.acl_file {
+        write_private(&files.folder.join(ACL_FILE), users)?;
+    }
     let lines = [
-        "# Written by `rubellite adopt` after the server whose place it takes. From the hand-over on it is yours."
+        "# Written by `rubellite adopt` from the settings of the old server. You may edit it after the switchover."
             .to_owned(),
         format!("dir {}", topology::node::quoted(&files.folder)),
         "daemonize yes".to_owned(),
         format!("pidfile {}", topology::node::quoted(&files.pid)),
         format!("logfile {}", topology::node::quoted(&files.log)),
     ];
-    let text = format!("{}\n{text}", lines.join("\n"));
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
-    fs::rename(&new, &files.config).map_err(failed)
+    write_private(&files.config, format!("{}\n{}", lines.join("\n"), settings.text).as_bytes())
+}
+
+/// Writes a file atomically. It may hold passwords, so only its owner can read it.
+fn write_private(path: &Path, bytes: &[u8]) -> Result<(), String> {
+    let failed = |error: std::io::Error| format!("{}: {}", path.display(), os_text(&error));
+    let new = path.with_extension("new");
+    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new).map_err(failed)?;
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed)?;
+    fs::rename(&new, path).map_err(failed)
 }

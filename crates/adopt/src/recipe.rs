@@ -6,6 +6,7 @@ use crate::deployment::Deployment;
 use crate::finding::Finding;
 use crate::record::Record;
 use crate::step::Step;
+use crate::work::Work;
 
 /// How a kind of deployment is taken over.
 pub struct Recipe {
@@ -14,10 +15,16 @@ pub struct Recipe {
     /// The old servers that get one of ours, in the order in which they are handed over. The address alone counts; ports of ours are
     /// given out later. The error is a line for people.
     pub members: fn(&Deployment) -> Result<Vec<Address>, String>,
+    /// For the plan: the files of the old deployment that are rewritten, a line for each.
+    pub rewrites: fn(&Deployment) -> Vec<String>,
+    /// For the plan: what a reboot does before the service manager knows Rubellite.
+    pub reboot: &'static str,
     /// What is done up to the hand-over and with it, and undone by `back`, last first.
     pub steps: fn(&Record) -> Vec<Box<dyn Step>>,
     /// What `finish` does. It is never undone.
     pub farewell: fn(&Record) -> Vec<Box<dyn Step>>,
+    /// Stops the old servers that still run after `finish`.
+    pub stop_old: fn(&mut Work) -> Result<(), String>,
 }
 
 /// An old server, and the one of ours that is to take its place.

@@ -23,7 +23,7 @@ use crate::deployment::Kind;
 use crate::recipe::Pair;
 
 const FILE: &str = "adoption";
-const HEAD: &str = "# Written by `rubellite adopt`, which goes on from here: leave it as it is.\n";
+const HEAD: &str = "# Written by `rubellite adopt`, which resumes from this file. Do not edit it.\n";
 
 /// How far a step has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl Record {
             file: Some(file),
         };
         for line in text[..whole].lines().filter(|line| !line.starts_with('#')) {
-            record.read(line).ok_or_else(|| format!("{}: {line:?} is not understood", path.display()))?;
+            record.read(line).ok_or_else(|| format!("{}: cannot parse {line:?}", path.display()))?;
         }
         Ok(Some(record))
     }
@@ -147,7 +147,7 @@ impl Record {
     fn add(&mut self, line: &str) -> Result<(), String> {
         let line = line.replace(['\n', '\r'], " ");
         self.write(&format!("{line}\n"))?;
-        self.read(&line).ok_or_else(|| format!("{line:?} cannot be noted"))
+        self.read(&line).ok_or_else(|| format!("cannot record {line:?}"))
     }
 
     fn write(&mut self, text: &str) -> Result<(), String> {
@@ -196,7 +196,7 @@ fn address(text: &str) -> Option<Address> {
 
 fn lock(file: &File, folder: &Path) -> Result<(), String> {
     file.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => format!("another `adopt` works on {} at the moment", folder.display()),
+        TryLockError::WouldBlock => format!("another `adopt` is running in {}", folder.display()),
         TryLockError::Error(error) => format!("{}: {}", folder.display(), os_text(&error)),
     })
 }
@@ -237,6 +237,6 @@ mod tests {
     fn a_file_of_somebody_else_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "kind ring\n").unwrap();
-        assert!(Record::open(dir.path()).unwrap_err().contains("\"kind ring\" is not understood"));
+        assert!(Record::open(dir.path()).unwrap_err().contains("cannot parse \"kind ring\""));
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::path::Path;
 
 use client::Address;
 use inspect::access::Access;
-use inspect::text::{shell_word, shown};
+use inspect::text::{several, shell_word, shown};
 use topology::interrupt::Interrupt;
 
 use crate::checks;
@@ -26,18 +27,21 @@ pub fn run(request: &Request) -> Result<(), (String, i32)> {
         (None, Verb::Adopt) => return begin(request),
         (None, _) => {
             let folder = request.folder.display();
-            return Err((format!("nothing was adopted in {folder}; name its folder with --dir"), 1));
+            return Err((format!("there is no adoption in {folder}; name its directory with --dir"), 1));
         }
         (Some(record), _) => record,
     };
     let is_finished = record.state(FINISHED) == Some(State::Done);
     let result = match request.verb {
         Verb::Status => status(&record),
+        Verb::Finish if is_finished && request.stops_old => {
+            work(&request.access, record).and_then(|mut work| (work.record.kind.recipe().stop_old)(&mut work))
+        }
         _ if is_finished => {
-            Err(format!("the adoption in {} is finished; name another folder with --dir", place(&record)))
+            Err(format!("the adoption in {} is finished; name another directory with --dir", place(&record)))
         }
         Verb::Adopt if !request.apply => Err(format!(
-            "{} holds an adoption: --apply goes on with it, `rubellite adopt back` takes it back",
+            "{} holds an unfinished adoption: --apply resumes it, `rubellite adopt back` rolls it back",
             place(&record)
         )),
         Verb::Adopt => go_on(request, record),
@@ -56,11 +60,11 @@ fn begin(request: &Request) -> Result<(), (String, i32)> {
     let in_the_way = |line| (line, 1);
     let deployment = Deployment::look(&request.access).map_err(|line| (line, 2))?;
     let recipe = deployment.kind.recipe();
-    let mut findings = checks::findings(&deployment, &request.folder);
+    let mut findings = checks::findings(&deployment, request);
     findings.extend((recipe.findings)(&deployment));
     let pairs = (recipe.members)(&deployment).and_then(|members| pair(members, request.base_port));
     let pairs = pairs.unwrap_or_else(|line| {
-        findings.push(Finding::blocks(line, "", ""));
+        findings.push(Finding::blocker(line, "", ""));
         Vec::new()
     });
     findings.sort_by_key(|finding| finding.weight);
@@ -71,20 +75,42 @@ fn begin(request: &Request) -> Result<(), (String, i32)> {
     text.extend(findings.iter().map(Finding::lines));
     let blocking = finding::blocking(&findings);
     if blocking == 0 {
-        text.push_str("\nWhat would be done:\n");
+        text.push_str("\nPlan:\n");
         text.extend(steps.iter().zip(1..).map(|(step, number)| format!("  {number:>2}. {}\n", shown(&step.plan()))));
-        text.push_str("Until the hand-over nothing changes for clients, and everything can be taken back until you finish it.\n\n");
+        text.push_str(&effects(&deployment, &pairs, &request.folder));
+        text.push_str("Clients notice nothing before the switchover. You can roll back until you run `rubellite adopt finish`.\n\n");
     }
     screen::print(&text).map_err(in_the_way)?;
     if blocking > 0 {
-        return Err((format!("{blocking} in the way, marked BLOCKS; nothing was changed"), 1));
+        return Err((format!("{}; nothing was changed", several(blocking as i64, "blocker")), 1));
     }
-    if !request.apply && !screen::agrees("Do it now? (type 'yes' to accept): ") {
-        return screen::print("Nothing was changed. --apply does it.\n").map_err(in_the_way);
+    if !request.apply && !screen::agrees("Apply this plan? (type 'yes' to accept): ") {
+        return screen::print("Nothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
     }
     let mut record = Record::create(&request.folder, deployment.kind, &pairs).map_err(in_the_way)?;
     note_sentinels(&mut record, &deployment).map_err(in_the_way)?;
     go_on(request, record).map_err(in_the_way)
+}
+
+/// The files that the plan creates and rewrites, and what a reboot does.
+fn effects(deployment: &Deployment, pairs: &[Pair], folder: &Path) -> String {
+    let (recipe, folder) = (deployment.kind.recipe(), std::path::absolute(folder).unwrap_or_default());
+    let created = pairs.iter().map(|pair| {
+        format!("creates {}: Rubellite's configuration, data, log and PID file", folder.join(pair.name()).display())
+    });
+    let rewritten = (recipe.rewrites)(deployment).into_iter().map(|line| format!("rewrites {line}"));
+    let files: String = created.chain(rewritten).map(|line| format!("  {}\n", shown(&line))).collect();
+    format!("\nFiles:\n{files}\nAfter a reboot:\n  {}\n\n", recipe.reboot)
+}
+
+/// How to have the Rubellite servers started at boot.
+fn boot_advice(record: &Record) -> String {
+    let mut text = "To survive a reboot, disable the old service and have your service manager run:\n".to_owned();
+    for pair in &record.pairs {
+        let (_, files) = ours::node(record, pair);
+        text.push_str(&format!("  rubellite server {} --daemonize no\n", shell_word(&files.config.to_string_lossy())));
+    }
+    text
 }
 
 /// A free port for each.
@@ -130,17 +156,29 @@ fn go_on(request: &Request, record: Record) -> Result<(), String> {
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
     let result = ours::revive(&mut work).and_then(|()| step::forward(&mut work, &steps));
     result.map_err(|line| {
-        format!("{line}\nWhat was done so far stays: --apply goes on, `rubellite adopt back {words}` takes it back")
+        format!("{line}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {words}`")
     })?;
+    let is_primary = work.record.pairs.iter().any(|pair| {
+        let port = ours::node(&work.record, pair).1.port().unwrap_or(pair.port);
+        work.info(&Address::tcp(pair.host(), port)).is_ok_and(|info| info.is("role", "master"))
+    });
+    let state = match is_primary {
+        true => "Rubellite is now the primary, and the old servers are its replicas.",
+        false => "Rubellite has replaced the old servers on this host, which go on running as replicas.",
+    };
     screen::print(&format!(
-        "\nOurs has taken over, and the old servers follow it.\n  rubellite adopt status {words}\n  rubellite adopt back {words}    \
-         the old ones take over again, with all that was written\n  rubellite adopt finish {words}  the old ones are let go\n"
+        "\n{state}\n  rubellite adopt status {words}\n  rubellite adopt back {words}    \
+         roll back to the old servers, keeping all writes\n  rubellite adopt finish {words}  detach the old servers \
+         (--stop-old also stops them)\n{}",
+        boot_advice(&work.record)
     ))
 }
 
 fn go_back(request: &Request, record: Record) -> Result<(), String> {
     if record.state(FINISHED).is_some() {
-        return Err("finishing has begun: some of the old servers do not follow ours any more".to_owned());
+        return Err(
+            "cannot roll back: `finish` has begun, and some old servers no longer replicate from Rubellite".to_owned()
+        );
     }
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
@@ -148,8 +186,10 @@ fn go_back(request: &Request, record: Record) -> Result<(), String> {
         work.screen.tell(&line);
     }
     step::back(&mut work, &steps)?;
-    let text =
-        format!("\nThe old servers are what they were. What ours had copied is left in {}.\n", place(&work.record));
+    let text = format!(
+        "\nRolled back: the old servers have their roles and addresses again. Rubellite's files are still in {}.\n",
+        place(&work.record)
+    );
     work.record.remove()?;
     screen::print(&text)
 }
@@ -157,31 +197,32 @@ fn go_back(request: &Request, record: Record) -> Result<(), String> {
 fn finish(request: &Request, record: Record) -> Result<(), String> {
     let recipe = record.kind.recipe();
     if let Some(step) = (recipe.steps)(&record).iter().find(|step| record.state(&step.name()) != Some(State::Done)) {
-        return Err(format!("this is not done yet: {}. `rubellite adopt … --apply` goes on", step.plan()));
+        return Err(format!("this step is not complete: {}. Resume with `rubellite adopt … --apply`", step.plan()));
     }
     let steps = (recipe.farewell)(&record);
     let mut work = work(&request.access, record)?;
     work.record.set_state(FINISHED, State::Begun)?;
-    if request.stops_old {
-        work.record.set_note("stop-old", "yes")?;
-    }
     step::forward(&mut work, &steps)?;
     work.record.set_state(FINISHED, State::Done)?;
-    let mut text =
-        "\nFinished. So that ours starts with the machine, give its files to your service manager:\n".to_owned();
-    for pair in &work.record.pairs {
-        let (_, files) = ours::node(&work.record, pair);
-        text.push_str(&format!("  rubellite server {}\n", shell_word(&files.config.to_string_lossy())));
+    let mut text = format!("\nFinished. The live data are in {}.\n", place(&work.record));
+    if request.stops_old {
+        (recipe.stop_old)(&mut work)?;
+    } else {
+        let words = format!("{}{}", same_folder(&work.record), request.access.flags);
+        text.push_str(&format!(
+            "The old servers still run, and refuse writes. Stop them with your service manager, or with:\n  \
+             rubellite adopt finish --stop-old {words}\n"
+        ));
     }
-    screen::print(&text)
+    screen::print(&(text + &boot_advice(&work.record)))
 }
 
 fn status(record: &Record) -> Result<(), String> {
     let line = |step: &dyn Step| {
         let state = match record.state(&step.name()) {
-            Some(State::Done) => "done ",
-            Some(State::Begun) => "begun",
-            Some(State::Undone) | None => "to do",
+            Some(State::Done) => "done   ",
+            Some(State::Begun) => "started",
+            Some(State::Undone) | None => "pending",
         };
         format!("  {state}  {}\n", shown(&step.plan()))
     };
@@ -194,10 +235,10 @@ fn status(record: &Record) -> Result<(), String> {
     for pair in &record.pairs {
         let (node, files) = ours::node(record, pair);
         let process = topology::process::running(&node, &files).ok().flatten();
-        let process = process.map_or("does not run".to_owned(), |process| format!("runs as process {process}"));
+        let process = process.map_or("is not running".to_owned(), |process| format!("is running as process {process}"));
         text.push_str(&format!("{} {process}, with {}\n", pair.name(), files.config.display()));
     }
-    text.extend(record.note("pause").map(|pause| format!("writes have waited for {pause} at the hand-over\n")));
+    text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));
     screen::print(&text)
 }
 

@@ -4,6 +4,8 @@
 //! read as well, if it is here, for what cannot be asked: renamed commands, and names that we do not know.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use acl::{Declared, Misdeclared, RuleError, Users, Vocabulary};
@@ -14,8 +16,10 @@ use config::{Config, Directive, Effect, Generated, Mode};
 use inspect::text::{shown, shown_bytes};
 use resp::inline;
 
+use crate::config_file::ConfigFile;
 use crate::finding::Finding;
-use crate::work::Work;
+use crate::renames::{self, Hidden};
+use crate::work::{Link, Work};
 
 /// Where it is, what it is called, whom it follows: of a server alone, and ours has its own.
 const ITS_OWN: &[&str] = &[
@@ -28,6 +32,7 @@ const ITS_OWN: &[&str] = &[
     "supervised",
     "unixsocket",
     "unixsocketperm",
+    "unixsocketgroup",
     "replicaof",
     "primaryuser",
     "primaryauth",
@@ -50,7 +55,10 @@ const ITS_OWN: &[&str] = &[
 ];
 
 /// Lines of a file that are no settings.
-const STATEMENTS: &[&str] = &["include", "user", "loadmodule", "rename-command", "sentinel"];
+const STATEMENTS: &[&str] = &["user", "rename-command", "sentinel"];
+
+/// The name of Rubellite's copy of the ACL file, in its own directory.
+pub const ACL_FILE: &str = "users.acl";
 
 /// Files that are named from the folder in which the server works.
 const FILES: &[&str] = &[
@@ -68,7 +76,9 @@ const FILES: &[&str] = &[
 pub struct Settings {
     /// Lines, without port and without whom it follows.
     pub text: String,
-    /// What could not be.
+    /// The content of [`ACL_FILE`], if the old server has an ACL file.
+    pub acl_file: Option<Vec<u8>>,
+    /// What the user must know about them.
     pub findings: Vec<Finding>,
 }
 
@@ -79,13 +89,25 @@ pub struct Told {
     pub settings: Vec<(String, Vec<u8>)>,
     /// ACL LIST.
     pub users: Vec<Vec<u8>>,
-    /// The lines of its configuration file, in words. None if it is not here.
-    pub lines: Vec<Vec<Vec<u8>>>,
+    /// Its configuration files. Empty if it runs on another host.
+    pub file: ConfigFile,
+    /// Its renamed and disabled commands, if it shows them.
+    pub hidden: Option<Hidden>,
 }
 
-/// Asks an old server for everything that it is set to.
-pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
-    let mut link = work.connect(old)?;
+impl Told {
+    pub fn setting(&self, name: &str) -> Option<&[u8]> {
+        self.settings.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_slice())
+    }
+
+    /// Its working directory.
+    pub fn dir(&self) -> &Path {
+        Path::new(OsStr::from_bytes(self.setting("dir").unwrap_or_default()))
+    }
+}
+
+/// Asks a server for all its settings. Its files are read if it `is_here`, on this host.
+pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
     let reply = link.ask(&["CONFIG", "GET", "*"])?;
     let bytes = |value: &Value| value.as_bytes().unwrap_or_default().to_vec();
     let settings = reply.as_array().unwrap_or_default().chunks_exact(2);
@@ -93,8 +115,16 @@ pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
     // Servers before version 6 have no users.
     let users = link.try_ask(&["ACL", "LIST"])?;
     let users = users.as_array().unwrap_or_default().iter().map(bytes).collect();
-    let lines = lines_of(link.info()?.text("config_file"));
-    let told = Told { settings: settings.collect(), users, lines };
+    let mut told = Told { settings: settings.collect(), users, hidden: renames::hidden(link)?, ..Told::default() };
+    if is_here {
+        told.file = ConfigFile::read(link.info()?.text("config_file"), told.dir());
+    }
+    Ok(told)
+}
+
+/// The settings of an old server, for the Rubellite server that replaces it.
+pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
+    let told = ask(&mut work.connect(old)?, true)?;
     let mut settings = translate(&told);
     if let Some(auth) = login(work, &told) {
         settings.text.push_str(&auth);
@@ -111,7 +141,7 @@ fn login(work: &Work, told: &Told) -> Option<String> {
     let server = &work.access.server;
     let (user, password) = match value(["masterauth", "primaryauth"]) {
         Some(password) => (value(["masteruser", "primaryuser"]), password),
-        None => (server.user.clone(), value(["requirepass"; 2]).or_else(|| server.password.clone())?),
+        None => (server.user.clone(), server.password.clone()?),
     };
     let mut text = format!("masterauth {}\n", quoted(&password));
     text.extend(user.map(|user| format!("masteruser {}\n", quoted(&user))));
@@ -125,25 +155,18 @@ pub fn quoted(word: &[u8]) -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
-/// The lines of a file, if it can be read here.
-pub fn lines_of(file: &str) -> Vec<Vec<Vec<u8>>> {
-    let text = std::fs::read(Path::new(file)).unwrap_or_default();
-    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.starts_with(b"#"));
-    lines.filter_map(|line| inline::split_owned(line).ok()).filter(|words| !words.is_empty()).collect()
-}
-
 /// From their words to ours.
 pub fn translate(told: &Told) -> Settings {
     let mut config = Config::default();
     let mut findings = Vec::new();
     let written: BTreeSet<String> =
-        told.lines.iter().map(|words| shown_bytes(&words[0]).to_ascii_lowercase()).collect();
-    let folder = told.settings.iter().find(|(name, _)| name == "dir").map(|(_, folder)| folder.as_slice());
+        told.file.lines.iter().map(|words| shown_bytes(&words[0]).to_ascii_lowercase()).collect();
+    let folder = told.setting("dir");
     for (name, value) in &told.settings {
         let Some(directive) = directives::find(name.as_bytes()) else { continue };
         // Both names of a directive are told, with one value.
         let is_own = ITS_OWN.contains(&directive.name) || name == "requirepass";
-        let is_alias = name != directive.name && told_as(told, directive.name);
+        let is_alias = name != directive.name && told.setting(directive.name).is_some();
         let was_said = directive.names().any(|name| written.contains(name));
         if is_own || is_alias || (!was_said && is_their_default(directive.name, value)) {
             continue;
@@ -153,10 +176,10 @@ pub fn translate(told: &Told) -> Settings {
             _ => value.clone(),
         };
         if let Err(reason) = set(&mut config, directive, &value) {
-            findings.push(Finding::mind(
+            findings.push(Finding::warning(
                 format!("{name} {}", shown_bytes(&value)),
-                format!("this value is not taken here ({}); ours has its default", reason.as_str()),
-                format!("after the hand-over: CONFIG SET {name} <value>"),
+                format!("Rubellite rejects this value ({}) and uses its default", reason.as_str()),
+                format!("after the switchover: CONFIG SET {name} <value>"),
             ));
         }
     }
@@ -164,23 +187,61 @@ pub fn translate(told: &Told) -> Settings {
         config.security.requirepass = Some(password.clone());
     }
     findings.extend(written.iter().filter_map(|name| in_vain(name)));
-    let (users, refused) = users(&told.users);
+    findings.extend(files(&told.file));
+    let (mut users, refused) = users(&told.users);
     findings.extend(refused);
+    if told.users.is_empty() && told.setting("aclfile").is_some() {
+        findings.push(Finding::blocker(
+            "the server refuses ACL LIST",
+            "its users cannot be carried over",
+            "connect as a user with all permissions (--user)",
+        ));
+    }
+    let acl_file = told.setting("aclfile").filter(|file| !file.is_empty()).map(|file| {
+        findings.push(Finding::warning(
+            format!("the server has an ACL file (aclfile {})", shown_bytes(file)),
+            format!("its current users are copied to {ACL_FILE} in Rubellite's directory, which ACL LOAD and ACL SAVE use from then on"),
+            "make later edits in that copy",
+        ));
+        config.security.aclfile = ACL_FILE.into();
+        std::mem::take(&mut users).into_iter().flat_map(|line| line.into_iter().chain([b'\n'])).collect()
+    });
+    users.retain(|line| !is_open_default(line) || config.security.requirepass.is_some());
     let users = Generated { option: b"user".to_vec(), lines: users };
     let text = config::rewrite(b"", &config, &[users], Mode::Server, false);
     // The folder is told in every file; ours has another.
     let lines = String::from_utf8_lossy(&text).into_owned();
     let lines = lines.lines().filter(|line| !line.starts_with("dir ") && !line.starts_with('#'));
     let mut text: String = lines.map(|line| format!("{line}\n")).collect();
-    for words in told.lines.iter().filter(|words| words[0].eq_ignore_ascii_case(b"rename-command")) {
-        text.push_str(&words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" "));
-        text.push('\n');
-    }
-    Settings { text, findings }
+    let (renames, about_renames) = renames::translate(&told.file, told.hidden.as_ref());
+    text.push_str(&renames);
+    findings.extend(about_renames);
+    Settings { text, acl_file, findings }
 }
 
-fn told_as(told: &Told, name: &str) -> bool {
-    told.settings.iter().any(|(known, _)| known == name)
+/// Which files were merged, and which could not be read.
+fn files(file: &ConfigFile) -> impl Iterator<Item = Finding> {
+    let included = file.included.iter().map(|path| {
+        Finding::warning(
+            format!("the configuration includes {}", path.display()),
+            "its current settings are merged into Rubellite's configuration file; later edits to it have no effect",
+            "",
+        )
+    });
+    included.chain(file.unreadable.iter().map(|path| {
+        Finding::warning(
+            format!("the configuration file {} cannot be read", path.display()),
+            "only the settings that the running server reports are carried over",
+            "run adopt as a user who can read it",
+        )
+    }))
+}
+
+/// Whether a line of ACL LIST is the default user as it is without any configuration.
+fn is_open_default(line: &[u8]) -> bool {
+    let is_default_anyway = |word: &&[u8]| !matches!(*word, b"sanitize-payload" | b"alldbs");
+    let words: Vec<&[u8]> = line.split(|byte| *byte == b' ').filter(is_default_anyway).collect();
+    words.join(&b' ') == b"user default on nopass ~* &* +@all"
 }
 
 /// What Redis shows when nobody has said anything, and where we do better then.
@@ -209,14 +270,20 @@ fn set(config: &mut Config, directive: &Directive, value: &[u8]) -> Result<bool,
 /// A directive that somebody has written down, and that does nothing here.
 fn in_vain(name: &str) -> Option<Finding> {
     if STATEMENTS.contains(&name) || OBSOLETE.contains(&name) {
-        let why = "its settings as they are now are taken over, into one file";
-        return (name == "include").then(|| Finding::mind("its configuration includes other files", why, ""));
+        return None;
+    }
+    if name == "loadmodule" {
+        return Some(Finding::warning(
+            "the directive loadmodule",
+            "Rubellite does not load modules, so it is left out",
+            "",
+        ));
     }
     let what = format!("the directive {name}");
     match directives::find(name.as_bytes()) {
-        None => Some(Finding::mind(what, "it is not known here, and is left out", "")),
+        None => Some(Finding::warning(what, "Rubellite does not know it, so it is left out", "")),
         Some(Directive { effect: Effect::None(why), .. }) => {
-            Some(Finding::mind(what, format!("it does nothing here: {why}"), ""))
+            Some(Finding::warning(what, format!("it has no effect in Rubellite: {why}"), ""))
         }
         Some(_) => None,
     }
@@ -231,9 +298,9 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
         let words: Vec<Vec<u8>> = line.split(|byte| *byte == b' ').skip(1).map(<[u8]>::to_vec).collect();
         let name = shown_bytes(words.first().map(Vec::as_slice).unwrap_or_default());
         let Ok(mut user) = Declared::parse(&words, known) else {
-            findings.push(Finding::blocks(
+            findings.push(Finding::blocker(
                 format!("the user {name}"),
-                "its rules cannot be read here, so it could not come in any more",
+                "Rubellite cannot parse its rules, so it could no longer log in",
                 format!("ACL SETUSER {} with other rules, or ACL DELUSER", shown(&name)),
             ));
             continue;
@@ -249,7 +316,7 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
             // What is not there is denied to everybody.
             if !(rule.starts_with(b"-") && why == RuleError::Unknown) {
                 let what = format!("the rule {} of the user {name}", shown_bytes(&rule));
-                findings.push(Finding::mind(what, format!("{}; it is left out", why.text()), ""));
+                findings.push(Finding::warning(what, format!("{}; it is left out", why.text()), ""));
             }
         }
         let mut line = b"user ".to_vec();
@@ -259,10 +326,6 @@ fn users(told: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Finding>) {
             line.extend_from_slice(rule);
         }
         lines.push(line);
-    }
-    let is_plain = |line: &Vec<u8>| line.starts_with(b"user default on nopass") && line.ends_with(b"+@all");
-    if lines.iter().all(is_plain) {
-        lines.clear();
     }
     (lines, findings)
 }
@@ -276,7 +339,8 @@ mod tests {
         Told {
             settings: settings.iter().map(pair).collect(),
             users: users.iter().map(|line| line.as_bytes().to_vec()).collect(),
-            lines: file.lines().map(|line| inline::split_owned(line.as_bytes()).unwrap()).collect(),
+            file: ConfigFile { lines: crate::config_file::split(file.as_bytes()), ..ConfigFile::default() },
+            hidden: Some(Hidden::default()),
         }
     }
 
@@ -311,13 +375,26 @@ mod tests {
             assert!(!taken.text.lines().any(|line| line.contains(name)), "{name}: {}", taken.text);
         }
         let found: Vec<&str> = taken.findings.iter().map(|finding| finding.what.as_str()).collect();
-        assert_eq!(found, ["notify-keyspace-events odd value", "the directive newer-than-us"]);
+        assert_eq!(
+            found,
+            [
+                "notify-keyspace-events odd value",
+                "the directive newer-than-us",
+                "renamed or disabled commands are carried over: FLUSHALL"
+            ]
+        );
     }
 
     #[test]
     fn users_keep_what_is_known_here() {
         let all = ["user default on nopass ~* &* +@all"];
-        assert_eq!(users(&all.map(|line| line.as_bytes().to_vec())), (Vec::new(), Vec::new()));
+        assert!(!translate(&told(&[], &all, "")).text.contains("user"));
+        for limited in ["user default on nopass ~app:* &* +@all", "user default on nopass ~* resetchannels +@all"] {
+            assert!(translate(&told(&[], &[limited], "")).text.contains(limited));
+        }
+        let with_file = translate(&told(&[("aclfile", "/etc/users.acl")], &all, ""));
+        assert!(with_file.text.contains("aclfile") && !with_file.text.contains("user default"), "{}", with_file.text);
+        assert_eq!(with_file.acl_file, Some(format!("{}\n", all[0]).into_bytes()));
         let two = [all[0], "user app on nopass ~app:* -@all +get +nosuch.command -nosuch"];
         let (lines, findings) = users(&two.map(|line| line.as_bytes().to_vec()));
         assert_eq!(lines.last().unwrap(), b"user app on nopass ~app:* -@all +get");

@@ -48,7 +48,7 @@ pub fn back(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<(), String> {
         if matches!(work.record.state(&name), None | Some(State::Undone)) {
             continue;
         }
-        work.screen.begin(&format!("undo: {}", step.plan()));
+        work.screen.begin(&format!("roll back: {}", step.plan()));
         // Should this be cut off, it is neither done nor undone.
         work.record.set_state(&name, State::Begun)?;
         let result = step.undo(work);

@@ -34,6 +34,8 @@ pub struct Request {
     pub apply: bool,
     /// `finish`: end the old servers as well.
     pub stops_old: bool,
+    /// Adopt a server although its Unix socket is not taken over.
+    pub drops_socket: bool,
 }
 
 pub enum Parsed {
@@ -48,6 +50,7 @@ struct Own {
     base_port: u16,
     apply: bool,
     stops_old: bool,
+    drops_socket: bool,
 }
 
 type Draft = draft::Draft<Own>;
@@ -59,13 +62,13 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--apply"],
         None,
-        "Do it. Without this word nothing is changed.",
+        "Carry out the plan. Without this option nothing is changed.",
         Switch(|draft| draft.own.apply = true),
     ),
     Flag::new(
         &["--dir"],
-        Some("<folder>"),
-        "Where our servers, and what has been done, are kept (./rubellite-adopted).",
+        Some("<directory>"),
+        "Directory for Rubellite's data and configuration and for the adoption's state (./rubellite-adopted). Choose a permanent one.",
         Value(|draft, value| {
             draft.own.folder = path(value);
             Ok(())
@@ -74,7 +77,7 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--base-port"],
         Some("<port>"),
-        "Where our first server listens while it copies; the others have the next free ones (7000).",
+        "Port of the first Rubellite server during the sync; the others use the next free ports (7000).",
         Value(|draft, value| {
             let port = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok()).filter(|port| *port != 0);
             draft.own.base_port = port.ok_or("--base-port takes a number from 1 to 65535")?;
@@ -84,8 +87,14 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--stop-old"],
         None,
-        "With finish: stop the old servers as well.",
+        "With finish, or after it: also stop the old servers.",
         Switch(|draft| draft.own.stops_old = true),
+    ),
+    Flag::new(
+        &["--without-unix-socket"],
+        None,
+        "Adopt a server that has a Unix socket. The socket stays with the old server, so its clients must use TCP.",
+        Switch(|draft| draft.own.drops_socket = true),
     ),
 ];
 
@@ -113,23 +122,23 @@ fn claim(draft: &mut Draft, words: &[OsString]) -> usize {
 
 const BEGIN: &str = "\
 Usage: rubellite adopt HOST:PORT [--apply] [options]
-       rubellite adopt status|back|finish [--dir <folder>] [options]
+       rubellite adopt status|back|finish [--dir <directory>] [options]
 
-Takes over a running deployment of Redis or Valkey: one server, a primary with replicas, Sentinels, or a cluster. Looks at it, says what
-fits and what does not, and what would be done. With --apply it starts a server of ours beside each old one, copies and compares the
-data, and hands over; clients keep their settings. From then on the old servers follow ours:
+Replaces a running Redis or Valkey deployment with Rubellite: one server, a primary with replicas, Sentinel, or a cluster. It checks the
+deployment and prints a plan. With --apply it starts a Rubellite replica beside each old server, syncs and compares the data, and switches
+over; clients keep their settings. The old servers then replicate from Rubellite, and their configuration files are rewritten to say so.
 
-  status   what has been done, and who is what now
-  back     the old servers take over again, with everything that was written since
-  finish   the old servers are let go, and keep their data
+  status   show the completed steps and the Rubellite servers
+  back     roll back to the old servers, keeping all writes
+  finish   detach the old servers; they keep their data and refuse writes
 
-What was interrupted goes on with the same words, or goes back.
+After an interruption, rerun the command to resume, or roll back.
 
 ";
 
 const END: &str = "
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
-Exit code: 0 when it is done, or could be done; 1 when something is in the way; 2 when nobody could look.
+Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
 ";
 
 pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
@@ -139,19 +148,26 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
         base_port: BASE_PORT,
         apply: false,
         stops_old: false,
+        drops_socket: false,
     });
-    if let Some(text) = draft.read(&TABLE, words, [BEGIN, END], "one word is enough, the other servers are found")? {
+    if let Some(text) = draft.read(
+        &TABLE,
+        words,
+        [BEGIN, END],
+        "give one server or one subcommand; the other servers are discovered",
+    )? {
         return Ok(Parsed::Print(text));
     }
     if draft.server()?.socket.is_some() {
-        return Err("name the server by host and port: clients shall find ours there".to_owned());
+        return Err("name the server by host and port: that is the address that Rubellite takes over".to_owned());
     }
     let verb = draft.own.verb.unwrap_or(Verb::Adopt);
     if draft.own.stops_old && verb != Verb::Finish {
         return Err("--stop-old belongs to `rubellite adopt finish`".to_owned());
     }
-    let (access, Own { folder, base_port, apply, stops_old, .. }) = draft.finish(Duration::from_secs(10))?;
-    Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old })))
+    let (access, Own { folder, base_port, apply, stops_old, drops_socket, .. }) =
+        draft.finish(Duration::from_secs(10))?;
+    Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old, drops_socket })))
 }
 
 #[cfg(test)]
@@ -174,7 +190,7 @@ mod tests {
         assert_eq!(read("finish --stop-old").unwrap().verb, Verb::Finish);
         assert_eq!(read("-a secret back").unwrap().verb, Verb::Back);
         for (line, expect) in [
-            ("back db:7000", "one word is enough"),
+            ("back db:7000", "give one server"),
             ("/run/redis.sock", "by host and port"),
             ("db --stop-old", "finish"),
             ("db --base-port x", "1 to 65535"),

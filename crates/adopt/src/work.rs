@@ -55,6 +55,22 @@ impl Work {
         self.connect(address)?.info()
     }
 
+    /// Shuts an old server down, and waits until it has exited.
+    pub fn shut_down(&mut self, mut old: Link) -> Result<(), String> {
+        // Instead of a reply the connection ends.
+        if let Some(refusal) = old.try_ask(&["SHUTDOWN"]).ok().as_ref().and_then(Value::as_error) {
+            return Err(format!("{}: SHUTDOWN: {}. Stop it by other means", old.address, shown_bytes(refusal)));
+        }
+        self.wait("waiting for an old server to exit", |work| {
+            Ok(match work.connect(&old.address) {
+                Err(_) => Seen::Is(()),
+                Ok(_) => Seen::NotYet(format!("{} is saving its data and shutting down", old.address)),
+            })
+        })?;
+        self.screen.tell(&format!("stopped the old server at {}", old.address));
+        Ok(())
+    }
+
     /// Looks until it is there. Ends when nothing has changed for long, when somebody interrupts, and with the error of `look`.
     pub fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&Work) -> Result<Seen<T>, String>) -> Result<T, String> {
         let (mut changed, mut last) = (Instant::now(), String::new());
@@ -67,7 +83,7 @@ impl Work {
                     (changed, last) = (Instant::now(), state);
                 }
                 Seen::NotYet(_) if changed.elapsed() > PATIENCE => {
-                    return Err(format!("gave up {what} after {} s without a change: {last}", PATIENCE.as_secs()));
+                    return Err(format!("timed out {what} after {} s without progress: {last}", PATIENCE.as_secs()));
                 }
                 Seen::NotYet(_) => {}
             }

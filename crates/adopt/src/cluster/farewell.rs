@@ -16,13 +16,24 @@ pub fn steps(_: &Record) -> Vec<Box<dyn Step>> {
     vec![Box::new(Forget)]
 }
 
+pub fn stop_old(work: &mut Work) -> Result<(), String> {
+    for member in members::all(work).into_iter().filter(|member| member.side == Side::Old) {
+        // Another node may have got the address since.
+        if work.record.note(&format!("node-{}", member.pair)) == Some(member.node.id.as_str()) {
+            let link = work.connect(&member.address)?;
+            work.shut_down(link)?;
+        }
+    }
+    Ok(())
+}
+
 impl Step for Forget {
     fn name(&self) -> String {
         "forget".to_owned()
     }
 
     fn plan(&self) -> String {
-        "every node of ours forgets the old ones".to_owned()
+        "remove the old nodes from the cluster (CLUSTER FORGET)".to_owned()
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -31,7 +42,7 @@ impl Step for Forget {
         let members = members::all(work);
         let (ours, old): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|member| member.side == Side::Ours);
         if let Some(pair) = work.record.pairs.iter().find(|pair| ours.iter().all(|member| member.pair != pair.number)) {
-            return Err(format!("{} does not answer, and would not forget them: start it first", pair.ours()));
+            return Err(format!("{} is unreachable and would not forget the old nodes: start it first", pair.ours()));
         }
         for member in &old {
             // Nobody would vote for it; it need not try. A server that does not let us say so is as good.
@@ -49,27 +60,14 @@ impl Step for Forget {
                     }
                 }
             }
-            Ok(if known == 0 { Seen::Is(()) } else { Seen::NotYet(format!("{known} entries were left")) })
+            Ok(if known == 0 { Seen::Is(()) } else { Seen::NotYet(format!("{known} old nodes are still known")) })
         })?;
-        work.screen.tell(&format!("a cluster of {count} nodes of ours is left"));
-        if work.record.note("stop-old").is_none() {
-            work.screen.tell("the old nodes follow it, and send clients there, until you stop them");
-            return Ok(());
-        }
-        for member in &old {
-            // Instead of an answer the connection ends.
-            let _ = work.connect(&member.address)?.try_ask(&["SHUTDOWN"]);
-            work.wait("waiting for an old node to end", |work| {
-                Ok(match work.connect(&member.address) {
-                    Err(_) => Seen::Is(()),
-                    Ok(_) => Seen::NotYet(format!("{} saves its data, and ends", member.address)),
-                })
-            })?;
-        }
+        work.screen.tell(&format!("the cluster now consists of {count} Rubellite nodes"));
+        work.screen.tell("the old nodes remain replicas, and redirect clients to it, until you stop them");
         Ok(())
     }
 
     fn undo(&self, _: &mut Work) -> Result<(), String> {
-        Err("the old nodes were forgotten".to_owned())
+        Err("the old nodes were removed from the cluster".to_owned())
     }
 }

@@ -1,6 +1,7 @@
 //! What may not fit in a cluster alone, and which of its nodes get one of ours.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use client::Address;
 use cluster_admin::Node;
@@ -23,6 +24,15 @@ fn nodes(deployment: &Deployment) -> impl Iterator<Item = (&Server, Node)> {
     servers.filter_map(|server| Some((server, own(&server.nodes)?)))
 }
 
+/// The cluster configuration file of each old node.
+pub fn rewrites(deployment: &Deployment) -> Vec<String> {
+    let line = |(server, _): (&Server, Node)| {
+        let file = Path::new(server.config.text("dir")).join(server.config.text("cluster-config-file"));
+        format!("{} of {}: the node records its new role and the Rubellite nodes", file.display(), server.address)
+    };
+    nodes(deployment).map(line).collect()
+}
+
 pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     let members: Vec<(&Server, Node)> = nodes(deployment).collect();
     let own = || members.iter().map(|(_, node)| node);
@@ -30,21 +40,21 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     let gone = gone(&members);
     let is_told = deployment.picture.servers.iter().any(|server| server.info.is_empty());
     if !gone.is_empty() && !is_told {
-        findings.push(Finding::blocks(
-            format!("nodes that the cluster misses: {}", gone.join(", ")),
-            "Ours would not know what they have, and they would not know ours.",
+        findings.push(Finding::blocker(
+            format!("unreachable nodes: {}", gone.join(", ")),
+            "Their data would be missing, and they would not learn of the Rubellite nodes.",
             "Start them, or remove them: rubellite cli --cluster del-node",
         ));
     }
     let open = open_slots(own());
     if !open.is_empty() {
-        findings.push(Finding::blocks("a reshard is under way", moving(&open.to_string()), ""));
+        findings.push(Finding::blocker("a reshard is under way", moving(&open.to_string()), ""));
     }
     let gaps = uncovered(own());
     if !gaps.is_empty() {
-        findings.push(Finding::blocks(
-            format!("nobody serves the slots {gaps}"),
-            "The cluster is not whole.",
+        findings.push(Finding::blocker(
+            format!("no node serves the slots {gaps}"),
+            "Not all slots are covered.",
             "rubellite cli --cluster fix",
         ));
     }
@@ -52,21 +62,21 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     if let Some((server, _)) =
         members.iter().find(|(server, _)| server.config.is("cluster-preferred-endpoint-type", "hostname"))
     {
-        findings.push(Finding::mind(
-            format!("clients are sent to host names, as {}", server.config.text("cluster-announce-hostname")),
-            "Each of ours announces the name of the node beside it, with its own port.",
+        findings.push(Finding::warning(
+            format!("clients are redirected to hostnames, such as {}", server.config.text("cluster-announce-hostname")),
+            "Each Rubellite node announces the hostname of the node that it replaces, with its own port.",
             "",
         ));
     }
     if blocking(&findings) == 0 {
         let shards = own().filter(|node| !node.is_replica() && !node.slots.is_empty()).count();
         let (shards, nodes) = (several(shards as i64, "shard"), several(members.len() as i64, "node"));
-        findings.push(Finding::fits(format!("{shards} on {nodes}, every slot is served")));
+        findings.push(Finding::ok(format!("{shards} on {nodes}, every slot is served")));
     }
-    findings.push(Finding::mind(
-        "clients begin with addresses that they were given",
-        "The cluster tells them the others, ours included. But the addresses of the old nodes lead nowhere when those are stopped.",
-        "Before that, give the clients addresses of ours.",
+    findings.push(Finding::warning(
+        "clients are configured with the addresses of the old nodes",
+        "They discover the Rubellite nodes through the cluster, but only while an old node is running.",
+        "Add Rubellite nodes to the clients' seed lists before you stop the old nodes.",
     ));
     findings
 }
@@ -84,47 +94,53 @@ fn of_node(server: &Server, node: &Node, members: &[(&Server, Node)]) -> Vec<Fin
     let is_set = |name: &str| config.get(name).is_some_and(|value| !value.is_empty() && value != "0");
     let mut findings = Vec::new();
     if !is_here(server) {
-        findings.push(Finding::blocks(
-            format!("{place} runs on another machine, or in a container"),
-            "Ours are started on this machine.",
-            "Replace its nodes one by one, as the chapter about clusters in docs/guide/moving.md tells.",
+        findings.push(Finding::blocker(
+            format!("{place} runs on another host, or in a container"),
+            "The Rubellite nodes are started on this host.",
+            "Replace its nodes one by one, as docs/guide/moving.md describes.",
         ));
     }
     if node.is_replica() && !server.info.is("master_link_status", "up") {
-        findings.push(Finding::blocks(
-            format!("{place} has no link to its primary"),
-            "It does not have what is written, and could not stand in.",
-            "It may be copying: look again. If it stays so, rubellite doctor tells why.",
+        findings.push(Finding::blocker(
+            format!("the replication link of {place} is down"),
+            "It is missing writes, and could not be promoted.",
+            "It may be in a full sync: check again. If the link stays down, run rubellite doctor.",
         ));
     }
     let has_replica = members.iter().any(|(_, other)| other.primary.as_ref() == Some(&node.id));
     if !node.is_replica() && !node.slots.is_empty() && !has_replica {
-        findings.push(Finding::mind(
+        findings.push(Finding::warning(
             format!("{place} has no replica"),
-            "Until ours has its copy nobody can stand in for it, as it is now.",
+            "There is no automatic failover for it until the Rubellite node is in sync.",
             "",
         ));
     }
     if is_set("requirepass") && !is_set("masterauth") && !is_set("primaryauth") {
-        findings.push(Finding::blocks(
-            format!("{place} has a password and does not know one as a replica"),
-            "It could not follow ours, so there would be no way back.",
+        findings.push(Finding::blocker(
+            format!("{place} has requirepass but no masterauth"),
+            "It could not replicate from Rubellite, so a rollback would be impossible.",
             "CONFIG SET masterauth to the password of the cluster.",
         ));
     }
     if is_set("port") && is_set("tls-port") {
-        findings.push(Finding::blocks(
-            format!("{place} listens with TLS and without"),
-            "A node of ours that is started here gets one port, and the other clients would be sent to none.",
-            "Have all clients use one of both first, and turn the other off: CONFIG SET port 0, or tls-port 0.",
+        findings.push(Finding::blocker(
+            format!("{place} listens on both a TLS port and a plain port"),
+            "A Rubellite node started by adopt gets only one of them, so the other clients could not be redirected.",
+            "Move all clients to one port first, and disable the other: CONFIG SET port 0, or tls-port 0.",
         ));
     }
-    for name in ["cluster-announce-port", "cluster-announce-tls-port", "cluster-announce-bus-port"] {
+    for name in [
+        "cluster-announce-port",
+        "cluster-announce-tls-port",
+        "cluster-announce-bus-port",
+        "cluster-announce-client-port",
+        "cluster-announce-client-tls-port",
+    ] {
         if is_set(name) {
-            findings.push(Finding::mind(
+            findings.push(Finding::warning(
                 format!("{place} announces another port than its own ({name})"),
-                "Ours announces the one at which it listens.",
-                "See that clients and nodes reach it there.",
+                "The Rubellite node announces the port on which it listens.",
+                "Make sure that clients and nodes can reach that port.",
             ));
         }
     }
@@ -159,15 +175,15 @@ mod tests {
         let whole = deployment(LINES);
         assert_eq!(members(&whole).unwrap().len(), 2);
         let found = findings(&whole);
-        assert!(found[0].weight == Weight::Fits && found[0].what.starts_with("1 shard on 2 nodes"), "{found:?}");
+        assert!(found[0].weight == Weight::Ok && found[0].what.starts_with("1 shard on 2 nodes"), "{found:?}");
     }
 
     #[test]
     fn what_is_under_way_or_broken_is_in_the_way() {
         for (from, to, expect) in [
             ("0-16383", "0-16383 [7->-bb]", "a reshard"),
-            ("0-16383", "0-16382", "nobody serves the slots [16383]"),
-            ("slave aa 0", "slave,fail aa 0", "nodes that the cluster misses: h:2"),
+            ("0-16383", "0-16382", "no node serves the slots [16383]"),
+            ("slave aa 0", "slave,fail aa 0", "unreachable nodes: h:2"),
         ] {
             let found = findings(&deployment(&LINES.replace(from, to)));
             assert!(blocking(&found) > 0 && found.iter().any(|finding| finding.what.starts_with(expect)), "{found:?}");

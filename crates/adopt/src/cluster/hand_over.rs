@@ -20,7 +20,7 @@ impl Step for HandOver {
     }
 
     fn plan(&self) -> String {
-        "the primaries hand over to ours, one after the other, and follow them".to_owned()
+        "switch over: fail each primary over to its Rubellite replica, one shard at a time".to_owned()
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -35,7 +35,7 @@ impl Step for HandOver {
 /// Has this side lead everywhere, and the other follow.
 pub fn lead(work: &mut Work, side: Side) -> Result<(), String> {
     loop {
-        let next = work.wait("waiting for a replica that can take over", |work| {
+        let next = work.wait("waiting for a replica that can be promoted", |work| {
             let members = members::all(work);
             let open = open_slots(members.iter().map(|member| &member.node));
             if !open.is_empty() {
@@ -55,8 +55,7 @@ pub fn lead(work: &mut Work, side: Side) -> Result<(), String> {
 /// Why nothing is done while slots are on their way.
 pub fn moving(slots: &str) -> String {
     format!(
-        "slots are on their way between nodes: {slots}. Wait until that is done, or end it with `rubellite cli --cluster fix`, and \
-         go on with the same words"
+        "slots are migrating: {slots}. Wait for the migration, or end it with `rubellite cli --cluster fix`, and rerun the command"
     )
 }
 
@@ -76,8 +75,8 @@ fn next(members: &[Member], side: Side) -> Next<'_> {
         let counts = |member: &&Member| member.side == Side::Old || side == Side::Ours;
         let late = members.iter().filter(counts).find(|member| !member.leads() && !member.is_linked);
         return match late {
-            _ if !gaps.is_empty() => Next::Lacks(format!("nobody serves the slots {gaps}")),
-            Some(late) => Next::Lacks(format!("{} has no link to its primary yet", late.address)),
+            _ if !gaps.is_empty() => Next::Lacks(format!("no node serves the slots {gaps}")),
+            Some(late) => Next::Lacks(format!("{} is not yet connected to its primary", late.address)),
             None => Next::Done,
         };
     };
@@ -93,7 +92,7 @@ fn next(members: &[Member], side: Side) -> Next<'_> {
 fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<(), String> {
     let begun = Instant::now();
     let mut asked = None;
-    work.wait("a failover", |work| urge(&mut work.connect(&to.address)?, &mut asked))?;
+    work.wait("waiting for the failover", |work| urge(&mut work.connect(&to.address)?, &mut asked))?;
     let (slots, took) = (from.node.slots.len(), begun.elapsed().as_millis());
     work.screen.tell(&format!("{} has taken over {slots} slots from {} within {took} ms", to.address, from.address));
     Ok(())
@@ -114,7 +113,7 @@ pub fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>,
         }
         *asked = Some(Instant::now());
     }
-    Ok(Seen::NotYet(format!("{} is to take over", replica.address)))
+    Ok(Seen::NotYet(format!("waiting for {} to be promoted", replica.address)))
 }
 
 #[cfg(test)]
@@ -170,6 +169,6 @@ mod tests {
     fn nothing_is_done_before_every_slot_is_served_and_everybody_follows() {
         assert!(told(&["ours 1 c master - 0-16382"], Side::Ours).contains("the slots [16383]"));
         let late = ["ours 1 c master - 0-16383", "old 1 a master - "];
-        assert_eq!(told(&late, Side::Ours), "old:1 has no link to its primary yet");
+        assert_eq!(told(&late, Side::Ours), "old:1 is not yet connected to its primary");
     }
 }

@@ -22,22 +22,25 @@ impl Step for Join {
     }
 
     fn plan(&self) -> String {
-        format!("{} joins the cluster and copies the shard of {}", self.0.ours(), self.0.old)
+        format!("add {} to the cluster as a replica in the shard of {}", self.0.ours(), self.0.old)
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
         let old = members::old_id(work, self.0.number, &self.0.old)?;
         introduce(work, &self.0)?;
         let ours = self.0.ours();
-        work.wait("waiting for a copy", |work| {
+        work.wait("waiting for the full sync", |work| {
             // Any old node can tell whose shard it is: the one beside ours may be gone.
             let told = told_by_old(work)?;
             let Some(primary) = primary(&told, &old) else {
-                return Err(format!("the cluster does not know {} any more: `rubellite adopt back`", self.0.old));
+                return Err(format!(
+                    "{} is no longer in the cluster: roll back with `rubellite adopt back`",
+                    self.0.old
+                ));
             };
             let mut link = work.connect(&ours)?;
-            let own =
-                members::own(&members::nodes(&mut link)?).ok_or_else(|| format!("{ours} does not know itself"))?;
+            let own = members::own(&members::nodes(&mut link)?)
+                .ok_or_else(|| format!("{ours} is missing from its own CLUSTER NODES"))?;
             if own.id == primary.id {
                 // It was elected meanwhile.
                 return Ok(Seen::Is(()));
@@ -45,7 +48,7 @@ impl Step for Join {
             if own.primary.as_ref() != Some(&primary.id) {
                 let refusal = link.try_ask(&["CLUSTER", "REPLICATE", primary.id.as_str()])?;
                 let refusal = refusal.as_error().map(|text| String::from_utf8_lossy(text).into_owned());
-                return Ok(Seen::NotYet(refusal.unwrap_or_else(|| "has found its primary".to_owned())));
+                return Ok(Seen::NotYet(refusal.unwrap_or_else(|| "has become a replica".to_owned())));
             }
             let source = work.info(&Address::tcp(&primary.host, primary.port)).ok();
             if let Some(state) = members::copying(&link.info()?, source.as_ref()) {
@@ -66,7 +69,7 @@ impl Step for Join {
         let ours = members.iter().find(|member| member.side == Side::Ours && member.pair == self.0.number);
         let id = match (ours, work.record.note(&noted(&self.0))) {
             (Some(ours), _) if ours.leads() => {
-                return Err(format!("{} leads slots of the cluster again: try once more", ours.address));
+                return Err(format!("{} is a primary again: rerun the command", ours.address));
             }
             (Some(ours), _) => ours.node.id.clone(),
             (None, Some(id)) => NodeId::new(id),
@@ -96,7 +99,7 @@ fn noted(pair: &Pair) -> String {
 fn introduce(work: &mut Work, pair: &Pair) -> Result<(), String> {
     let mut link = work.connect(&pair.ours())?;
     let nodes = members::nodes(&mut link)?;
-    let own = members::own(&nodes).ok_or_else(|| format!("{} does not know itself", pair.ours()))?;
+    let own = members::own(&nodes).ok_or_else(|| format!("{} is missing from its own CLUSTER NODES", pair.ours()))?;
     work.record.set_note(&noted(pair), own.id.as_str())?;
     if nodes.len() > 1 {
         return Ok(());
@@ -106,7 +109,7 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<(), String> {
         link.ask(&["FLUSHALL"])?;
     }
     let members = members::all(work);
-    let old = members.iter().find(|member| member.side == Side::Old).ok_or("none of the old nodes answers")?;
+    let old = members.iter().find(|member| member.side == Side::Old).ok_or("all old nodes are unreachable")?;
     // By the address that the cluster uses: ours is known from then on by the one from which it calls, and another may lead here alone.
     let Address::Tcp { host, .. } = &old.address else { return Ok(()) };
     let host = if old.node.host.is_empty() { host } else { &old.node.host };
@@ -122,7 +125,7 @@ fn told_by_old(work: &Work) -> Result<Vec<Node>, String> {
         let nodes = members::nodes(&mut work.connect(&pair.old).ok()?).ok()?;
         Some((nodes, pair.old.clone()))
     });
-    let (mut nodes, address) = told.ok_or("none of the old nodes answers")?;
+    let (mut nodes, address) = told.ok_or("all old nodes are unreachable")?;
     // A node may not know its own address, and the way by which it was reached is good.
     if let (Some(own), Address::Tcp { host, port }) = (nodes.iter_mut().find(|node| node.has_flag("myself")), address) {
         (own.host, own.port) = (host, port);
@@ -173,7 +176,7 @@ impl Step for Compare {
         work.screen.tell(&found.line());
         if !found.busy.is_empty() {
             // Replication is what they are left to; all others show that it works.
-            work.screen.tell(&format!("{} of them change all the time", found.busy.len()));
+            work.screen.tell(&format!("{} keys change too often to be compared", found.busy.len()));
         }
         if found.different.is_empty() {
             return Ok(());
@@ -192,7 +195,7 @@ impl Step for Compare {
 fn twin(work: &Work, pair: &Pair) -> Result<Address, String> {
     let members = members::all(work);
     let ours = members.iter().find(|member| member.side == Side::Ours && member.pair == pair.number);
-    let ours = ours.ok_or_else(|| format!("{} does not answer", pair.ours()))?;
+    let ours = ours.ok_or_else(|| format!("{} is unreachable", pair.ours()))?;
     let shard = ours.node.primary.as_ref().unwrap_or(&ours.node.id);
     let is_of_it = |member: &&members::Member| member.node.id == *shard || member.node.primary.as_ref() == Some(shard);
     let old = members.iter().filter(|member| member.side == Side::Old).filter(is_of_it);

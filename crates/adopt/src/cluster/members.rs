@@ -43,7 +43,7 @@ pub fn all(work: &Work) -> Vec<Member> {
 
 fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Member, String> {
     let mut link = work.connect(&address)?;
-    let node = own(&nodes(&mut link)?).ok_or("it does not know itself")?;
+    let node = own(&nodes(&mut link)?).ok_or("it is missing from its own CLUSTER NODES")?;
     let is_linked = link.info()?.is("master_link_status", "up");
     Ok(Member { side, pair, address, node, is_linked })
 }
@@ -53,7 +53,7 @@ pub fn nodes(link: &mut Link) -> Result<Vec<Node>, String> {
     let reply = link.ask(&["CLUSTER", "NODES"])?;
     let text = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned();
     let nodes: Option<Vec<Node>> = text.lines().map(Node::parse).collect();
-    nodes.ok_or_else(|| format!("{}: CLUSTER NODES is not understood", link.address))
+    nodes.ok_or_else(|| format!("{}: cannot parse the reply to CLUSTER NODES", link.address))
 }
 
 /// What a node says of itself.
@@ -79,7 +79,8 @@ pub fn old_id(work: &mut Work, pair: usize, old: &Address) -> Result<NodeId, Str
     if let Some(id) = work.record.note(&name) {
         return Ok(NodeId::new(id));
     }
-    let own = own(&nodes(&mut work.connect(old)?)?).ok_or_else(|| format!("{old} does not know itself"))?;
+    let own =
+        own(&nodes(&mut work.connect(old)?)?).ok_or_else(|| format!("{old} is missing from its own CLUSTER NODES"))?;
     work.record.set_note(&name, own.id.as_str())?;
     Ok(own.id)
 }
@@ -91,15 +92,15 @@ pub fn copying(replica: &Fields, primary: Option<&Fields>) -> Option<String> {
         return None;
     }
     if let Some(why) = replica.get("master_link_down_reason") {
-        return Some(format!("the copy does not come: {why}"));
+        return Some(format!("the full sync is failing: {why}"));
     }
     if let Some(bytes) = replica.int("master_sync_read_bytes").filter(|bytes| *bytes > 0) {
         return Some(format!("{} copied", inspect::text::bytes(bytes)));
     }
     let saves = primary.and_then(|primary| primary.int("rdb_current_bgsave_time_sec")).filter(|seconds| *seconds >= 0);
     Some(match saves {
-        Some(seconds) => format!("the old node has been writing the copy for {seconds} s"),
-        None => "waits for the copy".to_owned(),
+        Some(seconds) => format!("the old node has been writing the snapshot for {seconds} s"),
+        None => "waiting for the full sync".to_owned(),
     })
 }
 

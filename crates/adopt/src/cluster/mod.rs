@@ -23,8 +23,16 @@ use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
-pub const RECIPE: Recipe =
-    Recipe { findings: findings::findings, members: findings::members, steps, farewell: farewell::steps };
+pub const RECIPE: Recipe = Recipe {
+    findings: findings::findings,
+    members: findings::members,
+    rewrites: findings::rewrites,
+    reboot: "Rubellite does not start at boot until you give it to your service manager. After the switchover the old nodes would \
+             come back as replicas without their primaries, and the cluster would be down until you start the Rubellite nodes.",
+    steps,
+    farewell: farewell::steps,
+    stop_old: farewell::stop_old,
+};
 
 fn steps(record: &Record) -> Vec<Box<dyn Step>> {
     let mut steps: Vec<Box<dyn Step>> = Vec::new();

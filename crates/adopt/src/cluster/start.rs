@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use crate::recipe::Pair;
+use crate::settings::Settings;
 use crate::step::Step;
 use crate::work::Work;
 use crate::{ours, settings};
@@ -20,7 +21,7 @@ impl Step for Start {
     }
 
     fn plan(&self) -> String {
-        format!("start a node of ours on port {} with the settings of {}", self.0.port, self.0.old)
+        format!("start a Rubellite node on port {} with the settings of {}", self.0.port, self.0.old)
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -41,15 +42,15 @@ impl Step for Start {
 }
 
 /// The later line of two wins, so what belongs to the node alone comes behind what was taken over.
-fn configuration(work: &Work, pair: &Pair) -> Result<String, String> {
-    let taken = settings::take(work, &pair.old)?.text;
+fn configuration(work: &Work, pair: &Pair) -> Result<Settings, String> {
+    let taken = settings::take(work, &pair.old)?;
     let port = pair.port;
     let bus = bus_port(port).ok_or_else(|| format!("there is no free port for the cluster bus of port {port}"))?;
     let own_port =
         if work.access.server.is_secure { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
     // It is on the same machine, so whoever reaches the old node there reaches ours.
     let host = work.connect(&pair.old)?.setting("cluster-announce-ip")?.filter(|host| !host.is_empty());
-    Ok(format!("{taken}\n{}", own_lines(&own_port, bus, host.as_deref())))
+    Ok(Settings { text: format!("{}\n{}", taken.text, own_lines(&own_port, bus, host.as_deref())), ..taken })
 }
 
 fn own_lines(port: &str, bus: u16, host: Option<&str>) -> String {

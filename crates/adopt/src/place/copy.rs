@@ -9,7 +9,7 @@ use super::doors::{self, Door};
 use crate::compare;
 use crate::ours;
 use crate::recipe::Pair;
-use crate::settings::{self, quoted};
+use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::{Seen, Work};
 
@@ -38,7 +38,7 @@ impl Step for Start {
 
     fn plan(&self) -> String {
         let Pair { old, port, .. } = &self.0;
-        format!("start {} on port {port}, as a replica beside {old}", self.0.name())
+        format!("start Rubellite ({}) on port {port} as a replica, with the settings of {old}", self.0.name())
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -59,8 +59,8 @@ impl Step for Start {
 }
 
 /// The old server's settings, at our ports, and nobody learns of it.
-fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<String, String> {
-    let settings = settings::take(work, &pair.old)?;
+fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Settings, String> {
+    let mut settings = settings::take(work, &pair.old)?;
     let mut link = work.connect(&pair.old)?;
     for (name, _) in ANNOUNCED {
         // Without a value it is at its default, and so is ours.
@@ -70,7 +70,7 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<String,
     }
     let info = link.info()?;
     work.record.set_note(&format!("old-{}", pair.number), info.text("config_file"))?;
-    let mut text = settings.text;
+    let text = &mut settings.text;
     for name in ["port", "tls-port"] {
         let port = doors.iter().find(|door| door.name == name).map_or(0, |door| door.ours);
         text.push_str(&format!("{name} {port}\n"));
@@ -82,7 +82,7 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<String,
     text.push_str(&format!("replicaof {} {port}\n", quoted(host.as_bytes())));
     let hidden = ANNOUNCED.iter().filter(|(_, hidden)| !hidden.is_empty());
     text.extend(hidden.map(|(name, hidden)| format!("{name} {hidden}\n")));
-    Ok(text)
+    Ok(settings)
 }
 
 /// The door at which other servers come in.
@@ -98,7 +98,7 @@ impl Step for Compare {
     }
 
     fn plan(&self) -> String {
-        format!("wait until {} has copied everything, and compare the data", self.0.name())
+        format!("wait for the full sync of {}, and compare the data", self.0.name())
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -109,7 +109,7 @@ impl Step for Compare {
         if !compared.different.is_empty() {
             let named = compared.different.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "ours has other values than {} has: {named}. Nothing was handed over; `rubellite adopt back` ends it",
+                "these keys differ between Rubellite and {}: {named}. There was no switchover; roll back with `rubellite adopt back`",
                 pair.old
             ));
         }
@@ -126,14 +126,14 @@ impl Step for Compare {
 pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<(), String> {
     let (old, ours) = (pair.old.clone(), pair.ours());
     let mut refused: Option<(String, Instant)> = None;
-    work.wait("waiting for the copy", move |work| {
+    work.wait("waiting for the full sync", move |work| {
         let info = work.info(&ours)?;
         if info.is("master_link_status", "up") && !info.is("master_sync_in_progress", "1") {
             return Ok(Seen::Is(()));
         }
         match (info.get("master_link_down_reason"), &refused) {
             (Some(why), Some((before, since))) if why == before && since.elapsed() > REFUSED => {
-                return Err(format!("the data of {old} cannot be copied: {why}. Nothing has changed there"));
+                return Err(format!("the full sync from {old} failed: {why}. That server is unchanged"));
             }
             (Some(why), Some((before, _))) if why == before => {}
             (why, _) => refused = why.map(|why| (why.to_owned(), Instant::now())),
@@ -150,12 +150,14 @@ fn progress(ours: &Fields, old: &Fields) -> String {
         ours.int("master_sync_total_bytes"),
         old.int("current_save_keys_processed"),
     ) {
-        _ if ours.is("loading", "1") => format!("ours reads the copy, {} %", ours.text("loading_loaded_perc")),
-        (Some(read), Some(total), _) if read > 0 && total > 0 => {
-            format!("{} of {} copied", text::bytes(read), text::bytes(total))
+        _ if ours.is("loading", "1") => {
+            format!("Rubellite is loading the snapshot, {} %", ours.text("loading_loaded_perc"))
         }
-        (Some(read), ..) if read > 0 => format!("{} copied", text::bytes(read)),
-        (.., Some(keys)) if keys > 0 => format!("the old server writes a copy, {}", text::several(keys, "key")),
-        _ => "ours has asked for a copy".to_owned(),
+        (Some(read), Some(total), _) if read > 0 && total > 0 => {
+            format!("{} of {} received", text::bytes(read), text::bytes(total))
+        }
+        (Some(read), ..) if read > 0 => format!("{} received", text::bytes(read)),
+        (.., Some(keys)) if keys > 0 => format!("the old server is writing a snapshot, {}", text::several(keys, "key")),
+        _ => "Rubellite has requested a full sync".to_owned(),
     }
 }

@@ -81,7 +81,7 @@ pub fn give(work: &mut Work, pair: &Pair) -> Result<Vec<Door>, String> {
         doors.push(Door { name: name.to_owned(), public, ours, aside: free(work)? });
     }
     if doors.iter().all(|door| door.public != pair.old_port()) {
-        return Err(format!("{} says that it listens on other ports; something stands between it and us", pair.old));
+        return Err(format!("{} reports other ports than this one; a proxy or port mapping is in between", pair.old));
     }
     let text = doors.iter().map(Door::text).collect::<Vec<_>>().join(" ");
     work.record.set_note(&format!("doors-{}", pair.number), &text)?;

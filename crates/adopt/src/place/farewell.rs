@@ -1,4 +1,4 @@
-//! The old servers are let go: they follow nobody any more, keep their data, and Sentinels forget them. When everything goes back,
+//! The old servers are detached: they stop replicating, keep their data, refuse writes, and Sentinels forget them. When everything goes back,
 //! Sentinels forget ours in the same way.
 
 use client::Address;
@@ -26,6 +26,34 @@ pub fn steps(record: &Record) -> Vec<Box<dyn Step>> {
     steps
 }
 
+/// More replicas than any server has: with this `min-replicas-to-write` a primary refuses every write.
+const UNREACHABLE: &str = "1000000";
+
+/// In the record: the port at which a detached server is left.
+fn released(pair: &Pair) -> String {
+    format!("released-{}", pair.number)
+}
+
+pub fn stop_old(work: &mut Work) -> Result<(), String> {
+    for pair in work.record.pairs.clone() {
+        let doors = doors::noted(&work.record, &pair).unwrap_or_default();
+        let moved = work.record.note(&released(&pair)).and_then(|port| port.parse().ok());
+        let aside = doors.iter().find(|door| door.public == pair.old_port()).map(|door| door.aside);
+        let config = work.record.note(&format!("old-{}", pair.number));
+        // Another server may have got the port since.
+        let old = moved.into_iter().chain(aside).find_map(|port| {
+            let mut link = work.connect(&Address::tcp(pair.host(), port)).ok()?;
+            let info = link.info().ok()?;
+            (config == Some(info.text("config_file")) && info.get("rubellite_version").is_none()).then_some(link)
+        });
+        match old {
+            Some(link) => work.shut_down(link)?,
+            None => work.screen.tell(&format!("the old server of {} is not running", pair.old)),
+        }
+    }
+    Ok(())
+}
+
 const FINAL: &str = "this cannot be undone";
 
 impl Step for Release {
@@ -34,28 +62,21 @@ impl Step for Release {
     }
 
     fn plan(&self) -> String {
-        format!("let the old server of {} go", self.0.old)
+        format!("detach the old server of {}", self.0.old)
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
-        let doors = doors::noted(&work.record, &self.0).ok_or("no port is known any more")?;
+        let doors = doors::noted(&work.record, &self.0).ok_or("the adoption's record has no ports for this server")?;
         let Some(mut old) = seat::find(work, &self.0, &doors, Who::Old)? else {
-            work.screen.tell("it does not run any more, or was let go before");
+            work.screen.tell("it is not running, or was detached before");
             return Ok(());
         };
         if old.is_public {
-            return Err(format!("{} is the old server still", self.0.old));
+            return Err(format!("{} is still the old server", self.0.old));
         }
-        if work.record.note("stop-old").is_some() {
-            // Instead of an answer the connection ends.
-            let _ = old.link.try_ask(&["SHUTDOWN"]);
-            return work.wait("waiting for the old server to end", |work| {
-                Ok(match work.connect(&old.link.address) {
-                    Err(_) => Seen::Is(()),
-                    Ok(_) => Seen::NotYet("the old server saves its data, and ends".to_owned()),
-                })
-            });
-        }
+        // Before it becomes a primary, so that it never accepts a write to its stale data.
+        old.link.ask(&["CONFIG", "SET", "min-replicas-max-lag", "10"])?;
+        old.link.ask(&["CONFIG", "SET", "min-replicas-to-write", UNREACHABLE])?;
         old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
         let mut at = old.link.address.clone();
         if !work.record.sentinels().is_empty() {
@@ -65,13 +86,16 @@ impl Step for Release {
                 old.link.ask(&["CONFIG", "SET", &door.name, &port.to_string()])?;
                 if door.public == self.0.old_port() {
                     at = Address::tcp(self.0.host(), port);
+                    work.record.set_note(&released(&self.0), &port.to_string())?;
                 }
             }
             let left: Vec<u16> = doors.iter().map(|door| door.aside).collect();
             seat::end_connections(&mut old.link, &left)?;
         }
         seat::rewrite(work, &mut old);
-        work.screen.tell(&format!("it keeps its data as they are now, at {at}"));
+        work.screen.tell(&format!(
+            "it keeps its current data at {at}, and refuses writes (min-replicas-to-write {UNREACHABLE})"
+        ));
         Ok(())
     }
 
@@ -86,7 +110,7 @@ impl Step for Forget {
     }
 
     fn plan(&self) -> String {
-        format!("the Sentinel {} forgets the old servers", self.0)
+        format!("reset the Sentinel {} so that it forgets the old servers", self.0)
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -104,7 +128,7 @@ impl Step for Watcher {
     }
 
     fn plan(&self) -> String {
-        format!("the Sentinel {} stays as it is", self.0)
+        format!("keep the Sentinel {} running", self.0)
     }
 
     fn run(&self, _: &mut Work) -> Result<(), String> {
@@ -127,12 +151,12 @@ fn forget(work: &mut Work, sentinel: &Address) -> Result<(), String> {
         let replicas = info.int("connected_slaves").unwrap_or(0).min(1);
         work.connect(sentinel)?.ask(&["SENTINEL", "RESET", name])?;
         // A failover needs a majority that knows whom to promote: the next one forgets when this one has found everybody.
-        work.wait("waiting for the Sentinels to find each other again", |work| {
+        work.wait("waiting for the Sentinels to rediscover each other", |work| {
             let (found, followers) = count(work, sentinel, name)?;
             if found >= others && followers >= replicas {
                 return Ok(Seen::Is(()));
             }
-            Ok(Seen::NotYet(format!("it knows {found} of {others} other Sentinels again, and {followers} replicas")))
+            Ok(Seen::NotYet(format!("it has found {found} of {others} other Sentinels and {followers} replicas")))
         })?;
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use client::Address;
 use inspect::picture::Server;
-use inspect::text::{several, shown};
+use inspect::text::shown;
 
 use crate::deployment::{Deployment, is_here};
 use crate::finding::Finding;
@@ -14,7 +14,7 @@ pub fn members(deployment: &Deployment) -> Result<Vec<Address>, String> {
         let all_are_ours = old(deployment).next().is_none();
         return Err(match all_are_ours {
             true => "there is nothing to adopt: these servers are Rubellite already".to_owned(),
-            false => "none of these servers runs on this machine".to_owned(),
+            false => "none of these servers runs on this host".to_owned(),
         });
     }
     here.sort_by_key(|server| server.is_replica());
@@ -37,6 +37,18 @@ fn address(deployment: &Deployment, server: &Server) -> Address {
     known.next().map_or_else(|| server.address.clone(), |(host, port)| Address::tcp(host, port as u16))
 }
 
+/// The configuration files of the old servers on this host, and those of the Sentinels.
+pub fn rewrites(deployment: &Deployment) -> Vec<String> {
+    let line = |server: &Server, why: &str| {
+        let file = server.info.get("config_file").filter(|file| !file.is_empty())?;
+        Some(format!("{file} of {}: {why}", server.address))
+    };
+    let why = "CONFIG REWRITE stores its new port, replicaof and any other setting changed at run time";
+    let servers = old(deployment).filter(|server| is_here(server)).filter_map(|server| line(server, why));
+    let why = "the Sentinel records the replicas that come and go";
+    servers.chain(deployment.picture.sentinels().filter_map(|server| line(server, why))).collect()
+}
+
 pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     let mut findings = Vec::new();
     for server in old(deployment) {
@@ -46,34 +58,26 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
             continue;
         }
         if !is_at_least(server.info.text("redis_version"), (6, 2)) {
-            findings.push(Finding::blocks(
+            findings.push(Finding::blocker(
                 format!("{at} is {} {}", server.program().0, server.program().1),
-                "before version 6.2 a server cannot change its port, nor let writes alone wait",
-                "follow it with a server of ours and move the clients by hand: docs/guide/moving.md",
+                "before version 6.2 a server cannot change its port, nor pause only writes",
+                "replicate from it with Rubellite and move the clients by hand: docs/guide/moving.md",
             ));
         }
         if server.info.text("config_file").is_empty() {
-            findings.push(Finding::mind(
+            findings.push(Finding::warning(
                 format!("{at} runs without a configuration file"),
-                "restarted between hand-over and `finish`, it would begin as the primary that it was",
-                "do not restart it until then",
-            ));
-        }
-        let by_socket = server.clients.iter().filter(|client| client.text("flags").contains('U')).count();
-        if by_socket > 0 {
-            findings.push(Finding::blocks(
-                format!("{} of {at} came by its Unix socket", several(by_socket as i64, "client")),
-                "that stays with the old server, which will refuse their writes",
-                format!("let them use {at}"),
+                "after the switchover a restart would bring it back in its old role, with stale data",
+                "disable its service after the switchover",
             ));
         }
     }
     let watched = deployment.picture.sentinels().flat_map(|sentinel| &sentinel.watched);
     for primary in watched.filter(|primary| !primary.is("usable", "yes")).take(1) {
-        findings.push(Finding::blocks(
+        findings.push(Finding::blocker(
             format!("the Sentinels of {}", primary.text("name")),
             shown(primary.text("usable")),
-            "start those that are missing: until then a failure in the middle would stay without a failover",
+            "start the missing Sentinels: without them there is no automatic failover",
         ));
     }
     findings
@@ -82,14 +86,14 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
 fn elsewhere(server: &Server, at: &str) -> Finding {
     let remedy = format!("then run `rubellite adopt {at} --apply` there");
     match server.is_replica() {
-        true => Finding::mind(
-            format!("the replica {at} runs on another machine"),
-            "it stays, and follows ours at the address that it knows",
+        true => Finding::warning(
+            format!("the replica {at} runs on another host"),
+            "it is not replaced, and replicates from Rubellite at the same address",
             remedy,
         ),
-        false => Finding::mind(
-            format!("{at} runs on another machine, or in a container"),
-            "only a server beside it can take its address; here its replicas are replaced",
+        false => Finding::warning(
+            format!("{at} runs on another host, or in a container"),
+            "only a server on that host can take its address; this run replaces its replicas",
             remedy,
         ),
     }
@@ -128,7 +132,7 @@ mod tests {
         assert_eq!(members(&deployment), Ok(vec![Address::tcp("10.0.0.1", 6379), Address::tcp("10.0.0.1", 6380)]));
         let findings = findings(&deployment);
         assert_eq!(findings.len(), 1, "{findings:?}");
-        assert!(findings[0].what.contains("10.0.0.2:6379 runs on another machine"));
+        assert!(findings[0].what.contains("10.0.0.2:6379 runs on another host"));
     }
 
     #[test]

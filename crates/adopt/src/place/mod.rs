@@ -30,8 +30,17 @@ use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
-pub const RECIPE: Recipe =
-    Recipe { findings: members::findings, members: members::members, steps, farewell: farewell::steps };
+pub const RECIPE: Recipe = Recipe {
+    findings: members::findings,
+    members: members::members,
+    rewrites: members::rewrites,
+    reboot: "Rubellite does not start at boot until you give it to your service manager. After the switchover the old server would \
+             come back as a replica on another port, and nothing would listen on the original port until you start Rubellite or run \
+             `rubellite adopt back`.",
+    steps,
+    farewell: farewell::steps,
+    stop_old: farewell::stop_old,
+};
 
 fn steps(record: &Record) -> Vec<Box<dyn Step>> {
     let mut steps: Vec<Box<dyn Step>> = Vec::new();

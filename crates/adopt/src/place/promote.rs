@@ -59,7 +59,7 @@ impl Succession<'_> {
         }
         if let Err(why) = self.change_places() {
             self.put_back();
-            return Err(format!("{why}. Writes go on at {}", self.leader.link.address));
+            return Err(format!("{why}. Writes continue on {}", self.leader.link.address));
         }
         Ok(begun.elapsed())
     }
@@ -82,7 +82,7 @@ impl Succession<'_> {
         let after = Fields::of_lines(info).int("master_repl_offset");
         // This program may have been held up for longer than the pause.
         if !matches!((before, after), (Some(before), Some(after)) if [0, PING].contains(&(after - before))) {
-            return Err("somebody has written meanwhile; try again".to_owned());
+            return Err("a write arrived during the switchover; try again".to_owned());
         }
         self.heir.open(self.doors)
     }
@@ -110,9 +110,9 @@ impl Succession<'_> {
                 let (heir, leader) = (&self.heir.link.address, &self.leader.link.address);
                 return Err(match is_up {
                     true => {
-                        format!("{heir} does not catch up with {leader}, which is written to faster; try again later")
+                        format!("{heir} cannot catch up with the write load on {leader}; try again later")
                     }
-                    false => format!("{heir} has no link to {leader}; nothing was changed"),
+                    false => format!("the replication link from {heir} to {leader} is down; nothing was changed"),
                 });
             }
             std::thread::sleep(INTERVAL * 50);
@@ -134,7 +134,7 @@ impl Succession<'_> {
             }
             if begun.elapsed() > TO_CATCH_UP {
                 return Err(format!(
-                    "{} did not catch up within {} s; writes go on at {}. Try again when it is written to less",
+                    "{} did not catch up within {} s; writes continue on {}. Try again when the write load is lower",
                     self.heir.link.address,
                     TO_CATCH_UP.as_secs(),
                     self.leader.link.address
@@ -155,7 +155,7 @@ impl Succession<'_> {
             if missing.abs() > fields.int("expires").unwrap_or(0) {
                 let (leader, heir) = (&self.leader.link.address, &self.heir.link.address);
                 return Err(format!(
-                    "database {db} has {} keys in {leader} and {} in {heir}; writes go on in {leader}",
+                    "database {db} has {} keys in {leader} and {} in {heir}; writes continue on {leader}",
                     keys(&fields),
                     keys(&others)
                 ));
@@ -167,7 +167,10 @@ impl Succession<'_> {
         let different = compare::compare_keys(work, &self.leader.link.address, &self.heir.link.address, &self.busy)?;
         match different.first() {
             None => Ok(()),
-            Some(key) => Err(format!("ours has another value of {key}; writes go on in {}", self.leader.link.address)),
+            Some(key) => Err(format!(
+                "the key {key} differs between the two servers; writes continue on {}",
+                self.leader.link.address
+            )),
         }
     }
 }

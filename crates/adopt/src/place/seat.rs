@@ -37,7 +37,10 @@ impl Step for Exchange {
 
     fn plan(&self) -> String {
         let Pair { old, .. } = &self.0;
-        format!("hand over: {} takes the address {old}, and the old server follows it on another port", self.0.name())
+        format!(
+            "switch over: {} takes the address {old}, and the old server becomes a replica on another port",
+            self.0.name()
+        )
     }
 
     fn run(&self, work: &mut Work) -> Result<(), String> {
@@ -90,7 +93,10 @@ impl Seated {
 /// Looks for a server at the ports where it may be. It is known by its configuration file: another adoption may have been quicker.
 pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option<Seated>, String> {
     let (_, files) = ours::node(&work.record, pair);
-    let door = doors.iter().find(|door| door.public == pair.old_port()).ok_or("no port is known any more")?;
+    let door = doors
+        .iter()
+        .find(|door| door.public == pair.old_port())
+        .ok_or("the adoption's record has no ports for this server")?;
     for (port, is_public) in [(door.public, true), (door.private(who), false)] {
         let Ok(mut link) = work.connect(&Address::tcp(pair.host(), port)) else { continue };
         let info = link.info()?;
@@ -115,11 +121,11 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
         (Some(heir), None) if heir.who == Who::Old => return alone(work, pair, heir, doors),
         (Some(_), None) => {
             return Err(format!(
-                "{} does not answer, and was not handed over. Start it again and go on here; ours keeps what it has copied",
+                "{} is unreachable, and the switchover has not happened. Restart it and rerun the command; Rubellite keeps its data",
                 pair.old
             ));
         }
-        (None, _) => return Err(format!("{} does not answer", name(pair, heir))),
+        (None, _) => return Err(format!("{} is unreachable", name(pair, heir))),
     };
     // A pause that was left behind would keep what its primary sends from a replica.
     heir.link.ask(&["CLIENT", "UNPAUSE"])?;
@@ -130,7 +136,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
     }
     if heir.is_public && other.leads() {
         return Err(format!(
-            "{} leads now, which the Sentinels have decided; go on after SENTINEL FAILOVER, when a server at its old address leads",
+            "the Sentinels have promoted {}; run SENTINEL FAILOVER, and rerun the command when the primary is at one of the original addresses",
             other.link.address
         ));
     }
@@ -150,7 +156,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
             let (leader, heir, public) = (&mut other, &mut heir, (pair.host(), public));
             let waited = Succession { leader, heir, doors, public, busy }.carry_out(work)?;
             let waited = format!("{:.1} ms", waited.as_secs_f64() * 1000.0);
-            work.screen.tell(&format!("writes to {} waited for {waited}", pair.old));
+            work.screen.tell(&format!("writes to {} were paused for {waited}", pair.old));
             work.record.set_note("pause", &waited)?;
         } else {
             if !leads {
@@ -159,7 +165,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
             if let Err(why) = other.close(doors).and_then(|()| heir.open(doors)) {
                 let _ = heir.close(doors);
                 let _ = other.open(doors);
-                return Err(format!("{why}. Everything is as it was"));
+                return Err(format!("{why}. Nothing was changed"));
             }
         }
     }
@@ -209,8 +215,9 @@ fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Resul
         && doors.iter().any(|door| old.info.int("master_port") == Some(i64::from(door.public)));
     if !old.leads() && follows_ours {
         old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
-        work.screen
-            .tell("ours does not run any more; the old server has everything up to the moment at which it lost ours");
+        work.screen.tell(
+            "Rubellite is not running; the old server has all writes up to the moment it lost its replication link",
+        );
     }
     old.open(doors)?;
     announce(work, pair, &mut old, true)?;
@@ -221,7 +228,7 @@ fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Resul
 /// Where the one who leaves goes, nobody may be.
 fn check_free(doors: &[Door], leaves: Who) -> Result<(), String> {
     match doors.iter().map(|door| door.private(leaves)).find(|port| !doors::is_free(*port)) {
-        Some(port) => Err(format!("port {port} is taken by somebody; nothing was changed. Free it, and go on")),
+        Some(port) => Err(format!("port {port} is in use; nothing was changed. Free it and rerun the command")),
         None => Ok(()),
     }
 }
@@ -277,21 +284,21 @@ fn announce(work: &Work, pair: &Pair, server: &mut Seated, is_public: bool) -> R
 /// The file of a server says what it is now, so that it is the same after a restart.
 pub fn rewrite(work: &mut Work, server: &mut Seated) {
     if let Err(why) = server.link.ask(&["CONFIG", "REWRITE"]) {
-        work.screen.tell(&format!("{why}. Do not restart this server: it would begin as what it was before"));
+        work.screen.tell(&format!("{why}. Do not restart this server: it would come back in its previous role"));
     }
 }
 
 /// Until the one that has left has everything that is written from now on.
 fn follows(work: &mut Work, other: &mut Seated) -> Result<(), String> {
     let address = other.link.address.clone();
-    work.wait("waiting for the other server to follow", |_| {
+    work.wait("waiting for the replica to sync", |_| {
         let info = replication(&mut other.link)?;
         if info.is("master_link_status", "up") && !info.is("master_sync_in_progress", "1") {
             return Ok(Seen::Is(()));
         }
         Ok(Seen::NotYet(match info.get("master_sync_read_bytes") {
-            Some(read) => format!("{address} copies everything again, {read} bytes so far"),
-            None => format!("{address} comes back as a replica"),
+            Some(read) => format!("{address} is in a full sync, {read} bytes so far"),
+            None => format!("{address} is reconnecting as a replica"),
         }))
     })
 }

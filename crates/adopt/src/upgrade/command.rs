@@ -16,9 +16,9 @@ const INTERVAL: Duration = Duration::from_millis(25);
 
 /// Runs it for a server, and waits for its end. What it prints goes to standard error. The error is a line for people.
 pub fn run(command: &OsStr, address: &Address, within: Duration) -> Result<(), String> {
-    let Address::Tcp { host, port } = address else { return Err(format!("{address} has no port to name")) };
+    let Address::Tcp { host, port } = address else { return Err(format!("{address} has no TCP port")) };
     if !is_host(host) {
-        return Err(format!("{host:?} is no name that could be given to a command"));
+        return Err(format!("{host:?} is not a valid host name"));
     }
     let failed = |error: io::Error| format!("the command given to --restart cannot be run: {}", os_text(&error));
     let mut child = Command::new("/bin/sh")
@@ -39,7 +39,7 @@ pub fn run(command: &OsStr, address: &Address, within: Duration) -> Result<(), S
                 let _ = child.kill();
                 let _ = child.wait();
                 let seconds = within.as_secs();
-                return Err(format!("the command given to --restart has not ended for {address} within {seconds} s"));
+                return Err(format!("the command given to --restart did not finish for {address} within {seconds} s"));
             }
             None => thread::sleep(INTERVAL),
         }
@@ -71,7 +71,7 @@ mod tests {
     fn its_failure_is_told() {
         let ended = |command: &str, within| run(OsStr::new(command), &Address::tcp("h", 1), within).unwrap_err();
         assert!(ended("exit 3", SOON).contains("failed for h:1: exit status: 3"));
-        assert!(ended("exec sleep 1000", Duration::ZERO).contains("has not ended for h:1"));
+        assert!(ended("exec sleep 1000", Duration::ZERO).contains("did not finish for h:1"));
     }
 
     #[test]

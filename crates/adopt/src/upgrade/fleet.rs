@@ -94,7 +94,7 @@ impl Fleet {
         match &self.starter {
             Starter::Folder(group) => group.restart(at),
             Starter::Command(command) => command::run(command, &self.seats[at].address, within),
-            Starter::Nobody => Err("nothing was said about how a server is restarted".to_owned()),
+            Starter::Nobody => Err("--restart is missing".to_owned()),
         }
     }
 }

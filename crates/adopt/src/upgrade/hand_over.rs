@@ -31,12 +31,12 @@ impl Upgrade {
             Way::Alone => self.by_itself(from, to)?,
             Way::Cluster => {
                 let mut asked = None;
-                self.wait("a failover", |fleet| urge(&mut fleet.connect(to)?, &mut asked))?;
+                self.wait("waiting for the failover", |fleet| urge(&mut fleet.connect(to)?, &mut asked))?;
                 asked
             }
             Way::Sentinels(name) => {
                 let sentinel = members.0.iter().position(|member| member.part == Part::Sentinel);
-                let sentinel = sentinel.ok_or("there is no Sentinel to ask")?;
+                let sentinel = sentinel.ok_or("no Sentinel was found")?;
                 let priority = if chosen { Some(self.prefer(sentinel, name, to)?) } else { None };
                 let result = self.by_sentinel(sentinel, name, from);
                 if let Some(priority) = priority {
@@ -47,7 +47,7 @@ impl Upgrade {
         };
         if let Some(begun) = begun {
             let took = begun.elapsed().as_millis();
-            self.screen.tell(&format!("{} has handed over within {took} ms", members.0[from].name));
+            self.screen.tell(&format!("the failover from {} took {took} ms", members.0[from].name));
         }
         // A new process reads from its file whose replica it is.
         let not_told = |at: &usize| members.0[*at].way != Way::Cluster && members.0[*at].remembers;
@@ -56,7 +56,7 @@ impl Upgrade {
 
     /// Has a server do something. Clients are sent away while roles change, and we are one, so a lost connection is tried again.
     fn tell(&mut self, at: usize, words: &[&str]) -> Result<(), String> {
-        self.wait("telling a server something", |fleet| {
+        self.wait("sending a command", |fleet| {
             let reply = fleet.connect(at).and_then(|mut link| link.try_ask(words));
             match reply.as_ref().map(Value::as_error) {
                 Ok(None) => Ok(Seen::Is(())),
@@ -70,9 +70,9 @@ impl Upgrade {
 
     /// The answer is when it began, if it was our doing.
     fn by_itself(&mut self, from: usize, to: usize) -> Result<Option<Instant>, String> {
-        let port = i64::from(order(&self.fleet.seats[to].address).1);
+        let (hosts, port) = self.listed_as(to)?;
         let (mut tries, mut asked) = (0, None);
-        self.wait("a failover", |fleet| {
+        self.wait("waiting for the failover", |fleet| {
             let info = match fleet.info(from) {
                 Ok(info) => info,
                 Err(line) => return Ok(Seen::NotYet(line)),
@@ -81,17 +81,15 @@ impl Upgrade {
                 return Ok(Seen::Is(()));
             }
             if !info.is("master_failover_state", "no-failover") {
-                return Ok(Seen::NotYet("the last writes go over".to_owned()));
+                return Ok(Seen::NotYet("the replica is catching up".to_owned()));
             }
-            // By the address under which the primary knows it.
-            let mut replicas = info.numbered("slave").map(|(_, replica)| replica);
-            let replica = replicas.find(|replica| replica.int("port") == Some(port) && replica.is("state", "online"));
-            let Some(replica) = replica else {
-                return Ok(Seen::NotYet(format!("{} is not online at its primary yet", fleet.seats[to].name)));
+            let Some(replica) = find_replica(&info, &hosts, port).filter(|replica| replica.is("state", "online"))
+            else {
+                return Ok(Seen::NotYet(format!("{} is not yet an online replica", fleet.seats[to].name)));
             };
             if tries == TRIES {
                 return Err(format!(
-                    "{} has given the failover up {TRIES} times, and takes writes again",
+                    "{} aborted the failover {TRIES} times, and accepts writes again",
                     fleet.seats[from].name
                 ));
             }
@@ -104,15 +102,28 @@ impl Upgrade {
                 "TIMEOUT",
                 PAUSE_MS,
             ])?;
-            Ok(Seen::NotYet("writes are held back".to_owned()))
+            Ok(Seen::NotYet("writes are paused".to_owned()))
         })?;
         Ok(asked)
+    }
+
+    /// The hosts under which its primary may list a replica, the likeliest first, and the port.
+    fn listed_as(&self, replica: usize) -> Result<(Vec<String>, i64), String> {
+        let mut link = self.fleet.connect(replica)?;
+        let (host, port) = order(&self.fleet.seats[replica].address);
+        let announced_port = link.setting("replica-announce-port")?.and_then(|port| port.parse().ok());
+        let announced = link.setting("replica-announce-ip")?.filter(|host| !host.is_empty());
+        let client = link.try_ask(&["CLIENT", "LIST", "TYPE", "master"])?;
+        let client = Fields::of_words(client.as_str().unwrap_or_default().trim(), ' ');
+        let source = client.text("laddr").rsplit_once(':').map(|(ip, _)| ip.trim_matches(['[', ']']).to_owned());
+        let hosts = announced.into_iter().chain(source).chain([host]).collect();
+        Ok((hosts, announced_port.filter(|port| *port != 0).unwrap_or(i64::from(port))))
     }
 
     /// The answer is when it began, if it was our doing.
     fn by_sentinel(&mut self, sentinel: usize, name: &str, from: usize) -> Result<Option<Instant>, String> {
         let mut asked: Option<Instant> = None;
-        self.wait("a failover", |fleet| {
+        self.wait("waiting for the failover", |fleet| {
             match fleet.info(from) {
                 Ok(info) if info.is("role", "slave") => return Ok(Seen::Is(())),
                 Ok(_) => {}
@@ -126,7 +137,7 @@ impl Upgrade {
                 }
                 asked = Some(Instant::now());
             }
-            Ok(Seen::NotYet("the Sentinels arrange it".to_owned()))
+            Ok(Seen::NotYet("the Sentinels are failing over".to_owned()))
         })?;
         Ok(asked)
     }
@@ -135,13 +146,39 @@ impl Upgrade {
     fn prefer(&mut self, sentinel: usize, name: &str, replica: usize) -> Result<String, String> {
         let before = self.fleet.connect(replica)?.setting("replica-priority")?;
         self.tell(replica, &["CONFIG", "SET", "replica-priority", FIRST])?;
-        let port = i64::from(order(&self.fleet.seats[replica].address).1);
-        self.wait("waiting until the Sentinels know whom to choose", |fleet| {
+        let id = self.fleet.info(replica)?.text("run_id").to_owned();
+        self.wait("waiting for the Sentinels to see the new replica-priority", |fleet| {
             let known = fleet.connect(sentinel)?.ask(&["SENTINEL", "REPLICAS", name])?;
             let mut known = known.as_array().unwrap_or_default().iter().map(Fields::of_reply);
-            let is_known = known.any(|known| known.int("port") == Some(port) && known.is("slave-priority", FIRST));
-            Ok(if is_known { Seen::Is(()) } else { Seen::NotYet("the Sentinels ask every ten seconds".to_owned()) })
+            let is_known = known.any(|known| known.is("runid", &id) && known.is("slave-priority", FIRST));
+            Ok(if is_known { Seen::Is(()) } else { Seen::NotYet("the Sentinels poll every ten seconds".to_owned()) })
         })?;
-        before.ok_or_else(|| format!("{} does not tell its replica-priority", self.fleet.seats[replica].name))
+        before.ok_or_else(|| format!("{} does not report its replica-priority", self.fleet.seats[replica].name))
+    }
+}
+
+/// A replica in its primary's INFO. The port alone decides only if no other replica has it: NAT may hide the host.
+fn find_replica(info: &Fields, hosts: &[String], port: i64) -> Option<Fields> {
+    let replicas = info.numbered("slave").map(|(_, replica)| replica);
+    let replicas: Vec<Fields> = replicas.filter(|replica| replica.int("port") == Some(port)).collect();
+    let exact = hosts.iter().find_map(|host| replicas.iter().find(|replica| replica.is("ip", host)));
+    exact.or(replicas.first().filter(|_| replicas.len() == 1)).cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_with_the_same_port_are_told_apart_by_host() {
+        let info = Fields::of_lines(
+            "slave0:ip=10.0.0.2,port=6379\nslave1:ip=10.0.0.3,port=6379\nslave2:ip=10.0.0.4,port=6380",
+        );
+        let found = |host: &str, port| {
+            find_replica(&info, &[host.to_owned()], port).map(|replica| replica.text("ip").to_owned())
+        };
+        assert_eq!(found("10.0.0.3", 6379).as_deref(), Some("10.0.0.3"));
+        assert_eq!(found("behind-nat", 6379), None);
+        assert_eq!(found("behind-nat", 6380).as_deref(), Some("10.0.0.4"));
     }
 }

@@ -60,7 +60,7 @@ pub fn read(names: &[&str], servers: &[Server], ours: &Release) -> Result<Member
         wrong.extend(trouble(server).map(|what| format!("{name} {what}")));
         let part = part(at, servers, &own_nodes);
         if part.is_none() && !server.info.is_empty() {
-            wrong.push(format!("{name} follows a server that is not among these"));
+            wrong.push(format!("{name} replicates from a server outside this deployment"));
         }
         members.push(Member {
             name: (*name).to_owned(),
@@ -92,14 +92,14 @@ pub fn read(names: &[&str], servers: &[Server], ours: &Release) -> Result<Member
 fn trouble(server: &Server) -> Option<String> {
     let info = &server.info;
     if info.is_empty() {
-        return Some(format!("does not answer: {}", server.silence()));
+        return Some(format!("is unreachable: {}", server.silence()));
     }
     if server.program().0 != "Rubellite" {
         let (program, version) = server.program();
-        return Some(format!("is {program} {version}: `rubellite adopt` takes over from it"));
+        return Some(format!("is {program} {version}: `rubellite adopt` replaces it"));
     }
     if let Some(primary) = server.watched.iter().find(|primary| !primary.is("usable", "yes")) {
-        return Some(format!("could not have {} replaced: {}", primary.text("name"), primary.text("usable")));
+        return Some(format!("cannot fail over {}: {}", primary.text("name"), primary.text("usable")));
     }
     if let Some(primary) = server.watched.iter().find(|primary| !primary.is("flags", "master")) {
         return Some(format!("sees {} as {}", primary.text("name"), primary.text("flags")));
@@ -109,12 +109,12 @@ fn trouble(server: &Server) -> Option<String> {
     }
     if server.is_replica() && !info.is("master_link_status", "up") {
         let why = info.get("master_link_down_reason").map(|why| format!(": {why}"));
-        return Some(format!("has no link to its primary{}", why.unwrap_or_default()));
+        return Some(format!("is not connected to its primary{}", why.unwrap_or_default()));
     }
     let has = |name: &str| server.config.get(name).is_some_and(|value| !value.is_empty());
     let is_primary = !server.is_sentinel() && !server.is_replica() && info.int("connected_slaves") > Some(0);
     (is_primary && has("requirepass") && !has("masterauth") && !has("primaryauth"))
-        .then(|| "has a password and no `masterauth`, so it could not follow whoever takes over from it".to_owned())
+        .then(|| "has a password but no `masterauth`, so it could not replicate from the new primary".to_owned())
 }
 
 fn cluster_trouble(own: &[Option<Node>]) -> Vec<String> {
@@ -122,10 +122,10 @@ fn cluster_trouble(own: &[Option<Node>]) -> Vec<String> {
     let (open, gaps) = (open_slots(nodes()), uncovered(nodes()));
     let mut wrong = Vec::new();
     if !open.is_empty() {
-        wrong.push(format!("slots are on their way between nodes: {open}"));
+        wrong.push(format!("slots are migrating: {open}"));
     }
     if nodes().next().is_some() && !gaps.is_empty() {
-        wrong.push(format!("nobody serves the slots {gaps}"));
+        wrong.push(format!("no node serves the slots {gaps}"));
     }
     wrong
 }
@@ -217,14 +217,14 @@ mod tests {
         let watched = Way::Sentinels("m".to_owned());
         assert_eq!(parts(&group).unwrap()[..2], [(Part::Leads, watched.clone()), (Part::Follows(0), watched)]);
         group.remove(0);
-        assert!(parts(&group).unwrap_err().contains("127.0.0.1:2 follows a server that is not among these"));
+        assert!(parts(&group).unwrap_err().contains("127.0.0.1:2 replicates from a server outside this deployment"));
     }
 
     #[test]
     fn who_is_not_well_is_told() {
         for (info, expect) in [
             ("role:master loading:1 loading_loaded_perc:12.5", "is loading its data, 12.5 %"),
-            ("role:slave master_port:1 master_link_status:down", "has no link to its primary"),
+            ("role:slave master_port:1 master_link_status:down", "is not connected to its primary"),
         ] {
             assert!(parts(&[server(1, "role:master"), server(2, info)]).unwrap_err().contains(expect), "{info}");
         }
@@ -232,7 +232,7 @@ mod tests {
         another.info = Fields::of_lines("valkey_version:9.1.2\nrole:master");
         assert!(parts(&[another]).unwrap_err().contains("is Valkey 9.1.2: `rubellite adopt`"));
         let away = Server::new(Address::tcp("127.0.0.1", 2), String::new());
-        assert!(parts(&[server(1, "role:master"), away]).unwrap_err().contains("does not answer"));
+        assert!(parts(&[server(1, "role:master"), away]).unwrap_err().contains("is unreachable"));
         let mut locked = server(1, "role:master connected_slaves:1");
         locked.config = Fields::of_lines("requirepass:(set)\nmasterauth:");
         assert!(parts(&[locked, server(2, REPLICA)]).unwrap_err().contains("`masterauth`"));

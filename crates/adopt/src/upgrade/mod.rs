@@ -18,6 +18,7 @@
 //! 3. A server whose data are nowhere else and on no disk is not restarted.
 
 mod command;
+mod effects;
 mod fleet;
 mod hand_over;
 mod look;

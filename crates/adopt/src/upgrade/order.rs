@@ -153,8 +153,8 @@ impl Members {
         let lost = pauses.filter(|member| member.keeps == Keeps::Nothing && member.keys > 0);
         lost.map(|member| {
             format!(
-                "{} has to be restarted, and its {} keys are nowhere else: neither on a disk nor at a replica that could take over. \
-                 CONFIG SET appendonly yes keeps them",
+                "restarting {} would lose its {} keys: it has no persistence and no replica that can be promoted. \
+                 Run CONFIG SET appendonly yes and CONFIG REWRITE first",
                 member.name, member.keys
             )
         })

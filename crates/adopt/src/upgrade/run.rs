@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use inspect::picture::Server;
 use topology::interrupt::Interrupt;
 
+use super::effects;
 use super::fleet::Fleet;
 use super::look::{Release, offset, read};
 use super::order::{Members, Step, Way};
@@ -32,33 +33,30 @@ pub fn run(request: &Request) -> Result<(), (String, i32)> {
     let (ours, servers) = (Release::ours(), fleet.look());
     screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet, &servers))).map_err(in_the_way)?;
     let is_down = servers.iter().any(|server| server.away.is_some()) && matches!(request.target, Target::Folder(_));
-    let hint = if is_down { "\n`rubellite up` starts those that do not run." } else { "" };
+    let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
     let members = read(&fleet.names(), &servers, &ours)
-        .map_err(|wrong| (format!("first all servers have to be well:\n  {}{hint}", wrong.join("\n  ")), 1))?;
+        .map_err(|wrong| (format!("all servers must be healthy first:\n  {}{hint}", wrong.join("\n  ")), 1))?;
     let homes = members.homes(request.same_primaries);
     let steps = members.steps(&homes);
     if steps.is_empty() {
-        return screen::print("All of them run it already.\n").map_err(in_the_way);
+        return screen::print("All servers already run this version.\n").map_err(in_the_way);
     }
     screen::print(&plan(&members, &steps, &homes)).map_err(in_the_way)?;
-    let dangers = members.dangers(&steps);
+    effects::describe(&fleet, &servers, &members, &steps).and_then(|text| screen::print(&text)).map_err(in_the_way)?;
+    let mut dangers = members.dangers(&steps);
+    dangers.extend(effects::missing_commands(&fleet, &members, &steps).map_err(in_the_way)?);
     if !dangers.is_empty() {
         return Err((dangers.join("\n"), 1));
     }
     if !request.apply {
-        return screen::print("\nNothing was changed. --apply does it.\n").map_err(in_the_way);
+        return screen::print("\nNothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
     }
     screen::print("\n").map_err(in_the_way)?;
     let interrupt = Interrupt::listen().map_err(in_the_way)?;
     let mut upgrade = Upgrade { fleet, screen: Screen::default(), ours, within: request.within, interrupt };
     upgrade.go(&homes).map_err(|line| {
         let standing = table(&upgrade.fleet, &upgrade.fleet.look());
-        (
-            format!(
-                "{line}\n\nHow the servers stand:\n{standing}\nNothing else is touched. The same words go on from here."
-            ),
-            1,
-        )
+        (format!("{line}\n\nCurrent state:\n{standing}\nThe upgrade has stopped. Rerun the command to resume."), 1)
     })
 }
 
@@ -75,14 +73,14 @@ fn table(fleet: &Fleet, servers: &[Server]) -> String {
 }
 
 fn plan(members: &Members, steps: &[Step], homes: &[usize]) -> String {
-    let mut text = String::from("To be done:\n");
+    let mut text = String::from("Plan:\n");
     for (number, step) in (1..).zip(steps) {
         text.push_str(&format!("  {number}. {}\n", line(members, *step, homes)));
     }
     let alone = |step: &&Step| matches!(step, Step::HandOver { from, .. } if members.0[*from].way == Way::Alone);
     if let Some(Step::HandOver { from, .. }) = steps.iter().find(alone) {
         text.push_str(&format!(
-            "Nobody tells clients of a change: those that know {} alone cannot write until it has its place again.\n",
+            "Without Sentinel or Cluster, clients that know only {} cannot write until it is the primary again.\n",
             members.0[*from].name
         ));
     }
@@ -96,12 +94,12 @@ fn line(members: &Members, step: Step, homes: &[usize]) -> String {
         Step::Restart(at) => format!("restart {}", name(at)),
         Step::Pause(at) => {
             let keys = members.0[at].keys;
-            format!("restart {}, for which nobody can stand in: its {keys} keys are away meanwhile", name(at))
+            format!("restart {} without a failover: its {keys} keys are unavailable meanwhile", name(at))
         }
         Step::HandOver { from, to } if matches!(members.0[from].way, Way::Sentinels(_)) && !homes.contains(&to) => {
-            format!("{} hands over to the replica that the Sentinels choose", name(from))
+            format!("fail over from {} to the replica that the Sentinels choose", name(from))
         }
-        Step::HandOver { from, to } => format!("{} hands over to {}", name(from), name(to)),
+        Step::HandOver { from, to } => format!("fail over from {} to {}", name(from), name(to)),
     }
 }
 
@@ -128,7 +126,7 @@ impl Upgrade {
     fn settle(&mut self) -> Result<Members, String> {
         let ours = self.ours.clone();
         let mut goals: Option<Vec<i64>> = None;
-        self.wait("waiting until all servers are well", |fleet| {
+        self.wait("waiting for all servers to be healthy", |fleet| {
             let servers = fleet.look();
             let members = match read(&fleet.names(), &servers, &ours) {
                 Ok(members) => members,
@@ -153,17 +151,19 @@ impl Upgrade {
         let before = self.fleet.seats[at].look();
         self.fleet.restart(at, self.within)?;
         let ours = self.ours.clone();
-        self.wait("waiting for a server that was restarted", |fleet| {
+        self.wait("waiting for the restart", |fleet| {
             let (name, server) = (&fleet.seats[at].name, fleet.seats[at].look());
             if server.info.is_empty() {
-                return Ok(Seen::NotYet(format!("{name} does not answer: {}", server.silence())));
+                return Ok(Seen::NotYet(format!("{name} is unreachable: {}", server.silence())));
             }
             if process(&server) == process(&before) {
-                return Ok(Seen::NotYet(format!("{name} is still the same process")));
+                return Ok(Seen::NotYet(format!("{name} has not restarted yet")));
             }
             let release = Release::of(&server);
             if release.is_replaced_by(&ours, server.process.is("here", "yes")) {
-                return Err(format!("{name} has come back with {release}, not with {ours}: is that installed there?"));
+                return Err(format!(
+                    "{name} restarted with {release} instead of {ours}: is the new version installed there?"
+                ));
             }
             if before.is_replica() && !server.is_replica() && !server.is_in_cluster() && !server.info.is("loading", "1")
             {
@@ -187,7 +187,7 @@ impl Upgrade {
             match look(&self.fleet)? {
                 Seen::Is(found) => return Ok(found),
                 Seen::NotYet(state) if begun.elapsed() > self.within => {
-                    return Err(format!("gave up {what} after {} s: {state}", self.within.as_secs()));
+                    return Err(format!("timed out {what} after {} s: {state}", self.within.as_secs()));
                 }
                 Seen::NotYet(state) => self.screen.progress(&state),
             }

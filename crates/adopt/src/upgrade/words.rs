@@ -15,7 +15,7 @@ pub struct Request {
     pub target: Target,
     /// Do it, instead of telling what would be done.
     pub apply: bool,
-    /// How long a server may take to be back and in sync.
+    /// How long a server may take to restart and be in sync.
     pub within: Duration,
     /// Whoever is a primary now is one in the end.
     pub same_primaries: bool,
@@ -54,13 +54,13 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--apply"],
         None,
-        "Do it. Without this word nothing is changed.",
+        "Carry out the plan. Without this option nothing is changed.",
         Switch(|draft| draft.own.apply = true),
     ),
     Flag::new(
         &["--dir"],
-        Some("<folder>"),
-        "The folder given to `rubellite up` (./rubellite-topology).",
+        Some("<directory>"),
+        "The directory given to `rubellite up` (./rubellite-topology).",
         Value(|draft, value| {
             draft.own.folder = Some(path(value));
             Ok(())
@@ -69,7 +69,7 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--restart"],
         Some("<command>"),
-        "What restarts a server that was started otherwise. A shell runs it for each, with RUBELLITE_HOST and RUBELLITE_PORT in its \
+        "Shell command that restarts one server. It is run for each server, with RUBELLITE_HOST and RUBELLITE_PORT in its \
          environment.",
         Value(|draft, value| {
             draft.own.restart = Some(path(value).into_os_string());
@@ -83,14 +83,14 @@ const OWN: &[Flag<Draft>] = &[
         Value(|draft, value| {
             let seconds = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
             let seconds = seconds.filter(|seconds| (1..=1_000_000).contains(seconds));
-            draft.own.within = Duration::from_secs(seconds.ok_or("--within takes seconds, from 1 on")?);
+            draft.own.within = Duration::from_secs(seconds.ok_or("--within takes a number of seconds, at least 1")?);
             Ok(())
         }),
     ),
     Flag::new(
         &["--same-primaries"],
         None,
-        "Whoever is a primary now gets its place back. It is so anyway where neither Sentinels nor a cluster tell clients who leads.",
+        "Fail back to the original primaries at the end. This is always done without Sentinel or Cluster.",
         Switch(|draft| draft.own.same_primaries = true),
     ),
 ];
@@ -101,21 +101,21 @@ const TABLE: Table<Draft> =
     Table { parts: &[OWN, COMMON, SERVER, TLS], unknown, ends_with_dashes: false, claim: Draft::claim };
 
 const BEGIN: &str = "\
-Usage: rubellite upgrade [--dir <folder>] [--apply] [options]
+Usage: rubellite upgrade [--dir <directory>] [--apply] [options]
        rubellite upgrade HOST:PORT --restart <command> [--apply] [options]
 
-Restarts running servers of Rubellite with this program, one after the other, while clients go on. Sentinels and replicas come first, each
-when the one before is in sync again; then each primary hands over, and is restarted as a replica. Tells which server runs what, what
-would be done and what does not fit; with --apply it does it. Where something goes wrong it stops, and the same words go on later.
+Rolling upgrade of running Rubellite servers to this version. Sentinels and replicas are restarted first, each after the previous one is in
+sync; then each primary fails over and is restarted as a replica. It prints the versions, the plan and any blockers; --apply carries out
+the plan. It stops at the first error; rerun the command to resume.
 
 ";
 
 const END: &str = "
   rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart redis-server'
 
-An older program opens what this one has stored as far as it knows it; docs/guide/upgrade.md tells more.
+An older version loads the files of this one unless they hold data types that it lacks; see docs/guide/upgrade.md.
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
-Exit code: 0 when it is done, or could be done; 1 when something is in the way; 2 when nobody could look.
+Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
 ";
 
 pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
@@ -126,17 +126,17 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
         within: Duration::from_secs(300),
         same_primaries: false,
     });
-    if let Some(text) = draft.read(&TABLE, words, [BEGIN, END], "one server is enough, the others are found")? {
+    if let Some(text) = draft.read(&TABLE, words, [BEGIN, END], "one server is enough; the others are discovered")? {
         return Ok(Parsed::Print(text));
     }
     let is_named = draft.names_server();
     draft.server()?;
     let Own { apply, within, same_primaries, .. } = draft.own;
     let target = match (draft.own.folder.take(), is_named) {
-        (Some(_), true) => return Err("name a folder or a server, not both".to_owned()),
+        (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
         (None, true) => {
             if apply && draft.own.restart.is_none() {
-                return Err("say with --restart how a server is restarted; --help has an example".to_owned());
+                return Err("--apply needs --restart <command>; see --help for an example".to_owned());
             }
             let (access, own) = draft.finish(Duration::from_secs(10))?;
             Target::Servers(Box::new(access), own.restart)
@@ -179,7 +179,7 @@ mod tests {
             ("db --dir /d", "not both"),
             ("--restart x", "HOST:PORT"),
             ("a b", "one server is enough"),
-            ("--within 0", "from 1 on"),
+            ("--within 0", "at least 1"),
             ("--nosuch", "--nosuch"),
             ("--help", "Usage: rubellite upgrade"),
         ] {

@@ -121,7 +121,7 @@ fn one_server_is_adopted_taken_back_and_adopted_for_good_under_writes() {
 
         let writer = Writer::start(old.port());
         let said = succeeds(&folder.path(), &[&place, "--base-port", &base, "--apply"]);
-        assert!(said.contains("they are the same") && said.contains("writes to"), "{said}");
+        assert!(said.contains("no differences") && said.contains("writes to"), "{said}");
         let mut now = Connection::open(old.port()).expect("ours, at the old address");
         assert!(now.run("INFO server").text().contains("rubellite_version"));
         now.expect("CONFIG GET hash-max-listpack-entries", "1) \"hash-max-listpack-entries\"\n2) \"77\"");
@@ -147,6 +147,42 @@ fn what_does_not_fit_is_told_before_anything_is_done() {
     let folder = Folder::new();
     let place = format!("127.0.0.1:{}", old.port());
     let Some(output) = adopt(&folder.path(), &[&place, "--apply"]) else { return };
-    assert!(output.status.code() == Some(1) && output.stdout.contains("BLOCKS"), "{output:?}");
+    assert!(output.status.code() == Some(1) && output.stdout.contains("BLOCKER"), "{output:?}");
     assert!(output.stdout.contains("refuses CLIENT LIST") && !folder.path().exists(), "{output:?}");
+}
+
+#[test]
+fn renames_and_users_are_carried_over_and_the_old_server_ends_read_only() {
+    for program in Program::peers() {
+        let folder = Folder::new();
+        let (included, users) = (folder.0.path().join("hardening.conf"), folder.0.path().join("users.acl"));
+        std::fs::write(&included, "rename-command KEYS listall\n").unwrap();
+        std::fs::write(&users, "user default on nopass ~* &* +@all\nuser shop on >secret ~shop:* +@all\n").unwrap();
+        let socket = folder.0.path().join("s");
+        let text = format!("{CONFIG}include {included:?}\naclfile {users:?}\nunixsocket {socket:?}\n");
+        let mut old = Server::prepare_file(&program, "redis.conf", &text);
+        old.add_arguments(&["--rename-command", "FLUSHALL", ""]);
+        old.boot();
+        old.run("SET key 1");
+        let (place, base) = (format!("127.0.0.1:{}", old.port()), ports::claim_row(3));
+        let words = [&place, "--apply", "--base-port", &base.to_string(), "--without-unix-socket"];
+        let refused = adopt(&folder.path(), &words[..4]).expect("our program");
+        assert!(refused.status.code() == Some(1) && refused.stdout.contains("Unix socket"), "{refused:?}");
+
+        let said = succeeds(&folder.path(), &words);
+        assert!(
+            said.contains(&format!("rewrites {}", old.file("redis.conf").display())) && said.contains("reboot"),
+            "{said}"
+        );
+        let mut ours = Connection::open(old.port()).expect("Rubellite, at the old address");
+        ours.expect("listall *", "1) \"key\"");
+        assert!(ours.run("FLUSHALL").to_string().contains("unknown command"));
+        ["ACL SAVE", "ACL LOAD", "AUTH shop secret"].iter().for_each(|command| ours.expect(command, "OK"));
+
+        succeeds(&folder.path(), &["finish"]);
+        let mut stale = Connection::open(base + 1).expect("the old server, on the next port");
+        assert!(stale.run("SET key 2").to_string().contains("NOREPLICAS"));
+        succeeds(&folder.path(), &["finish", "--stop-old"]);
+        assert!(old.wait_for_end().success());
+    }
 }

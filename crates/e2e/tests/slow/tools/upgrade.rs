@@ -79,7 +79,7 @@ impl Programs {
         assert!(done.status.success(), "{}{}", done.stdout, done.stderr);
         eprintln!("{}", done.stdout);
         let after = self.run(&self.ours, &["upgrade"]);
-        assert!(after.stdout.contains("All of them run it already"), "{}{}", after.stdout, after.stderr);
+        assert!(after.stdout.contains("All servers already run this version"), "{}{}", after.stdout, after.stderr);
         done.stdout
     }
 }
@@ -151,7 +151,7 @@ fn a_primary_and_its_replica_change_places_and_back() {
         || Some(place),
         || {
             let said = programs.upgrade(&[]);
-            assert!(said.contains("Nobody tells clients of a change: those that know server-1 alone"), "{said}");
+            assert!(said.contains("clients that know only server-1 cannot write"), "{said}");
         },
     );
     let mut first = Connection::open(port).expect("it runs");
@@ -213,13 +213,13 @@ fn a_command_restarts_what_was_started_otherwise() {
     };
     // Its data would be lost.
     let refused = upgrade("false");
-    assert!(refused.status.code() == Some(1) && refused.stderr.contains("1 keys are nowhere else"), "{refused:?}");
+    assert!(refused.status.code() == Some(1) && refused.stderr.contains("would lose its 1 keys"), "{refused:?}");
     server.expect("CONFIG SET appendonly yes", "OK");
     server.expect("CONFIG REWRITE", "OK");
     wait::until("the file", || server.run("INFO persistence").text().contains("aof_rewrite_in_progress:0"));
 
     let failed = upgrade("exit 3");
-    assert!(failed.stderr.contains("exit status: 3") && failed.stderr.contains("How the servers stand"), "{failed:?}");
+    assert!(failed.stderr.contains("exit status: 3") && failed.stderr.contains("Current state"), "{failed:?}");
     let again = |program: &Path| {
         format!(
             "[ \"$RUBELLITE_HOST\" = 127.0.0.1 ] && '{}' cli -p $RUBELLITE_PORT SHUTDOWN; exec '{}' server '{}'",
@@ -229,7 +229,7 @@ fn a_command_restarts_what_was_started_otherwise() {
         )
     };
     let same = upgrade(&again(&programs.older));
-    assert!(same.stderr.contains("has come back with"), "{same:?}");
+    assert!(same.stderr.contains("restarted with"), "{same:?}");
     // That is told of a server that still loads, too, and no upgrade begins with one that does.
     wait::until("the data to be loaded", || {
         Connection::open(port).expect("it runs").run("INFO persistence").text().contains("\nloading:0")

@@ -1,0 +1,174 @@
+//! What an upgrade does besides its steps: settings that a restart loses, files that are rewritten, commands that it needs.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use acl::{Declared, Users, Vocabulary};
+use command::registry::{Mode as CommandMode, Registry};
+use config::{Config, Included, Mode, Reason, Surroundings, directives};
+use inspect::picture::Server;
+use inspect::text::{shown, shown_bytes};
+
+use super::fleet::Fleet;
+use super::order::{Members, Part, Step, Way};
+use crate::deployment::is_here;
+use crate::renames;
+use crate::settings::{self, Told, quoted};
+
+/// Settings that a server works out for itself, or that the upgrade restores.
+const DERIVED: [&str; 4] = ["dir", "replicaof", "rdb-compatible-with", "threads"];
+
+/// The lines below the plan.
+pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[Step]) -> Result<String, String> {
+    let mut text = String::new();
+    let files = rewritten(servers, members, steps);
+    if !files.is_empty() {
+        text.push_str("\nFiles that are rewritten with the new roles:\n");
+        text.extend(files.iter().map(|file| format!("  {}\n", shown(file))));
+    }
+    text.push_str(
+        "\nIf a host reboots meanwhile, its servers start from their configuration files with the binary that is installed there. \
+         Rerun this command to resume.\n",
+    );
+    for step in steps {
+        let (Step::Restart(at) | Step::Pause(at)) = *step else { continue };
+        if members.0[at].part == Part::Sentinel {
+            continue;
+        }
+        // A server that refuses CONFIG GET has nothing to compare.
+        let Ok(told) = settings::ask(&mut fleet.connect(at)?, is_here(&servers[at])) else { continue };
+        let file = servers[at].info.text("config_file");
+        let can_read = is_here(&servers[at]) && told.file.unreadable.is_empty();
+        let unsaved = unsaved(&told).join(", ");
+        if unsaved.is_empty() {
+            continue;
+        }
+        let what = match (file, can_read) {
+            ("", _) => "has no configuration file, and these are not at their defaults".to_owned(),
+            (_, true) => format!("runs with other values than {} gives", shown(file)),
+            (_, false) => format!(
+                "has a configuration that cannot be read here ({}), and these are not at their defaults",
+                shown(file)
+            ),
+        };
+        text.push_str(&format!(
+            "\nWarning: {} {what}: {unsaved}.\n  The restart keeps only what is in its files or on its command line. \
+             CONFIG REWRITE and ACL SAVE store the rest.\n",
+            members.0[at].name
+        ));
+    }
+    Ok(text)
+}
+
+/// The files that the failovers rewrite.
+fn rewritten(servers: &[Server], members: &Members, steps: &[Step]) -> BTreeSet<String> {
+    let mut files = BTreeSet::new();
+    for step in steps {
+        let Step::HandOver { from, to } = *step else { continue };
+        let way = &members.0[from].way;
+        for (at, (server, member)) in servers.iter().zip(&members.0).enumerate() {
+            let file = match way {
+                Way::Cluster => Path::new(server.config.text("dir")).join(server.config.text("cluster-config-file")),
+                Way::Alone if at != from && at != to => continue,
+                Way::Sentinels(_) if member.way != *way && member.part != Part::Sentinel => continue,
+                _ => server.info.text("config_file").into(),
+            };
+            if !file.as_os_str().is_empty() {
+                files.insert(format!("{}: {}", member.name, file.display()));
+            }
+        }
+    }
+    files
+}
+
+/// A line for each command that a failover needs and that is renamed or disabled.
+pub fn missing_commands(fleet: &Fleet, members: &Members, steps: &[Step]) -> Result<Vec<String>, String> {
+    let mut lines = BTreeSet::new();
+    for step in steps {
+        let Step::HandOver { from, to } = *step else { continue };
+        let needs: [(usize, &[&str]); 2] = match members.0[from].way {
+            Way::Alone => [(from, &["failover", "config"]), (to, &["config"])],
+            Way::Sentinels(_) => [(from, &["config"]), (to, &["config"])],
+            Way::Cluster => [(from, &["cluster"]), (to, &["cluster"])],
+        };
+        for (at, names) in needs {
+            for name in renames::missing(&mut fleet.connect(at)?, names)? {
+                let (server, name) = (&members.0[at].name, name.to_uppercase());
+                lines.insert(format!(
+                    "{server} has renamed or disabled {name}, which the failover needs; nothing was changed"
+                ));
+            }
+        }
+    }
+    Ok(lines.into_iter().collect())
+}
+
+/// The configuration is read with its includes already expanded, and changes no directory.
+struct Expanded;
+
+impl Surroundings for Expanded {
+    fn include(&mut self, _: &[u8]) -> Result<Vec<Included>, Reason> {
+        Ok(Vec::new())
+    }
+
+    fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {
+        Ok(path.to_vec())
+    }
+}
+
+/// The settings and users of a server that differ from what its files give.
+fn unsaved(told: &Told) -> Vec<String> {
+    let line = |words: &Vec<Vec<u8>>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ") + "\n";
+    let text: String = told.file.lines.iter().map(line).collect();
+    let stored = match config::load(text.as_bytes(), Mode::Server, &mut Expanded) {
+        Ok(loaded) => loaded.config,
+        Err(_) => return vec!["all of them (this version refuses the file)".to_owned()],
+    };
+    let differs = |(name, value): &(String, Vec<u8>)| {
+        let directive = directives::find(name.as_bytes()).filter(|directive| !DERIVED.contains(&directive.name))?;
+        (directive.show(&stored) != *value).then(|| directive.name.to_owned())
+    };
+    let mut names: Vec<String> =
+        told.settings.iter().filter_map(differs).collect::<BTreeSet<_>>().into_iter().collect();
+    names.extend(unsaved_users(told, &stored).unwrap_or_default().iter().map(|name| format!("user {name}")));
+    names
+}
+
+/// `None` if the users cannot be compared.
+fn unsaved_users(told: &Told, stored: &Config) -> Option<BTreeSet<String>> {
+    let registry = Registry::new(CommandMode::Server);
+    let all_channels = told.setting("acl-pubsub-default") == Some(b"allchannels");
+    let known = Vocabulary { registry: &registry, all_channels };
+    let declared: Result<Vec<_>, _> = told.file.arguments("user").map(|words| Declared::parse(words, known)).collect();
+    let users = Users::with_password(stored.security.requirepass.as_deref().unwrap_or_default());
+    let mut users = users.declare(&declared.ok()?, known).ok()?;
+    if !stored.security.aclfile.is_empty() {
+        let path = told.dir().join(OsStr::from_bytes(&stored.security.aclfile));
+        users = users.load(&std::fs::read(path).ok()?, b"", known).ok()?;
+    }
+    let stored: BTreeSet<Vec<u8>> = users.iter().map(|user| user.acl_line()).collect();
+    let running: BTreeSet<Vec<u8>> = told.users.iter().cloned().collect();
+    let name = |line: &Vec<u8>| Some(shown_bytes(line.split(|byte| *byte == b' ').nth(1)?));
+    (!running.is_empty()).then(|| stored.symmetric_difference(&running).filter_map(name).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config_file::{ConfigFile, split};
+
+    #[test]
+    fn settings_and_users_that_are_in_no_file_are_named() {
+        let settings = [("maxmemory", "1048576"), ("appendonly", "yes"), ("timeout", "0"), ("dir", "/data")];
+        let default = Users::default().default_user().acl_line();
+        let told = Told {
+            settings: settings.map(|(name, value)| (name.to_owned(), value.as_bytes().to_vec())).to_vec(),
+            users: vec![default, b"user app on nopass ~* +get".to_vec()],
+            file: ConfigFile { lines: split(b"maxmemory 1mb\n"), ..ConfigFile::default() },
+            hidden: None,
+        };
+        assert_eq!(unsaved(&told), ["appendonly", "user app"]);
+    }
+}
