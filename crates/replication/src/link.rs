@@ -5,6 +5,9 @@
 //!               (only with a password)                         └─ +FULLRESYNC ─► $n or $EOF:… ─► payload ─► stream
 //! ```
 //!
+//! With [`Settings::probes`] the link sends those commands before PSYNC, reports their replies and waits for [`Link::proceed`].
+//! That is how a replica verifies which server it has reached before that server starts a snapshot.
+//!
 //! Bytes go in, [`Action`]s come out, in order. Empty lines between replies are a primary's sign of life while it prepares
 //! its snapshot.
 
@@ -13,6 +16,8 @@ use resp::encode;
 
 /// The longest line of a primary.
 const MAX_LINE: usize = 64 * 1024;
+/// The longest reply to a probe.
+const MAX_PROBE_REPLY: usize = 1 << 20;
 /// The length of the mark at the end of a payload of unknown length.
 const MARK: usize = 40;
 
@@ -35,6 +40,8 @@ pub struct Settings {
     pub take_over: bool,
     /// The history that is here already, and up to where.
     pub resume: Option<(ReplId, ReplOffset)>,
+    /// Commands to send before PSYNC. Each must reply with a bulk string or a single line.
+    pub probes: Vec<&'static [&'static str]>,
 }
 
 /// What whoever drives the link is to do.
@@ -44,6 +51,8 @@ pub enum Action {
     Send(Vec<u8>),
     /// Write this log line.
     Log(String),
+    /// The replies to [`Settings::probes`], in order; `None` for an error. The driver calls [`Link::proceed`] or ends the link.
+    Probed(Vec<Option<Vec<u8>>>),
     /// The data will be replaced by a snapshot of this position.
     Full(ReplId, ReplOffset),
     /// The snapshot comes now: so many bytes, or an unknown number.
@@ -68,6 +77,12 @@ enum State {
     Auth,
     /// So many replies to REPLCONF are to come.
     Conf(usize),
+    /// The first line of a probe's reply is awaited.
+    Probe,
+    /// This many bytes of a probe's bulk string are still to come.
+    ProbeBody(usize),
+    /// The driver has yet to call [`Link::proceed`].
+    Probed,
     Psync,
     /// The head of the payload is awaited.
     Head,
@@ -84,13 +99,21 @@ pub struct Link {
     settings: Settings,
     state: State,
     line: Vec<u8>,
+    replies: Vec<Option<Vec<u8>>>,
 }
 
 impl Link {
     /// The connection stands.
     pub fn connected(settings: Settings, out: &mut Vec<Action>) -> Self {
         send(out, &[b"PING"]);
-        Link { settings, state: State::Ping, line: Vec::new() }
+        Link { settings, state: State::Ping, line: Vec::new(), replies: Vec::new() }
+    }
+
+    /// Sends PSYNC after [`Action::Probed`].
+    pub fn proceed(&mut self, out: &mut Vec<Action>) {
+        if matches!(self.state, State::Probed) {
+            self.ask(out);
+        }
     }
 
     /// Whether the stream has begun.
@@ -106,6 +129,18 @@ impl Link {
                 State::Stream => {
                     out.push(Action::Stream(bytes.to_vec()));
                     return;
+                }
+                State::ProbeBody(left) => {
+                    let (now, rest) = bytes.split_at(bytes.len().min(*left));
+                    *left -= now.len();
+                    let done = *left == 0;
+                    if let Some(Some(reply)) = self.replies.last_mut() {
+                        reply.extend_from_slice(now);
+                    }
+                    bytes = rest;
+                    if done {
+                        self.next_probe(out);
+                    }
                 }
                 State::Sized(left) => {
                     let take = usize::try_from(*left).unwrap_or(usize::MAX).min(bytes.len());
@@ -191,12 +226,14 @@ impl Link {
             State::Conf(left) => {
                 *left -= 1;
                 if *left == 0 {
-                    self.ask(out);
+                    self.probe(out);
                 }
             }
+            State::Probe => self.probe_answered(line, &text, out),
+            State::Probed => self.fail(log_text::replica::unexpected_reply(&text), out),
             State::Psync => self.answered(line, &text, out),
             State::Head => self.head(line, &text, out),
-            State::Sized(_) | State::Marked(..) | State::Stream | State::Over => {}
+            State::ProbeBody(_) | State::Sized(_) | State::Marked(..) | State::Stream | State::Over => {}
         }
     }
 
@@ -215,6 +252,39 @@ impl Link {
             replies += 1;
         }
         self.state = State::Conf(replies);
+    }
+
+    fn probe(&mut self, out: &mut Vec<Action>) {
+        if self.settings.probes.is_empty() {
+            return self.ask(out);
+        }
+        for probe in &self.settings.probes {
+            send(out, &probe.iter().map(|word| word.as_bytes()).collect::<Vec<_>>());
+        }
+        self.state = State::Probe;
+    }
+
+    fn probe_answered(&mut self, line: &[u8], text: &str, out: &mut Vec<Action>) {
+        let length = line.strip_prefix(b"$").and_then(resp::integer::parse).and_then(|n| usize::try_from(n).ok());
+        match length {
+            Some(length) if length > MAX_PROBE_REPLY => self.fail(log_text::replica::unexpected_reply(text), out),
+            Some(length) if length > 0 => {
+                self.replies.push(Some(Vec::new()));
+                self.state = State::ProbeBody(length);
+            }
+            _ => {
+                self.replies.push(line.strip_prefix(b"+").map(<[u8]>::to_vec));
+                self.next_probe(out);
+            }
+        }
+    }
+
+    fn next_probe(&mut self, out: &mut Vec<Action>) {
+        self.state = State::Probe;
+        if self.replies.len() == self.settings.probes.len() {
+            self.state = State::Probed;
+            out.push(Action::Probed(std::mem::take(&mut self.replies)));
+        }
     }
 
     fn ask(&mut self, out: &mut Vec<Action>) {
@@ -373,6 +443,23 @@ mod tests {
         let primary = format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+FULLRESYNC {ID} {}\r\n", u64::MAX);
         let actions = talk(Settings::default(), primary.as_bytes(), 1000);
         assert!(matches!(&actions[..], [Action::Fail(_)]), "{actions:?}");
+    }
+
+    #[test]
+    fn psync_waits_until_the_probes_are_judged() {
+        let settings = Settings { probes: vec![&["CLUSTER", "MYID"], &["INFO"]], ..Settings::default() };
+        let primary = b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n-NOPERM no\r\n$8\r\na:1\r\nb:2\r\n";
+        for step in [1, 3, 1000] {
+            let replies = vec![None, Some(b"a:1\r\nb:2".to_vec())];
+            assert_eq!(talk(settings.clone(), primary, step), [Action::Probed(replies)]);
+        }
+        let mut out = Vec::new();
+        let mut link = Link::connected(settings, &mut out);
+        link.handle(primary, &mut out);
+        let is_psync = |action: &Action| matches!(action, Action::Send(sent) if sent.starts_with(b"*3\r\n$5\r\nPSYNC"));
+        assert!(!out.iter().any(is_psync));
+        link.proceed(&mut out);
+        assert!(out.iter().any(is_psync));
     }
 
     #[test]

@@ -217,6 +217,14 @@ impl SimDisk {
         state.kept_names.insert(name.into(), node);
     }
 
+    /// Removes every file except those named in `keep`.
+    pub fn wipe(&self, keep: &[&str]) {
+        let mut state = self.0.lock();
+        state.names.retain(|path, _| keep.iter().any(|name| path.ends_with(name)));
+        state.kept_names = state.names.clone();
+        state.pending.clear();
+    }
+
     /// All of a file, if there is one, whether there is power or not.
     pub fn look(&self, path: &Path) -> Option<Vec<u8>> {
         self.0.lock().node(path).map(|node| node.bytes.clone())

@@ -50,6 +50,12 @@ pub enum Name {
     Failover,
     /// The same, and nobody is asked.
     ForceFailover,
+    /// The primary is killed and starts again with nothing but its configuration and `nodes.conf`.
+    RestartEmpty,
+    /// Connections to either of two processes reach the other one.
+    SwapAddresses,
+    /// A process is killed, and until it restarts its address reaches a process of the second deployment.
+    ReuseAddress,
 }
 
 const NAMES: &[(Name, &str)] = &[
@@ -73,6 +79,9 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Users, "users"),
     (Name::Failover, "failover"),
     (Name::ForceFailover, "force-failover"),
+    (Name::RestartEmpty, "restart-empty"),
+    (Name::SwapAddresses, "swap-addresses"),
+    (Name::ReuseAddress, "reuse-address"),
 ];
 
 impl Name {
@@ -114,6 +123,8 @@ impl Fault {
                 with(one) != with(other)
             }
             Name::Failover | Name::ForceFailover | Name::Rewrite | Name::Save | Name::Users => false,
+            // The second process is chosen when the fault begins.
+            Name::SwapAddresses => true,
             _ => one == who || other == who,
         }
     }

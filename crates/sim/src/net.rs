@@ -81,6 +81,8 @@ pub struct Net {
     slow: Vec<Micros>,
     /// Machines without power.
     dark: Vec<bool>,
+    /// The process that a connection to each process's address reaches.
+    routes: Vec<Pid>,
     random: Random,
     /// How many packets of a thousand are lost once.
     pub loss: u64,
@@ -89,7 +91,15 @@ pub struct Net {
 impl Net {
     /// A network without processes.
     pub fn new(random: Random) -> Self {
-        Net { conns: Vec::new(), cuts: Vec::new(), slow: Vec::new(), dark: Vec::new(), random, loss: 2 }
+        Net {
+            conns: Vec::new(),
+            cuts: Vec::new(),
+            slow: Vec::new(),
+            dark: Vec::new(),
+            routes: Vec::new(),
+            random,
+            loss: 2,
+        }
     }
 
     /// How many machines there are.
@@ -103,6 +113,17 @@ impl Net {
         self.cuts.push(vec![0; self.cuts.len() + 1]);
         self.slow.push(0);
         self.dark.push(false);
+        self.routes.push(Pid(self.routes.len() as u16));
+    }
+
+    /// New connections to the address of `owner` reach `to` from now on.
+    pub fn route(&mut self, owner: Pid, to: Pid) {
+        self.routes[owner.index()] = to;
+    }
+
+    /// The process that a connection to the address of `owner` reaches.
+    pub fn reached(&self, owner: Pid) -> Pid {
+        self.routes[owner.index()]
     }
 
     /// Cuts a way once more, or once less.
@@ -149,7 +170,7 @@ impl Net {
 
     /// Opens a connection.
     pub fn connect(&mut self, now: Micros, agenda: &mut Agenda, from: Pid, to: Pid, port: u16) -> ConnId {
-        let id = ConnId(self.conns.len() as u32);
+        let (id, to) = (ConnId(self.conns.len() as u32), self.reached(to));
         let end = |pid, open| End { pid, open, arrives: 0, lost: VecDeque::new(), patience: RETRY };
         self.conns.push(Conn { ends: [end(from, true), end(to, false)], port, life: 0 });
         self.send(now, agenda, id, CALLER, Packet::Syn);

@@ -25,6 +25,7 @@ use session::ClientCard;
 
 use super::replica::{Applied, Applier, Halt, Old, Target, resume_point, target};
 use super::trial::Trial;
+use super::verify::Check;
 use super::{LinkStage, Trouble};
 use crate::life::failover;
 use crate::server::{LogLevel, Server};
@@ -99,6 +100,7 @@ struct Rest {
 /// What is known of the connection under way.
 struct Talk {
     link: Link,
+    check: Check,
     cutter: Cutter,
     /// The position of the snapshot that was announced.
     announced: Option<(ReplId, ReplOffset)>,
@@ -163,6 +165,7 @@ impl<'s> Follower<'s> {
         let config = self.server.control.load().config.clone();
         self.applier.attach(target.generation, card);
         let replication = &config.replication;
+        let check = Check::of(self.server);
         let settings = Settings {
             user: replication.primaryuser.clone(),
             password: replication.primaryauth.clone(),
@@ -176,12 +179,14 @@ impl<'s> Follower<'s> {
             node_id: self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec()),
             take_over: failover::asks_to_take_over(self.server),
             resume: resume_point(self.server).filter(|_| !self.needs_whole(&config)),
+            probes: check.probes(),
         };
         let asked = settings.resume.map(|(id, _)| id);
         let mut actions = Vec::new();
         let link = Link::connected(settings, &mut actions);
         self.talk = Some(Talk {
             link,
+            check,
             cutter: Cutter::default(),
             announced: None,
             stores: false,
@@ -315,7 +320,15 @@ impl<'s> Follower<'s> {
             match action {
                 Action::Send(bytes) => line.send(&bytes)?,
                 Action::Log(text) => self.note(text),
+                Action::Probed(replies) => {
+                    let (server, talk, mut next) = (self.server, self.talk()?, Vec::new());
+                    talk.check.probed(server, &replies)?;
+                    talk.link.proceed(&mut next);
+                    self.act(next, line)?;
+                }
                 Action::Full(id, offset) => {
+                    let server = self.server;
+                    self.talk()?.check.full_sync(server, id, offset)?;
                     self.applier.note_stage(LinkStage::Sync);
                     let talk = self.talk()?;
                     talk.announced = Some((id, offset));

@@ -45,6 +45,7 @@ pub mod role;
 pub mod staging;
 pub mod sync;
 mod trial;
+mod verify;
 pub mod wait;
 
 pub use primary::Feed;

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::fault::Name;
+use crate::process::host::CONFIG;
 use crate::world::Pid;
 
 impl World<'_> {
@@ -10,7 +11,9 @@ impl World<'_> {
         let who = match (begins, self.active[number], fault.name) {
             (false, Some(who), _) => who,
             (false, None, _) => return Ok(()),
-            (true, _, Name::CrashPrimary | Name::PausePrimary | Name::IsolatePrimary) => self.some_primary(fault.side),
+            (true, _, Name::CrashPrimary | Name::PausePrimary | Name::IsolatePrimary | Name::RestartEmpty) => {
+                self.some_primary(fault.side)
+            }
             (true, ..) => fault.who,
         };
         self.active[number] = begins.then_some(who);
@@ -26,6 +29,24 @@ impl World<'_> {
             Name::Crash | Name::CrashPrimary if begins => self.processes[who.index()].stop(true, &mut self.u),
             Name::Power if begins => self.processes[who.index()].stop(false, &mut self.u),
             Name::Crash | Name::CrashPrimary | Name::Power => self.revive(who),
+            Name::RestartEmpty if begins => {
+                self.processes[who.index()].stop(true, &mut self.u);
+                self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf"]);
+            }
+            Name::RestartEmpty => self.revive(who),
+            Name::SwapAddresses => {
+                let other = self.peer_of(who, fault.side);
+                self.reroute(who, if begins { other } else { who });
+                self.reroute(other, if begins { who } else { other });
+            }
+            Name::ReuseAddress if begins => {
+                self.processes[who.index()].stop(true, &mut self.u);
+                self.reroute(who, self.stranger_for(who, fault.side));
+            }
+            Name::ReuseAddress => {
+                self.reroute(who, who);
+                self.revive(who);
+            }
             Name::Pause | Name::PausePrimary => {
                 let process = &mut self.processes[who.index()];
                 if begins { process.pause() } else { process.resume(&mut self.u) }
@@ -52,12 +73,7 @@ impl World<'_> {
                 }
             }
             Name::Slow => self.u.net.slow(who, fault.amount as u64, begins),
-            Name::Reset if begins => {
-                for (conn, end) in self.u.net.reset(who) {
-                    let pid = self.u.net.pid(conn, end);
-                    self.processes[pid.index()].closed(conn, true, &mut self.u);
-                }
-            }
+            Name::Reset if begins => self.reset(who),
             Name::Clock if begins => {
                 self.processes[who.index()].clock.jump(fault.amount);
                 self.processes[who.index()].rearm(&mut self.u);
@@ -85,6 +101,34 @@ impl World<'_> {
 }
 
 impl World<'_> {
+    fn reset(&mut self, who: Pid) {
+        for (conn, end) in self.u.net.reset(who) {
+            let pid = self.u.net.pid(conn, end);
+            self.processes[pid.index()].closed(conn, true, &mut self.u);
+        }
+    }
+
+    /// Gives the address of `owner` to `to`. The process that had it loses its connections.
+    fn reroute(&mut self, owner: Pid, to: Pid) {
+        let before = self.u.net.reached(owner);
+        if before != to {
+            self.u.net.route(owner, to);
+            self.reset(before);
+        }
+    }
+
+    /// A server for a server, a Sentinel for a Sentinel.
+    fn peer_of(&self, who: Pid, draw: u64) -> Pid {
+        let (first, count) =
+            if who.index() < self.servers { (0, self.servers) } else { (self.servers, self.sentinels) };
+        Pid((first + draw as usize % count) as u16)
+    }
+
+    /// The process that takes over the address of `who`.
+    fn stranger_for(&self, who: Pid, draw: u64) -> Pid {
+        self.peer_of(who, draw)
+    }
+
     /// Whom faults of the primary hit.
     fn some_primary(&self, draw: u64) -> Pid {
         let owner = self.cluster.as_ref().and_then(|watch| watch.some_owner(draw));
