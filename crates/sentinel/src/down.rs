@@ -20,17 +20,29 @@
 //! majority's view, and then the ordinary way goes on: ODOWN by quorum, election by majority. Sentinels of the original
 //! say "down" when their own `down-after` is over; their word counts for what it is.
 //!
-//! Two more look alike: an administrator's restart, for which `down-after` is meant, and a death after which a supervisor starts the process
-//! anew. So a server of ours says goodbye when it ends in order; and when it comes back it takes no writes before it has heard
-//! from us who leads (`node/src/life/watched.rs`), which it tells in its INFO. A server that does not tell it would lose what it takes
-//! after its return: there the quick way is gone only by an administrator who has written `dead-grace-ms` into the file.
+//! By default this shortcut is taken only where the primary provably accepts no writes:
+//!
+//! 1. It did not announce a clean shutdown. `down-after` is meant for an administrator's restart.
+//! 2. It holds its writes after a restart until its role is confirmed (`node/src/life/watched.rs`), as its INFO says.
+//! 3. It is addressed directly: it sees both ends of our connection as we do. A refusal from a proxy or through NAT says nothing
+//!    about the server behind it.
+//! 4. No replica reports a working link to it.
+//!
+//! An explicit `dead-grace-ms` waives all but the first.
+//!
+//! # Strangers
+//!
+//! A server that rejects our password is alive, and may be the primary after a password rotation. It counts as down only when the
+//! replicas have been without their link for `down-after` too. Other strangers are found by [`crate::succession`].
 
 use crate::event::{ConnKind, Outbox};
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::{DEAD_GRACE, Sentinel};
+use crate::succession::Verdict;
 use crate::text::text;
 use resp::Value;
+use std::net::SocketAddr;
 use units::LogLevel;
 
 /// How often others are asked about a process that I see dead.
@@ -42,21 +54,59 @@ const LOTS: u64 = 400;
 /// For how many ask periods an answer counts.
 const ANSWER_PERIODS: Ms = 5;
 
+/// For how long a replica's report about its link counts.
+const HEARD_LATELY: Ms = 3_000;
+
 impl Sentinel {
     /// How long this instance's process must be seen dead. 0: that is not looked at.
     pub(crate) fn grace(&self, id: InstanceId) -> Ms {
         let instance = self.instance(id);
-        let default = if instance.guard == Guard::Open { 0 } else { DEAD_GRACE };
         if !instance.is_primary() || self.link(id).has_left {
             return 0;
         }
+        let default = if self.is_guarded(id) { DEAD_GRACE } else { 0 };
         self.dead_grace.unwrap_or(default).min(self.group(instance.group).down_after)
+    }
+
+    /// Whether a server holds its writes after a restart, and is reached without a proxy or NAT.
+    pub(crate) fn is_guarded(&self, id: InstanceId) -> bool {
+        let server = self.instance(id);
+        let target = server.addr.ip.map(|ip| SocketAddr::new(ip.to_canonical(), server.addr.port));
+        let route = self.link(id).local.map(|ip| ip.to_canonical()).zip(target);
+        let is_direct = server.data.watchers.iter().any(|watcher| watcher.id == self.myid && watcher.route == route);
+        server.guard != Guard::Open && route.is_some() && is_direct
     }
 
     /// Whether I have seen the primary's process dead for the whole grace.
     pub(crate) fn sees_dead(&self, id: InstanceId) -> bool {
         let grace = self.grace(id);
-        grace > 0 && self.link(id).refused.is_some_and(|(first, last)| last - first >= grace)
+        let is_followed =
+            |since| self.dead_grace.is_none() && self.replicas_heard(id, since).any(|it| it.primary_link_up);
+        grace > 0 && self.link(id).refused.is_some_and(|(first, last)| last - first >= grace && !is_followed(first))
+    }
+
+    /// The replicas of a primary that have reported INFO since a moment, and lately.
+    fn replicas_heard(&self, primary: InstanceId, since: Ms) -> impl Iterator<Item = &Instance> {
+        let since = since.max(self.now - HEARD_LATELY);
+        let replicas = self.group_of(primary).replicas.values().map(|id| self.instance(*id));
+        replicas
+            .filter(move |it| !it.foreign && it.info_refresh > Some(since) && self.follows(it, self.instance(primary)))
+    }
+
+    /// Whether the server at the primary's address has rejected both us and the replicas for `down-after`.
+    fn is_locked_out(&self, id: InstanceId) -> bool {
+        let (link, down_after) = (self.link(id), self.group_of(id).down_after);
+        let heard = || self.replicas_heard(id, link.auth_error_since);
+        link.auth_error.is_some()
+            && self.now - link.auth_error_since > down_after
+            && heard().any(|replica| replica.primary_link_down_ms >= down_after)
+            && !heard().any(|replica| replica.primary_link_up)
+    }
+
+    /// All Sentinels see a death or a restart at the same moment. A random delay keeps them from splitting the vote.
+    pub(crate) fn draw_first_candidate(&mut self, id: GroupId) {
+        let lot = self.now + self.chance(LOTS) as Ms;
+        self.group_mut(id).failover.not_before = Some(lot);
     }
 
     pub(crate) fn check_subjectively_down(&mut self, id: InstanceId, out: &mut Outbox) {
@@ -82,7 +132,14 @@ impl Sentinel {
             && now - instance.role_reported_since > down_after + self.periods.info * 2;
         let reboot = instance.rebooted_since.is_some_and(|since| now - since > group.reboot_down_after);
         let dead = instance.is_primary() && group.dead_agreed;
-        let down = elapsed > down_after || wrong_role || reboot || dead;
+        let replaced = instance.is_primary()
+            && match group.succession.verdict {
+                Verdict::Stale => true,
+                Verdict::Stranger => instance.s_down || now - group.succession.since > down_after,
+                _ => false,
+            };
+        let locked_out = instance.is_primary() && self.is_locked_out(id);
+        let down = elapsed > down_after || wrong_role || reboot || dead || replaced || locked_out;
         if close_commands {
             self.close(id, ConnKind::Commands, out);
         }
@@ -91,6 +148,11 @@ impl Sentinel {
         }
         let was_down = self.instance(id).s_down;
         if down && !was_down {
+            if locked_out {
+                let what =
+                    " counts as down: the server at its address rejects our password, and no replica has a link to it";
+                self.log(LogLevel::Warning, text!(self.described(id), what), out);
+            }
             self.set_s_down(id);
             self.notify(LogLevel::Warning, "+sdown", id, "", out);
         } else if !down && was_down {
@@ -116,10 +178,15 @@ impl Sentinel {
         if agreed && !dead {
             self.group_mut(id).dead_agreed = false;
         } else if dead && !agreed && self.seen_down_by(id) >= self.needed_votes(id) {
-            let lot = self.now + self.chance(LOTS) as Ms;
             self.group_mut(id).dead_agreed = true;
-            self.group_mut(id).failover.not_before = Some(lot);
+            self.draw_first_candidate(id);
             if !self.instance(primary).s_down {
+                let why = match self.dead_grace {
+                    Some(_) => " ms (dead-grace-ms), and a majority of Sentinels agree",
+                    None => " ms, no replica has a link to it, and a majority of Sentinels agree",
+                };
+                let what = " counts as down before down-after-milliseconds: it has refused connections for ";
+                self.log(LogLevel::Warning, text!(self.described(primary), what, self.grace(primary), why), out);
                 self.set_s_down(primary);
                 self.notify(LogLevel::Warning, "+sdown", primary, "", out);
             }
@@ -170,7 +237,7 @@ impl Sentinel {
         if !primary.s_down && !dead && !underway {
             return;
         }
-        let agreeing = dead && !primary.s_down;
+        let agreeing = dead && !primary.s_down || group.succession.verdict == Verdict::Stale && !primary.o_down;
         let period = if agreeing { self.periods.ask.min(ASK_ABOUT_DEAD) } else { self.periods.ask };
         let candidate = group.failover.in_progress();
         let (epoch, candidate) = match candidate {

@@ -30,9 +30,10 @@ use units::LogLevel;
 
 use crate::event::{Action, ConnId, ConnKind, Outbox};
 use crate::hand_over::Plan;
-use crate::instance::{GroupId, InstanceId, Ms, Reconf};
+use crate::instance::{GroupId, InstanceId, Ms, Reconf, Role};
 use crate::machine::Sentinel;
 use crate::select::Candidates;
+use crate::succession::Verdict;
 use crate::text::text;
 use crate::vote::DESYNC;
 
@@ -90,6 +91,7 @@ pub(crate) struct Failover {
     /// The lot: no attempt before.
     pub not_before: Option<Ms>,
     pub promoted: Option<InstanceId>,
+    chosen_runid: Option<Vec<u8>>,
     /// The connection on which the replica was told to be a primary.
     ordered_on: Option<ConnId>,
     /// What a planned failover asks of the primary.
@@ -120,7 +122,7 @@ impl Failover {
 
     /// The primary's clients may be paused.
     pub fn holds_writes_back(&self) -> bool {
-        let begun = self.mode == Mode::Coordinated || self.plan.told;
+        let begun = self.mode != Mode::Elected;
         self.in_progress() && begun && self.state <= State::WaitPromotion
     }
 
@@ -152,7 +154,12 @@ impl Sentinel {
         }
         let wait = group.failover_timeout.saturating_mul(2);
         let has_found = group.failover.lacked && self.now - group.failover.state_since > FIND_AGAIN;
-        if has_found && self.candidate(id, false).is_some() {
+        // A primary that has just returned makes its replicas fit again a moment before its SDOWN ends.
+        let primary = self.instance(group.primary);
+        let is_back = primary.role_reported == Role::Primary
+            && !group.succession.verdict.is_lost()
+            && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
+        if has_found && !is_back && self.candidate(id, false).is_some() {
             self.start_failover(id, Mode::Elected, out);
             return true;
         }
@@ -189,6 +196,11 @@ impl Sentinel {
         let state = self.group(id).failover.state;
         if matches!(state, State::SelectReplica | State::SendOrder) && self.is_overtaken(id) {
             return self.abort_failover(id, "-failover-abort-not-elected", out);
+        }
+        if state <= State::WaitPromotion && self.has_lost_chosen(id) {
+            self.abort_failover(id, "-failover-abort-no-good-slave", out);
+            self.group_mut(id).failover.lacked = true;
+            return;
         }
         match state {
             State::None | State::UpdateConfig => {}
@@ -253,7 +265,7 @@ impl Sentinel {
             Candidates::Waiting => return,
             Candidates::Chosen(chosen) => chosen,
             Candidates::OnlyEmpty => {
-                let what = "Only servers without any data of this group are in reach: the primary is waited for";
+                let what = "No reachable replica has this group's data: waiting for the primary to return";
                 self.log(LogLevel::Warning, what.into(), out);
                 None
             }
@@ -267,6 +279,7 @@ impl Sentinel {
         self.notify(LogLevel::Warning, "+selected-slave", replica, "", out);
         self.instance_mut(replica).promoted = true;
         self.group_mut(id).failover.promoted = Some(replica);
+        self.group_mut(id).failover.chosen_runid = self.instance(replica).runid.clone();
         self.enter(id, State::SendOrder);
         self.notify(LogLevel::Notice, "+failover-state-send-slaveof-noone", replica, "", out);
     }
@@ -284,6 +297,13 @@ impl Sentinel {
         } else if passed > timeout {
             self.abort_failover(id, "-failover-abort-slave-timeout", out);
         }
+    }
+
+    /// Whether another process than the one that was chosen is at the chosen replica's address, without the group's data.
+    pub(crate) fn has_lost_chosen(&self, id: GroupId) -> bool {
+        let failover = &self.group(id).failover;
+        let chosen = failover.promoted.map(|id| self.instance(id));
+        chosen.is_some_and(|chosen| chosen.runid != failover.chosen_runid && !self.is_member(chosen))
     }
 
     /// Tells the chosen replica to be a primary.
@@ -319,8 +339,12 @@ impl Sentinel {
         let failover = &self.group(id).failover;
         let waits = failover.waits_for_promotion() && !failover.is_planned();
         let lost = waits && failover.ordered_on != self.link(replica).commands.conn();
-        if lost && !self.is_overtaken(id) && self.order_promotion(replica, out) {
-            let what = text!("The order to ", self.instance(replica).name, " was lost and is given again");
+        if lost && !self.is_overtaken(id) && !self.has_lost_chosen(id) && self.order_promotion(replica, out) {
+            let what = text!(
+                "The promotion of ",
+                self.instance(replica).name,
+                " was lost with its connection: sending it again"
+            );
             self.log(LogLevel::Notice, what, out);
         }
     }
@@ -331,8 +355,9 @@ impl Sentinel {
         let primary = self.group(id).primary;
         let group = self.group_mut(id);
         group.config_epoch = group.failover.epoch;
-        let (by_hand, told) = (group.failover.mode != Mode::Elected, group.failover.plan.told);
-        let history = self.instance(replica).history.clone();
+        let may_live = group.failover.mode != Mode::Elected || group.succession.verdict == Verdict::Stale;
+        let told = group.failover.plan.told;
+        let history = self.instance(replica).data.history.clone();
         self.group_mut(id).extend_chain(&history);
         self.enter(id, State::ReconfReplicas);
         self.saving.dirty = true;
@@ -344,7 +369,7 @@ impl Sentinel {
         if told {
             self.send_clients_away(primary, Some(&target), out);
             self.send_clients_away(replica, None, out);
-        } else if by_hand {
+        } else if may_live {
             // It may live, and take writes that it will lose.
             self.send_replicaof(primary, Some(&target), out);
         }
@@ -359,10 +384,12 @@ impl Sentinel {
         let Some(promoted) = self.group(id).failover.promoted else { return };
         let target = self.instance(promoted).addr.clone();
         let replicas: Vec<InstanceId> = self.group(id).replicas.values().copied().collect();
+        // If it has restarted empty or lost its address since the promotion, an order would cost the replicas their data.
+        let is_intact = self.is_identified(promoted) && self.is_member(self.instance(promoted));
         let moving = |replica: &InstanceId| matches!(self.instance(*replica).reconf, Reconf::Sent | Reconf::InProgress);
         let mut in_progress = replicas.iter().filter(|replica| moving(replica)).count() as i64;
         for replica in replicas {
-            if in_progress >= self.group(id).parallel_syncs {
+            if in_progress >= self.group(id).parallel_syncs || !is_intact {
                 break;
             }
             let instance = self.instance(replica);
@@ -414,7 +441,7 @@ impl Sentinel {
             self.notify(LogLevel::Warning, "+failover-end", primary, "", out);
             self.enter(id, State::UpdateConfig);
         }
-        if !timeout {
+        if !timeout || !self.is_member(self.instance(promoted)) {
             return;
         }
         let target = self.instance(promoted).addr.clone();

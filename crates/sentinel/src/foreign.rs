@@ -10,21 +10,26 @@
 //! The original sees a replica of "a" that follows the wrong primary, and puts it right: it takes the server out of "b",
 //! and its data are replaced by those of "a".
 //!
-//! A server is foreign to a group when both are true:
+//! A server is foreign to a group when its replication IDs are none of the group's chain (those that the group's primaries have
+//! shown), and one of these holds:
 //!
-//! 1. *History*: the replication IDs that it shows are none of the group's chain, which are those that the group's
-//!    primaries have shown.
-//! 2. *Claim*: another monitored name has it, with that history in its own chain; or the hellos heard on it, within the
-//!    last minute, speak for another name, or, from strangers, of a primary that is unknown here.
+//! 1. Another monitored name has it, with that history in its own chain.
+//! 2. Within the last minute, a hello heard on it spoke for another name, or an unknown Sentinel named an unknown primary.
+//! 3. It is not known as a member, by its run ID or by the Sentinels that it lists, and it
+//!    - was already running while a member had the address, or
+//!    - replicates a server outside the group, or
+//!    - is a primary that loaded other data, or whose replicas are all unknown.
 //!
-//! Each alone is innocent: a replica that restarted has a history of its own until it has synced again, and one server
-//! may be monitored under two names. The configured primary is never foreign, whatever it shows.
+//! An unknown history alone is innocent: a member that restarted empty has one until it has synced. Such a server receives orders
+//! but no hellos, which would introduce this Sentinel to another deployment if it turns out to be foreign. A new, empty server at a
+//! member's address cannot be told from that member. The primary's address is judged in [`crate::succession`].
 
 use units::LogLevel;
 
 use crate::address::Addr;
+use crate::dataset::Origin;
 use crate::event::Outbox;
-use crate::instance::{Group, GroupId, InstanceId, Ms};
+use crate::instance::{Group, GroupId, Instance, InstanceId, Ms, Role};
 use crate::machine::Sentinel;
 use crate::text::text;
 
@@ -50,24 +55,111 @@ impl Sentinel {
     fn is_foreign(&self, id: InstanceId) -> bool {
         let instance = self.instance(id);
         let group = self.group(instance.group);
-        if !instance.is_replica() || !group.is_outside(&instance.history) {
+        if !instance.is_replica() || !group.is_outside(&instance.data.history) {
             return false;
         }
         instance.claimed_at.is_some_and(|at| self.now - at < CLAIM)
-            || self.claimed_by_another(group.id, &instance.addr, &instance.history).is_some()
+            || self.claimed_by_another(group.id, &instance.addr, &instance.data.history).is_some()
+            || self.is_stranger(id)
+    }
+
+    /// Whether a server shows that it is not a member that has restarted.
+    pub(crate) fn is_stranger(&self, id: InstanceId) -> bool {
+        let server = self.instance(id);
+        if self.is_member(server) || self.lists_us(server) {
+            return false;
+        }
+        let is_known = |(host, port): &(Vec<u8>, i64)| self.is_in_group(server.group, host, *port);
+        let leads_others = !server.listed.is_empty() && !server.listed.iter().any(is_known);
+        let has_own_data = server.data.origin == Origin::Loaded;
+        server.identity.predates
+            || self.follows_outsider(server)
+            || server.role_reported == Role::Primary && (has_own_data || leads_others)
+    }
+
+    /// Whether a server has the group's history, or had it in this run.
+    pub(crate) fn is_member(&self, server: &Instance) -> bool {
+        self.group(server.group).place_in_chain(&server.data.history).is_some()
+            || server.identity.member.as_ref().is_some_and(|(runid, _)| server.runid.as_ref() == Some(runid))
+    }
+
+    /// Whether a server remembers being watched by a Sentinel of this group.
+    pub(crate) fn lists_us(&self, server: &Instance) -> bool {
+        let others = &self.group(server.group).sentinels;
+        server.data.watchers.iter().any(|watcher| watcher.id == self.myid || others.contains_key(&watcher.id))
+    }
+
+    /// Whether a server has a working link to a primary outside the group.
+    pub(crate) fn follows_outsider(&self, server: &Instance) -> bool {
+        let host = server.primary_host.as_deref().unwrap_or_default();
+        server.role_reported == Role::Replica
+            && server.primary_link_up
+            && !self.is_in_group(server.group, host, server.primary_port)
+    }
+
+    /// Whether an address, as another program spells it, is that of one of the group's servers.
+    fn is_in_group(&self, id: GroupId, host: &[u8], port: i64) -> bool {
+        let group = self.group(id);
+        let mut servers = group.replicas.values().chain([&group.primary]).map(|id| &self.instance(*id).addr);
+        servers.any(|addr| i64::from(addr.port) == port && self.names.is_at(addr, host))
+    }
+
+    /// Whether the last INFO came from the process that the current connection reaches.
+    pub(crate) fn is_identified(&self, id: InstanceId) -> bool {
+        let conn = self.instance(id).info_conn;
+        conn.is_some() && conn == self.link(id).commands.conn()
+    }
+
+    /// Whether a server may be told to change its role.
+    pub(crate) fn takes_orders(&self, id: InstanceId) -> bool {
+        let server = self.instance(id);
+        let is_other = match server.is_primary() {
+            true => self.group_of(id).succession.verdict.is_lost() && self.is_stranger(id),
+            false => server.foreign,
+        };
+        self.is_identified(id) && !is_other
+    }
+
+    /// Whether the hello channel of a server is this group's.
+    pub(crate) fn is_our_channel(&self, id: InstanceId) -> bool {
+        let (server, group) = (self.instance(id), self.group_of(id));
+        let is_ours = match server.is_primary() {
+            true => group.succession.verdict.serves(),
+            false if group.chain.is_empty() => !self.follows_outsider(server) || self.lists_us(server),
+            false if group.place_in_chain(&server.data.history).is_some() => true,
+            false => {
+                !server.foreign && !self.follows_outsider(server) && (self.is_member(server) || self.lists_us(server))
+            }
+        };
+        self.is_identified(id) && is_ours
+    }
+
+    /// Records which process is at a server's address.
+    pub(crate) fn note_identity(&mut self, id: InstanceId) {
+        let (now, server) = (self.now, self.instance(id));
+        let is_member = self.is_member(server);
+        let server = self.instance_mut(id);
+        let identity = &mut server.identity;
+        if identity.judged != server.runid {
+            identity.judged.clone_from(&server.runid);
+            identity.predates = identity.member.as_ref().is_some_and(|(_, seen)| server.data.is_older_than(now - seen));
+        }
+        if let Some(runid) = server.runid.clone().filter(|_| is_member) {
+            (identity.member, identity.predates) = (Some((runid, now)), false);
+        }
     }
 
     /// Whether an address that this group is offered belongs to another group; logged if so.
     pub(crate) fn is_taken_by_another(&mut self, group: GroupId, addr: &Addr, out: &mut Outbox) -> bool {
         let servers = self.instances.values().filter(|i| i.group != group && !i.is_sentinel() && i.addr.same(addr));
-        let histories: Vec<_> = servers.map(|server| server.history.clone()).collect();
+        let histories: Vec<_> = servers.map(|server| server.data.history.clone()).collect();
         let owner = histories
             .iter()
             .filter(|history| self.group(group).is_outside(history))
             .find_map(|history| self.claimed_by_another(group, addr, history));
         let Some(owner) = owner.map(|owner| owner.name.clone()) else { return false };
         let what = text!(
-            "Not obeyed by ",
+            "Ignored for ",
             self.group(group).name,
             ": ",
             self.names.joined(addr),

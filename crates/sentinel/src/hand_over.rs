@@ -18,9 +18,15 @@
 //!
 //! | the primary | `SENTINEL FAILOVER` | `… COORDINATED` | `… FORCE` |
 //! |---|---|---|---|
-//! | lives | hands over, or the failover is aborted | the same | hands over, or is cut off |
+//! | lives | hands over; aborted if the replica does not catch up | the same | hands over, or is cut off |
+//! | rejects the target, or cannot log in to it | is paused and drained, then cut off | aborted | as without `FORCE` |
+//! | accepts connections and answers nothing | is cut off | aborted | is cut off |
 //! | does not know FAILOVER, or does not let us | is cut off, as by the original | refused, or aborted | is cut off |
 //! | is gone | is replaced | is replaced | is replaced |
+//!
+//! *Draining* is a hand-over without FAILOVER: writes are paused until the replica has the primary's offset, and then both receive
+//! `REPLICAOF`. A primary that an administrator has paused blocks our hello and everything after it, so the order is sent on a new
+//! connection.
 //!
 //! *Gone* means for a failover that was elected that a quorum sees the primary down (ODOWN). For one by hand it means that this
 //! Sentinel does, and no other that answers sees it up: who asks for a failover when only one Sentinel is left shall have it,
@@ -34,6 +40,7 @@
 use crate::event::{ConnId, ConnKind, Outbox};
 use crate::failover::{Mode, State};
 use crate::instance::{GroupId, HandOver, Instance, InstanceId, Ms, Role};
+use crate::link::Asked;
 use crate::machine::Sentinel;
 use crate::text::text;
 use resp::Value;
@@ -62,6 +69,20 @@ pub(crate) struct Plan {
     again_at: Option<Ms>,
     /// To whom it was to hand over before it was gone.
     pub heir: Option<InstanceId>,
+    /// How often the primary has rejected FAILOVER.
+    refusals: u32,
+    /// When the blocked connection to the primary was replaced.
+    reopened: Option<Ms>,
+    drain: Option<Drain>,
+}
+
+/// The progress of a hand-over without FAILOVER.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Drain {
+    Pausing,
+    Paused,
+    /// The replica has to reach this offset.
+    Until(u64),
 }
 
 impl Plan {
@@ -77,6 +98,23 @@ const LEAST: Ms = 1_000;
 /// How soon after a refusal it is told again.
 const AGAIN: Ms = 1_000;
 
+/// After this many rejections of FAILOVER the primary is drained.
+const MOST_REFUSALS: u32 = 4;
+
+/// A primary that has been asking the replica to take over for this long cannot reach it or log in.
+const STUCK: Ms = 2_000;
+
+/// The least time that draining gets, and the time that the pause lasts beyond it for the change of roles.
+const DRAIN: Ms = 3_000;
+const ROLE_CHANGE: Ms = 10_000;
+
+/// How long a hello, or any other command, may be unanswered before the connection is replaced.
+const HELLO_BLOCKED: Ms = 250;
+const BLOCKED: Ms = 2_000;
+
+/// How long the primary has to answer on the new connection.
+const MUTE: Ms = 3_000;
+
 impl Sentinel {
     /// In `SendOrder`: tells the primary to hand over, once it can be told.
     pub(crate) fn order_hand_over(&mut self, id: GroupId, out: &mut Outbox) {
@@ -86,17 +124,21 @@ impl Sentinel {
         let Some(promoted) = group.failover.promoted else { return };
         let limit = if mode == Mode::Coordinated { timeout } else { (timeout / 2).max(LEAST) };
         let plan = &mut self.group_mut(id).failover.plan;
-        let by = *plan.by.get_or_insert(now + limit);
+        plan.by.get_or_insert(now + limit);
         let waits = plan.again_at.is_some_and(|at| now < at);
         if self.is_gone(id) {
             return self.go_on_without(id, "The primary is down", out);
         }
         if self.has_handed_over(self.instance(primary), self.instance(promoted)) {
-            return self.cut_off(id, "The primary follows the replica already", out);
+            return self.cut_off(id, "The primary already follows the replica", out);
         }
         if mode == Mode::Forced && self.cannot_hand_over(primary) {
-            return self.cut_off(id, "The primary does not know how to hand over", out);
+            return self.cut_off(id, "The primary does not support FAILOVER", out);
         }
+        if self.is_mute(id, out) {
+            return self.go_on_without(id, "The primary does not answer", out);
+        }
+        let by = self.group(id).failover.plan.by.unwrap_or(now);
         if by - now < LEAST {
             return self.hand_over_failed(id, "-failover-abort-master-timeout", out);
         }
@@ -117,6 +159,9 @@ impl Sentinel {
 
     /// In `WaitPromotion`: whether it still makes sense to wait.
     pub(crate) fn watch_hand_over(&mut self, id: GroupId, out: &mut Outbox) {
+        if !self.group(id).failover.plan.accepted && self.is_mute(id, out) {
+            return self.go_on_without(id, "The primary does not answer", out);
+        }
         let failover = &self.group(id).failover;
         let late = failover.plan.by.is_none_or(|by| self.now > by + LEAST);
         let Some(promoted) = failover.promoted else { return };
@@ -124,15 +169,71 @@ impl Sentinel {
             self.go_on_without(id, "The primary is down", out);
         } else if self.instance(promoted).s_down {
             self.abort_planned(id, "-failover-abort-slave-timeout", out);
+        } else if self.is_drained(id, promoted) {
+            self.cut_off(id, "The replica has caught up with the paused primary", out);
         } else if late {
             self.hand_over_failed(id, "-failover-abort-slave-timeout", out);
         }
     }
 
+    /// Replaces a blocked connection to the primary, once. True if the new one is accepted and not answered either, and the
+    /// failover may go on without the primary.
+    fn is_mute(&mut self, id: GroupId, out: &mut Outbox) -> bool {
+        let (now, group) = (self.now, self.group(id));
+        let (primary, failover) = (group.primary, &group.failover);
+        let Some((what, sent)) = self.link(primary).oldest_pending() else { return false };
+        if failover.plan.reopened.is_some() {
+            let is_silent = Some(self.link(primary).last_pong) < failover.plan.reopened;
+            return failover.mode == Mode::Forced && is_silent && now - sent > MUTE;
+        }
+        if now - sent > if what == Asked::Hello { HELLO_BLOCKED } else { BLOCKED } {
+            self.reopen(primary, out);
+            let plan = &mut self.group_mut(id).failover.plan;
+            (plan.reopened, plan.by) = (Some(now), plan.by.max(Some(now + MUTE + 2 * LEAST)));
+        }
+        false
+    }
+
+    /// FAILOVER does not work: pauses the primary until the replica has caught up.
+    fn drain(&mut self, id: GroupId, out: &mut Outbox) {
+        let (now, primary) = (self.now, self.group(id).primary);
+        self.log(
+            LogLevel::Notice,
+            "FAILOVER cannot be used: pausing the primary until the replica has caught up".into(),
+            out,
+        );
+        let plan = &mut self.group_mut(id).failover.plan;
+        let by = plan.by.unwrap_or(now).max(now + DRAIN);
+        (plan.drain, plan.by, plan.accepted) = (Some(Drain::Pausing), Some(by), true);
+        self.send_pause(primary, by - now + ROLE_CHANGE, out);
+        if self.instance(primary).hand_over == HandOver::Running {
+            self.send_abort(primary, false, out);
+        }
+        self.send_info(primary, out);
+    }
+
+    /// The answer to CLIENT PAUSE.
+    pub(crate) fn pause_answered(&mut self, primary: InstanceId, value: &Value, out: &mut Outbox) {
+        let id = self.instance(primary).group;
+        if !self.waits_for_hand_over(id) || self.group(id).failover.plan.drain != Some(Drain::Pausing) {
+            return;
+        }
+        match value.as_error() {
+            Some(_) => self.cut_off(id, "The primary cannot be paused", out),
+            None => self.group_mut(id).failover.plan.drain = Some(Drain::Paused),
+        }
+    }
+
+    fn is_drained(&self, id: GroupId, replica: InstanceId) -> bool {
+        let (primary, replica) = (self.primary_of(id), self.instance(replica));
+        let is_same = replica.data.history.first().is_some_and(|id| primary.data.history.contains(id));
+        matches!(self.group(id).failover.plan.drain, Some(Drain::Until(end)) if is_same && replica.offset >= end)
+    }
+
     /// The answer to one of the commands of a hand-over.
     pub(crate) fn hand_over_answered(&mut self, primary: InstanceId, value: &Value, out: &mut Outbox) {
         let id = self.instance(primary).group;
-        if !self.waits_for_hand_over(id) {
+        if !self.waits_for_hand_over(id) || self.group(id).failover.plan.drain.is_some() {
             return;
         }
         let nested = value.as_array().unwrap_or_default().iter().find_map(|item| item.as_error());
@@ -147,14 +248,23 @@ impl Sentinel {
             // Another Sentinel was asked before, or a person has asked the server. To cut in would make two primaries.
             let plan = &mut self.group_mut(id).failover.plan;
             (plan.accepted, plan.is_mine) = (true, false);
+            self.instance_mut(primary).identity.paused_until = None;
             return;
         }
-        self.log(LogLevel::Notice, text!("The primary does not hand over: ", error), out);
+        self.log(LogLevel::Notice, text!("The primary rejected FAILOVER: ", error), out);
         if is_final(&error) {
             match self.group(id).failover.mode {
-                Mode::Forced => self.cut_off(id, "The primary does not let this Sentinel make it hand over", out),
+                Mode::Forced => self.cut_off(id, "This Sentinel may not run FAILOVER on the primary", out),
                 _ => self.abort_planned(id, "-failover-abort-slave-timeout", out),
             }
+            return;
+        }
+        let now = self.now;
+        let failover = &mut self.group_mut(id).failover;
+        failover.plan.refusals += 1;
+        let is_last = failover.plan.refusals >= MOST_REFUSALS || failover.plan.by <= Some(now + AGAIN + 2 * LEAST);
+        if is_last && failover.mode == Mode::Forced {
+            self.drain(id, out);
         } else {
             self.send_unpause(primary, out);
             self.tell_again(id);
@@ -166,15 +276,32 @@ impl Sentinel {
         let instance = self.instance(primary);
         let id = instance.group;
         let is_as_before = instance.role_reported == Role::Primary && instance.hand_over == HandOver::Idle;
-        if !is_as_before || !self.waits_for_hand_over(id) {
+        if !self.waits_for_hand_over(id) {
             return;
         }
-        let plan = &self.group(id).failover.plan;
-        let lost = plan.told_on != self.link(primary).commands.conn();
-        if plan.accepted && plan.is_mine {
-            self.log(LogLevel::Notice, text!("The primary has given up to hand over"), out);
+        let failover = &self.group(id).failover;
+        let plan = &failover.plan;
+        if let Some(drain) = plan.drain {
+            if drain == Drain::Paused && is_as_before {
+                let end = instance.data.end;
+                self.group_mut(id).failover.plan.drain = Some(Drain::Until(end));
+            }
+            return;
+        }
+        let is_running = plan.accepted && plan.is_mine;
+        // At its timeout FAILOVER gives up because the replica lags, which draining would not change.
+        let may_drain = is_running && failover.mode == Mode::Forced && plan.by > Some(self.now);
+        if !is_as_before {
+            let asks = instance.role_reported == Role::Replica && instance.hand_over == HandOver::Running;
+            if may_drain && asks && self.now - instance.role_reported_since.max(failover.state_since) > STUCK {
+                self.drain(id, out);
+            }
+        } else if may_drain {
+            self.drain(id, out);
+        } else if is_running {
+            self.log(LogLevel::Notice, text!("The primary has aborted FAILOVER"), out);
             self.hand_over_failed(id, "-failover-abort-slave-timeout", out);
-        } else if plan.accepted || lost {
+        } else if plan.accepted || plan.told_on != self.link(primary).commands.conn() {
             self.tell_again(id);
         }
     }
@@ -200,7 +327,7 @@ impl Sentinel {
         if plan.told && plan.is_mine {
             self.send_abort(primary, false, out);
         }
-        self.go_on_without(id, "The primary does not hand over", out);
+        self.go_on_without(id, "The primary did not complete FAILOVER", out);
     }
 
     /// The failover is over before it has changed anything, and delays no other.
@@ -219,15 +346,15 @@ impl Sentinel {
 
     /// The replica is promoted whatever the primary does, at once: it was chosen a moment ago.
     fn cut_off(&mut self, id: GroupId, why: &str, out: &mut Outbox) {
-        self.log(LogLevel::Warning, text!(why, ", and is cut off"), out);
+        self.log(LogLevel::Warning, text!(why, ": promoting the replica with REPLICAOF NO ONE"), out);
         let plan = &mut self.group_mut(id).failover.plan;
-        (plan.cuts_off, plan.told) = (true, false);
+        (plan.cuts_off, plan.told) = (true, plan.drain.is_some());
         self.enter(id, State::SendOrder);
     }
 
     /// The same after a while, in which other replicas may have come to know more.
     fn go_on_without(&mut self, id: GroupId, why: &str, out: &mut Outbox) {
-        self.log(LogLevel::Warning, text!(why, ": the failover goes on without it"), out);
+        self.log(LogLevel::Warning, text!(why, ": the failover continues without it"), out);
         let failover = &mut self.group_mut(id).failover;
         let chosen = failover.promoted.take();
         failover.plan.cuts_off = true;
@@ -271,7 +398,7 @@ impl Sentinel {
     }
 
     /// Whether a server said last that it is a replica of the other.
-    fn follows(&self, server: &Instance, other: &Instance) -> bool {
+    pub(crate) fn follows(&self, server: &Instance, other: &Instance) -> bool {
         let host = server.primary_host.as_deref();
         server.role_reported == Role::Replica
             && server.primary_port == i64::from(other.addr.port)
@@ -294,6 +421,7 @@ impl Sentinel {
         let (instance, link) = (self.instance(primary), self.link(primary));
         instance.hand_over == HandOver::Idle
             && !link.disconnected()
+            && link.oldest_pending().is_none_or(|(what, _)| what != Asked::Hello)
             && link.auth_error.is_none()
             && self.now - link.last_avail <= self.periods.ping * 2
     }

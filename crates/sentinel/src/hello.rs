@@ -12,8 +12,8 @@
 //!
 //! 1. Tokens are checked: addresses, 40-character run IDs, epochs below [`MAX_EPOCH`]. What does not pass is logged, at
 //!    most once a second, and has no effect.
-//! 2. Who is a stranger here and speaks of a primary that is unknown here is heard only through a server whose history
-//!    is ours (or through the configured primary itself). After an address has been reused, the hellos on it are
+//! 2. Hellos are published only on servers that are identified as this group's, and an unknown Sentinel is believed only there.
+//!    If it names an unknown primary, that server must replicate it. After an address has been reused, the hellos on it are
 //!    another group's, even when that group has the same name.
 //! 3. A primary that another group of ours has, with another history, is not followed.
 
@@ -21,7 +21,7 @@ use units::LogLevel;
 
 use crate::address::Addr;
 use crate::event::{Action, Outbox};
-use crate::instance::{GroupId, Guard, InstanceId, Kind, Ms};
+use crate::instance::{GroupId, Guard, Instance, InstanceId, Kind, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
 use crate::text::{has_control_characters, text};
@@ -100,6 +100,11 @@ impl Sentinel {
     /// Tells one instance who we are and who the primary is.
     pub(crate) fn say_hello(&mut self, id: InstanceId, out: &mut Outbox) {
         let instance = self.instance(id);
+        // A replica that refuses a full sync takes continued hellos as approval of its primary.
+        let would_approve = instance.refuses_since.is_some() && !self.is_refusal_unfounded(id);
+        if !instance.is_sentinel() && !self.is_our_channel(id) || would_approve {
+            return;
+        }
         let group = self.group(instance.group);
         let host = match (&self.announce_ip, self.link(id).local) {
             (Some(host), _) => host.clone(),
@@ -126,7 +131,7 @@ impl Sentinel {
             group.config_epoch
         );
         let args = vec![self.renamed(id, "PUBLISH"), crate::HELLO_CHANNEL.to_vec(), hello];
-        if self.send(id, args, Asked::Order, out) {
+        if self.send(id, args, Asked::Hello, out) {
             self.instance_mut(id).last_pub = self.now;
             let (now, instance) = (self.now, self.instance(id));
             if instance.is_primary() && instance.guard == Guard::Waits {
@@ -181,7 +186,11 @@ impl Sentinel {
         let sender = self.names.addr(hello.host, hello.port.into());
         let primary = self.names.addr(hello.primary_host, hello.primary_port.into());
         let (Ok(sender), Ok(primary)) = (sender, primary) else {
-            return self.ignore_hello("an address in it is no address here", payload, out);
+            return self.ignore_hello(
+                "it contains an invalid address, or a hostname while resolve-hostnames is off",
+                payload,
+                out,
+            );
         };
         if primary.ip.is_none() {
             // Known by the time of the next hello, two seconds from now.
@@ -189,10 +198,14 @@ impl Sentinel {
             return;
         }
         if !self.is_believable(group, &hello, &primary, heard_on) {
+            if self.knows_server(group, &primary) {
+                // The next hello is judged again, when the servers have been identified.
+                return;
+            }
             if let Some(id) = heard_on {
                 self.instance_mut(id).claimed_at = Some(self.now);
             }
-            return self.ignore_hello("a stranger speaks of a primary that is unknown here", payload, out);
+            return self.ignore_hello("an unknown Sentinel names a primary outside this group", payload, out);
         }
         let Some(id) = self.meet(group, hello.runid, sender, out) else {
             return self.ignore_hello("there are too many Sentinels in this group", payload, out);
@@ -212,16 +225,29 @@ impl Sentinel {
         self.log(LogLevel::Warning, text!("A hello is ignored, because ", why, ": ", shown.as_str()), out);
     }
 
-    /// Whether a stranger, or what he speaks of, is known, or is heard where only our group is heard.
+    /// Whether a hello comes from this deployment.
     fn is_believable(&self, id: GroupId, hello: &Hello<'_>, primary: &Addr, heard_on: Option<InstanceId>) -> bool {
         let group = self.group(id);
-        if group.sentinels.contains_key(hello.runid) || self.knows_server(id, primary) {
+        if group.sentinels.contains_key(hello.runid) {
             return true;
         }
+        let mut servers = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id));
+        let named = servers.find(|server| server.addr.same(primary));
+        let is_other = |server: &Instance| server.foreign || server.is_primary() && group.succession.verdict.is_lost();
         let Some(server) = heard_on.and_then(|id| self.instances.get(&id)).filter(|i| i.group == id) else {
-            return false;
+            return named.is_some_and(|named| !is_other(named));
         };
-        server.is_primary() || group.place_in_chain(&server.history).is_some()
+        if let Some(named) = named {
+            return !is_other(named) && (self.is_our_channel(server.id) || self.is_our_channel(named.id));
+        }
+        let is_followed = server.role_reported == Role::Replica
+            && server.primary_port == i64::from(primary.port)
+            && server.primary_host.as_deref().is_some_and(|host| self.names.is_at(primary, host));
+        // A Sentinel on the primary's host may know it by a loopback address.
+        let own = &self.instance(group.primary).addr;
+        let is_local = |addr: &Addr| addr.ip.is_some_and(|ip| ip.is_loopback());
+        let is_alias = own.port == primary.port && is_local(own) != is_local(primary);
+        self.is_our_channel(server.id) && (is_followed || is_alias)
     }
 
     /// Whether an address belongs to a server of the group.

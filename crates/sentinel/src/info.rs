@@ -2,12 +2,12 @@
 //!
 //! The text comes from another program: every number is checked, unknown lines are skipped, and nothing panics.
 
+use crate::dataset::Dataset;
 use crate::instance::{Guard, Role};
 
 /// What an INFO says. Fields that it does not have are empty.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Report {
-    pub runid: Option<Vec<u8>>,
     pub role: Role,
     /// `slaveN` lines: host and port.
     pub replicas: Vec<(Vec<u8>, i64)>,
@@ -17,14 +17,13 @@ pub(crate) struct Report {
     pub primary_link_up: Option<bool>,
     pub priority: Option<i64>,
     pub offset: Option<u64>,
-    /// Where the stream ends that it has, as a primary would continue it.
-    pub end: Option<u64>,
     pub announced: Option<bool>,
     /// Whether a FAILOVER is running; `None` from servers that do not know the command.
     pub hands_over: Option<bool>,
     pub guard: Guard,
-    /// `master_replid` and `master_replid2`, without that of zeros.
-    pub history: Vec<Vec<u8>>,
+    /// It is a replica that refuses a full sync from the server at its primary's address.
+    pub refuses: bool,
+    pub data: Dataset,
 }
 
 /// How many `slaveN` lines are believed.
@@ -33,7 +32,6 @@ const MOST_REPLICAS: usize = 1024;
 impl Report {
     pub fn parse(text: &[u8]) -> Report {
         let mut report = Report {
-            runid: None,
             role: Role::Unknown,
             replicas: Vec::new(),
             primary_link_down_ms: 0,
@@ -42,24 +40,19 @@ impl Report {
             primary_link_up: None,
             priority: None,
             offset: None,
-            end: None,
             announced: None,
             hands_over: None,
             guard: Guard::Open,
-            history: Vec::new(),
+            refuses: false,
+            data: Dataset::parse(text),
         };
-        for line in text.split(|byte| *byte == b'\n') {
-            let line = line.strip_suffix(b"\r").unwrap_or(line);
-            let Some(colon) = line.iter().position(|byte| *byte == b':') else { continue };
-            report.field(&line[..colon], &line[colon + 1..]);
-        }
+        fields(text).for_each(|(name, value)| report.field(name, value));
         report
     }
 
     fn field(&mut self, name: &[u8], value: &[u8]) {
         let replica = self.role == Role::Replica;
         match name {
-            b"run_id" if value.len() >= 40 => self.runid = Some(value[..40].to_vec()),
             b"role" if value.starts_with(b"master") => self.role = Role::Primary,
             b"role" if value.starts_with(b"slave") => self.role = Role::Replica,
             b"master_link_down_since_seconds" => {
@@ -70,18 +63,16 @@ impl Report {
             b"master_link_status" if replica => self.primary_link_up = Some(value.eq_ignore_ascii_case(b"up")),
             b"slave_priority" if replica => self.priority = number(value),
             b"slave_repl_offset" if replica => self.offset = number(value).and_then(|n| u64::try_from(n).ok()),
-            b"master_repl_offset" => self.end = number(value).and_then(|n| u64::try_from(n).ok()),
+            b"master_sync_refused" if replica => self.refuses = value == b"1",
             b"replica_announced" if replica => self.announced = number(value).map(|n| n != 0),
             b"master_failover_state" => self.hands_over = Some(value != b"no-failover"),
             b"sentinel_guard" => {
                 self.guard = match value {
                     b"ready" => Guard::Ready,
                     b"waits" => Guard::Waits,
+                    b"stale" => Guard::Stale,
                     _ => Guard::Open,
                 }
-            }
-            b"master_replid" | b"master_replid2" if value.len() == 40 && value.iter().any(|byte| *byte != b'0') => {
-                self.history.push(value.to_vec());
             }
             _ if name.strip_prefix(b"slave").is_some_and(|n| n.first().is_some_and(u8::is_ascii_digit)) => {
                 self.replicas.extend(replica_line(value).filter(|_| self.replicas.len() < MOST_REPLICAS));
@@ -89,6 +80,15 @@ impl Report {
             _ => {}
         }
     }
+}
+
+/// The names and values of an INFO text.
+pub(crate) fn fields(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    text.split(|byte| *byte == b'\n').filter_map(|line| {
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let colon = line.iter().position(|byte| *byte == b':')?;
+        Some((&line[..colon], &line[colon + 1..]))
+    })
 }
 
 /// `ip=…,port=…,…`, or `<ip>,<port>,…` of old.
@@ -121,9 +121,9 @@ mod tests {
         );
         assert_eq!(report.role, Role::Primary);
         assert_eq!(report.replicas, [(b"10.0.0.1".to_vec(), 6380), (b"10.0.0.2".to_vec(), 6381)]);
-        assert_eq!((report.hands_over, report.end), (Some(false), Some(77)));
-        assert_eq!(report.history, [vec![b'a'; 40]]);
-        assert_eq!(report.runid.map(|id| id.len()), Some(40));
+        assert_eq!((report.hands_over, report.data.end), (Some(false), 77));
+        assert_eq!(report.data.history, [vec![b'a'; 40]]);
+        assert_eq!(report.data.runid.map(|id| id.len()), Some(40));
     }
 
     #[test]
@@ -150,6 +150,6 @@ mod tests {
         let report =
             Report::parse(b":\nslave:\nslave0:\nslave1:ip=,port=x\nrole:\nmaster_port:9\nrun_id:short\n\xff:\xff");
         assert_eq!(report.role, Role::Unknown);
-        assert!(report.replicas.is_empty() && report.primary_port.is_none() && report.runid.is_none());
+        assert!(report.replicas.is_empty() && report.primary_port.is_none() && report.data.runid.is_none());
     }
 }

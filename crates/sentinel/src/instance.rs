@@ -10,8 +10,11 @@
 //! back for an instance that is gone finds nobody.
 
 use crate::address::Addr;
+use crate::dataset::Dataset;
+use crate::event::ConnId;
 use crate::failover::Failover;
 use crate::link::LinkId;
+use crate::succession::Succession;
 use std::collections::BTreeMap;
 
 /// Milliseconds of the monotonic clock, or a span of them.
@@ -67,6 +70,21 @@ pub(crate) enum Guard {
     Ready,
     /// It is back, and waits for us to say who leads.
     Waits,
+    /// It is back, and holds its writes because a replica has newer data.
+    Stale,
+}
+
+/// What is known about the process at a server's address. It is kept when a failover changes the roles.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Identity {
+    /// The run ID of the last process here that had the group's history, and when it last reported INFO.
+    pub member: Option<(Vec<u8>, Ms)>,
+    /// The run ID of the process that `predates` is about.
+    pub judged: Option<Vec<u8>>,
+    /// That process was already running while the member was here, so it is not the member restarted.
+    pub predates: bool,
+    /// Until when a pause that this Sentinel has ordered, and not yet ended, lasts.
+    pub paused_until: Option<Ms>,
 }
 
 /// How far a replica is on its way to the new primary.
@@ -106,8 +124,12 @@ pub(crate) struct Instance {
     pub hand_over_since: Ms,
     pub guard: Guard,
     pub guard_since: Ms,
-    /// Its replication history and the one before it, newest first.
-    pub history: Vec<Vec<u8>>,
+    pub data: Dataset,
+    pub identity: Identity,
+    /// The connection on which the last INFO arrived.
+    pub info_conn: Option<ConnId>,
+    /// The replicas that its INFO lists: host and port.
+    pub listed: Vec<(Vec<u8>, i64)>,
     pub script_kill_sent: bool,
     /// Since when it is known to have restarted without having answered `PONG`.
     pub rebooted_since: Option<Ms>,
@@ -128,8 +150,10 @@ pub(crate) struct Instance {
     pub priority: i64,
     pub announced: bool,
     pub offset: u64,
-    /// Where its own stream ends, which counts when it says that it is a primary.
-    pub end: u64,
+    /// Since when it is known to refuse a full sync.
+    pub refuses_since: Option<Ms>,
+    /// Since when an order to follow the primary waits for the primary's INFO.
+    pub order_wanted: Option<Ms>,
 
     // --- Sentinels
     pub last_hello: Ms,
@@ -163,7 +187,10 @@ impl Instance {
             hand_over: HandOver::Unsupported,
             hand_over_since: now,
             guard: Guard::Open,
-            history: Vec::new(),
+            data: Dataset::default(),
+            identity: Identity::default(),
+            info_conn: None,
+            listed: Vec::new(),
             script_kill_sent: false,
             rebooted_since: None,
             claimed_at: None,
@@ -179,7 +206,8 @@ impl Instance {
             priority: 100,
             announced: true,
             offset: 0,
-            end: 0,
+            refuses_since: None,
+            order_wanted: None,
             guard_since: now,
             last_hello: now,
             says_down: false,
@@ -272,13 +300,14 @@ pub(crate) struct Group {
     pub chain: Vec<Vec<u8>>,
     /// The newest history in which a primary was seen to have written something.
     pub written: Option<Vec<u8>>,
+    pub succession: Succession,
 }
 
 /// The offset of a replica that has no stream, as all servers tell it.
 const NOTHING: u64 = 1;
 
 /// How many histories a group remembers.
-const LONGEST_CHAIN: usize = 16;
+const LONGEST_CHAIN: usize = 64;
 
 impl Group {
     /// Remembers what the primary's INFO tells of its history, oldest first.
@@ -294,8 +323,8 @@ impl Group {
     }
 
     /// Remembers that a primary of this history has written, if its stream shows it.
-    pub fn note_written(&mut self, history: &[Vec<u8>], end: Option<u64>) {
-        if end.is_some_and(|end| end > NOTHING) {
+    pub fn note_written(&mut self, history: &[Vec<u8>], end: u64) {
+        if end > NOTHING {
             self.written = history.first().cloned();
         }
     }
@@ -312,12 +341,17 @@ impl Group {
 
     /// How new the newest of these histories is in this group; `None` when none of them is known.
     pub fn place_in_chain(&self, history: &[Vec<u8>]) -> Option<usize> {
-        history.iter().filter_map(|id| self.chain.iter().position(|known| known == id)).max()
+        place_in(&self.chain, history)
     }
 
     pub fn renamed(&self, command: &str) -> Vec<u8> {
         self.renamed.get(command.as_bytes()).cloned().unwrap_or_else(|| command.as_bytes().to_vec())
     }
+}
+
+/// The position in `chain` of the newest of these histories; `None` when it has none of them.
+pub(crate) fn place_in(chain: &[Vec<u8>], history: &[Vec<u8>]) -> Option<usize> {
+    history.iter().filter_map(|id| chain.iter().position(|known| known == id)).max()
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@
 //! - A process that has died counts as down after `dead-grace-ms` once a majority has seen the same, if nothing can be lost by
 //!   that (see `down.rs`).
 //! - Groups whose addresses are reused do not mix (see `foreign.rs`).
+//! - A primary that returns with less data than a replica is replaced (see `succession.rs`).
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
 //!   replication history only (see `select.rs`).
 //! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
@@ -46,6 +47,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod dataset;
 pub mod event;
 pub mod machine;
 
@@ -68,6 +70,7 @@ mod reset;
 mod scripts;
 mod select;
 mod settings;
+mod succession;
 mod text;
 mod vote;
 

@@ -36,6 +36,11 @@ pub(crate) enum Asked {
     Ping,
     Info,
     IsDown,
+    /// `SENTINEL MYID`, which identifies a Sentinel before anything else is sent to it.
+    Myid,
+    Hello,
+    /// The pause in which a replica catches up when FAILOVER cannot be used.
+    Pause,
     /// A command of a hand-over by FAILOVER; an error means that it will not happen.
     HandOver,
     /// Nobody cares: effects are seen in the next INFO.
@@ -46,6 +51,9 @@ pub(crate) enum Asked {
 struct Pending {
     what: Asked,
     who: InstanceId,
+    sent: Ms,
+    /// The commands of the transaction that this `EXEC` ends, to be sent one by one if it is discarded.
+    fallback: Vec<Vec<Vec<u8>>>,
 }
 
 #[derive(Debug, Default)]
@@ -118,7 +126,10 @@ pub(crate) struct Link {
     look_again: bool,
     /// The last error about our password.
     pub auth_error: Option<Vec<u8>>,
+    pub auth_error_since: Ms,
     prefers_former: bool,
+    /// Another Sentinel answers at the address; logged once.
+    is_other: bool,
 }
 
 impl Link {
@@ -141,7 +152,9 @@ impl Link {
             has_left: false,
             look_again: false,
             auth_error: None,
+            auth_error_since: now,
             prefers_former: false,
+            is_other: false,
         }
     }
 
@@ -151,6 +164,11 @@ impl Link {
 
     pub fn pending(&self) -> usize {
         self.commands.pending.len()
+    }
+
+    /// The oldest unanswered command, and when it was sent.
+    pub fn oldest_pending(&self) -> Option<(Asked, Ms)> {
+        self.commands.pending.front().map(|pending| (pending.what, pending.sent))
     }
 
     /// How long it has stood.
@@ -234,6 +252,12 @@ impl Sentinel {
     pub(crate) fn close_both(&mut self, id: InstanceId, out: &mut Outbox) {
         self.close(id, ConnKind::Commands, out);
         self.close(id, ConnKind::PubSub, out);
+    }
+
+    /// Replaces the commands connection at the next tick.
+    pub(crate) fn reopen(&mut self, id: InstanceId, out: &mut Outbox) {
+        self.close(id, ConnKind::Commands, out);
+        self.link_mut(id).look_again = true;
     }
 
     // --- connecting
@@ -386,6 +410,7 @@ impl Sentinel {
     pub(crate) fn auth_failed(&mut self, id: InstanceId, error: &[u8], out: &mut Outbox) {
         if self.link(id).auth_error.is_none() {
             self.link_mut(id).auth_error = Some(error.to_vec());
+            self.link_mut(id).auth_error_since = self.now;
             self.notify(LogLevel::Warning, "+auth-error", id, text!(" #", error), out);
         }
     }
@@ -396,8 +421,30 @@ impl Sentinel {
         }
     }
 
-    /// The connection is ready: says who we are, and begins.
+    /// Authentication is over. A Sentinel is asked for its ID, so that no vote is requested from, or counted for, another one.
     fn introduce(&mut self, id: InstanceId, kind: ConnKind, out: &mut Outbox) {
+        match self.instance(id).is_sentinel() {
+            true => self.transmit(id, kind, vec![b"SENTINEL".to_vec(), b"MYID".to_vec()], Asked::Myid, out),
+            false => self.begin(id, kind, out),
+        }
+    }
+
+    /// An error counts as a match: Sentinels before Redis 6.2 do not have the command.
+    fn myid_answered(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
+        let other = value.as_bytes().filter(|myid| value.as_error().is_none() && *myid != self.instance(id).name);
+        let was_other = std::mem::replace(&mut self.link_mut(id).is_other, other.is_some());
+        if other.is_none() {
+            return self.begin(id, ConnKind::Commands, out);
+        }
+        if !was_other {
+            let what = " counts as down: a Sentinel with another ID answers at its address";
+            self.log(LogLevel::Warning, text!(self.described(id), what), out);
+        }
+        self.close(id, ConnKind::Commands, out);
+    }
+
+    /// The connection is ready: names it, and sends the first commands.
+    fn begin(&mut self, id: InstanceId, kind: ConnKind, out: &mut Outbox) {
         self.link_mut(id).wire(kind).stage = Stage::Ready;
         let purpose = match kind {
             ConnKind::Commands => "cmd",
@@ -432,10 +479,18 @@ impl Sentinel {
         ready
     }
 
+    /// Sends these commands one by one if the command that was sent last is answered with `EXECABORT`.
+    pub(crate) fn set_fallback(&mut self, id: InstanceId, commands: Vec<Vec<Vec<u8>>>) {
+        if let Some(pending) = self.link_mut(id).commands.pending.back_mut() {
+            pending.fallback = commands;
+        }
+    }
+
     fn transmit(&mut self, id: InstanceId, kind: ConnKind, args: Vec<Vec<u8>>, what: Asked, out: &mut Outbox) {
+        let sent = self.now;
         let wire = self.link_mut(id).wire(kind);
         if let Some(conn) = wire.conn {
-            wire.pending.push_back(Pending { what, who: id });
+            wire.pending.push_back(Pending { what, who: id, sent, fallback: Vec::new() });
             out.push(Action::Send { conn, args });
         }
     }
@@ -453,12 +508,21 @@ impl Sentinel {
         if kind == ConnKind::PubSub && value.as_array().is_some() {
             return self.pushed(id, &value, out);
         }
-        let Some(Pending { what, who }) = self.link_mut(id).wire(kind).pending.pop_front() else { return };
+        let Some(Pending { what, who, sent, fallback }) = self.link_mut(id).wire(kind).pending.pop_front() else {
+            return;
+        };
         // Whoever asked may be gone, while the link serves the same Sentinel in another group.
         let asker = self.instances.contains_key(&who).then_some(who);
         match (what, asker) {
             (Asked::Auth, _) => self.auth_answered(id, kind, &value, out),
-            (Asked::Ping, _) => self.ping_answered(id, &value, out),
+            (Asked::Myid, _) => self.myid_answered(id, &value, out),
+            (Asked::Ping, _) => self.ping_answered(id, &value, sent, out),
+            (Asked::Pause, Some(who)) => self.pause_answered(who, &value, out),
+            (Asked::Order, _) if value.as_error().is_some_and(|error| error.starts_with(b"EXECABORT")) => {
+                for args in fallback {
+                    self.send(id, args, Asked::Order, out);
+                }
+            }
             (Asked::Info, Some(who)) => self.info_answered(who, &value, out),
             (Asked::IsDown, Some(who)) => self.is_down_answered(who, &value, out),
             (Asked::HandOver, Some(who)) => self.hand_over_answered(who, &value, out),

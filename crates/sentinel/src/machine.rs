@@ -278,6 +278,7 @@ impl Sentinel {
         let group = self.group(id);
         let primary = group.primary;
         let others: Vec<InstanceId> = group.replicas.values().chain(group.sentinels.values()).copied().collect();
+        self.judge_primary(id, out);
         self.tick_instance(primary, out);
         if self.acts(out) {
             self.check_dead(id, out);

@@ -9,7 +9,7 @@
 //!
 //! An answer is *acceptable* when it is `PONG`, `LOADING` or `MASTERDOWN`: the process serves. `NOAUTH` and `WRONGPASS`
 //! show a living process too, and a password of ours that is wrong; the original takes them for death, so that a change
-//! of password fails a healthy primary over. Any other error is silence with words: it counts as no answer for SDOWN,
+//! of password fails a healthy primary over (see [`crate::down`] for when they do count). Any other error is silence with words: it counts as no answer for SDOWN,
 //! but the link is not taken for broken.
 
 use crate::event::{ConnKind, Outbox};
@@ -17,6 +17,7 @@ use crate::failover::State;
 use crate::instance::{Guard, HandOver, InstanceId, Ms};
 use crate::link::{Asked, is_password_error};
 use crate::machine::Sentinel;
+use crate::succession::Verdict;
 use crate::text::text;
 use resp::Value;
 use units::LogLevel;
@@ -30,6 +31,12 @@ const NEW: Ms = 5_000;
 /// How often an INFO is asked for while a failover waits for what it tells.
 const WATCHFUL: i64 = 100;
 
+/// How often an INFO is asked for while a primary holds its writes, or may have died.
+const URGENT: Ms = 250;
+
+/// A primary that took this long to answer a ping may have stalled, and then holds its writes until it hears from us.
+const SLOW_PONG: Ms = 500;
+
 impl Sentinel {
     pub(crate) fn send_periodic(&mut self, id: InstanceId, out: &mut Outbox) {
         let now = self.now;
@@ -42,15 +49,30 @@ impl Sentinel {
         let group = self.group(instance.group);
         if !instance.is_sentinel() {
             let primary = self.instance(group.primary);
-            let of_replica =
-                primary.o_down || primary.s_down || group.failover.in_progress() || instance.primary_link_down_ms != 0;
+            let primary_link = self.link(group.primary);
+            let in_doubt = group.succession.verdict != Verdict::Verified
+                || primary.guard == Guard::Stale
+                || primary_link.auth_error.is_some();
+            let of_replica = primary.o_down
+                || primary.s_down
+                || in_doubt
+                || group.failover.in_progress()
+                || instance.primary_link_down_ms != 0
+                || instance.refuses_since.is_some();
             // A server of ours says soon after our first hello that it may be taken for dead quickly.
             let is_new = self.link(id).age(ConnKind::Commands, now).is_some_and(|age| age < NEW);
-            let of_primary = group.failover.is_planned() || is_new && instance.guard == Guard::Open;
-            let watched = instance.guard == Guard::Waits || if instance.is_replica() { of_replica } else { of_primary };
+            let is_refused = group.replicas.values().any(|id| self.instance(*id).refuses_since.is_some());
+            let of_primary = group.failover.is_planned() || in_doubt || is_refused || is_new && !self.is_guarded(id);
+            let watched = instance.data.holds_writes || if instance.is_replica() { of_replica } else { of_primary };
+            // Clients are waiting, or an early failure detection depends on the answer.
+            let is_urgent = match instance.is_primary() {
+                true => instance.guard == Guard::Waits,
+                false => primary_link.refused.is_some() && !primary.s_down && instance.primary_link_up,
+            };
             let due = match instance.info_refresh {
                 None => true,
                 Some(last) if instance.promoted && group.failover.waits_for_promotion() => now - last > WATCHFUL,
+                Some(last) if is_urgent => now - last > self.periods.info.min(URGENT),
                 Some(last) => now - last > if watched { self.periods.info.min(1_000) } else { self.periods.info },
             };
             // A candidate that was not connected when all were asked, or whose question was lost with its connection.
@@ -70,17 +92,11 @@ impl Sentinel {
             self.send_ping(id, out);
         }
         let instance = self.instance(id);
-        // By a hello a primary that is back may go on. So it has to say first whether it waits for that.
-        let link = self.link(id);
-        let is_known =
-            link.age(ConnKind::Commands, now).zip(instance.info_refresh).is_some_and(|(age, at)| at >= now - age);
-        let is_new = link.age(ConnKind::Commands, now).is_some_and(|age| age < NEW);
-        let mute = instance.is_primary() && is_new && !is_known;
         // A hello to a server that holds writes back would wait with them.
         let group = self.group(instance.group);
         let paused =
             instance.hand_over == HandOver::Running || instance.is_primary() && group.failover.holds_writes_back();
-        if now - instance.last_pub > self.periods.publish && !paused && !mute {
+        if now - instance.last_pub > self.periods.publish && !paused {
             self.say_hello(id, out);
         }
     }
@@ -104,7 +120,7 @@ impl Sentinel {
         sent
     }
 
-    pub(crate) fn ping_answered(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
+    pub(crate) fn ping_answered(&mut self, id: InstanceId, value: &Value, sent: Ms, out: &mut Outbox) {
         let now = self.now;
         let text = value.as_error().or_else(|| value.as_bytes()).unwrap_or_default();
         let serves = [&b"PONG"[..], b"LOADING", b"MASTERDOWN"].iter().any(|start| text.starts_with(start));
@@ -119,6 +135,9 @@ impl Sentinel {
             self.auth_failed(id, text, out);
         } else if serves {
             self.auth_succeeded(id, out);
+            if now - sent > SLOW_PONG && self.instance(id).is_primary() && self.instance(id).info_asked.is_none() {
+                self.send_info(id, out);
+            }
             if text.starts_with(b"PONG") {
                 self.instance_mut(id).rebooted_since = None;
             }

@@ -9,10 +9,13 @@
 //!
 //! Clients are killed so that they ask again who the primary is. Replies are not looked at: what an order did is seen in
 //! the next INFO. The exception is FAILOVER, where an error means that waiting is in vain.
+//!
+//! A server that lacks or forbids one command (often `CONFIG`) discards the whole transaction. The commands are then sent one by
+//! one. Orders go only to a server that has been identified on the current connection.
 
 use crate::address::Addr;
 use crate::event::Outbox;
-use crate::instance::{HandOver, InstanceId, Ms};
+use crate::instance::{HandOver, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
 use crate::text::text;
@@ -36,17 +39,44 @@ impl Sentinel {
 
     /// Makes a primary hand over to `target` within `span`.
     pub(crate) fn send_failover(&mut self, id: InstanceId, target: &Addr, span: Ms, out: &mut Outbox) -> bool {
-        let span = text!(span);
-        let pause = vec![self.renamed(id, "CLIENT"), b"PAUSE".to_vec(), span.clone(), b"WRITE".to_vec()];
+        // FAILOVER TO wants the replica as the primary spells it, which may be a hostname.
+        let is_target =
+            |(host, port): &&(Vec<u8>, i64)| *port == i64::from(target.port) && self.names.is_at(target, host);
+        let listed = self.instance(id).listed.iter().find(is_target);
+        let host = listed.map_or_else(|| self.names.shown(target), |(host, _)| host.clone());
         let to = vec![
             self.renamed(id, "FAILOVER"),
             b"TO".to_vec(),
-            self.names.shown(target),
+            host,
             text!(target.port),
             b"TIMEOUT".to_vec(),
-            span,
+            text!(span),
         ];
-        self.send_transaction(id, vec![pause, to], Asked::HandOver, out)
+        let sent = self.send_transaction(id, vec![self.pause(id, span), to], Asked::HandOver, out);
+        if sent {
+            self.instance_mut(id).identity.paused_until = Some(self.now + span);
+        }
+        sent
+    }
+
+    /// Pauses a server's writes for `span`.
+    pub(crate) fn send_pause(&mut self, id: InstanceId, span: Ms, out: &mut Outbox) {
+        if self.send(id, self.pause(id, span), Asked::Pause, out) {
+            self.instance_mut(id).identity.paused_until = Some(self.now + span);
+        }
+    }
+
+    /// Ends a pause of ours that could not be ended with its failover, because there was no connection then.
+    pub(crate) fn end_forgotten_pause(&mut self, id: InstanceId, out: &mut Outbox) {
+        let (server, group) = (self.instance(id), self.group_of(id));
+        let is_paused = server.identity.paused_until.is_some_and(|until| self.now < until);
+        // A former primary stays paused until it is a replica, and the current one while it is being replaced.
+        let is_settled = server.role_reported == Role::Replica
+            || server.is_primary() && !group.failover.in_progress() && !self.is_overtaken(group.id);
+        let is_in_use = server.hand_over == HandOver::Running || group.failover.holds_writes_back();
+        if is_paused && is_settled && !is_in_use {
+            self.send_unpause(id, out);
+        }
     }
 
     /// After a hand-over: clients go and ask, those that come back may write. The former primary is told whom it follows,
@@ -70,7 +100,13 @@ impl Sentinel {
     /// Clients may write again.
     pub(crate) fn send_unpause(&mut self, id: InstanceId, out: &mut Outbox) {
         let unpause = self.unpause(id);
-        self.send(id, unpause, Asked::Order, out);
+        if self.send(id, unpause, Asked::Order, out) {
+            self.instance_mut(id).identity.paused_until = None;
+        }
+    }
+
+    fn pause(&self, id: InstanceId, span: Ms) -> Vec<Vec<u8>> {
+        vec![self.renamed(id, "CLIENT"), b"PAUSE".to_vec(), text!(span), b"WRITE".to_vec()]
     }
 
     fn unpause(&self, id: InstanceId) -> Vec<Vec<u8>> {
@@ -89,13 +125,17 @@ impl Sentinel {
     }
 
     fn send_transaction(&mut self, id: InstanceId, orders: Vec<Vec<Vec<u8>>>, what: Asked, out: &mut Outbox) -> bool {
-        if !self.link(id).commands.is_ready() {
+        if !self.link(id).commands.is_ready() || !self.takes_orders(id) {
             return false;
         }
+        if orders.contains(&self.unpause(id)) {
+            self.instance_mut(id).identity.paused_until = None;
+        }
         let (multi, exec) = (vec![self.renamed(id, "MULTI")], vec![self.renamed(id, "EXEC")]);
-        for args in [multi].into_iter().chain(orders).chain([exec]) {
+        for args in [multi].into_iter().chain(orders.iter().cloned()).chain([exec]) {
             self.send(id, args, what, out);
         }
+        self.set_fallback(id, orders);
         true
     }
 }

@@ -5,6 +5,7 @@
 //!   replica's INFO   role:master, and we promote it ──► the failover goes on
 //!                    role:master, else              ──► after 8 s it is told to be a replica     +convert-to-slave
 //!                    another primary                ──► after failover-timeout it is told ours   +fix-slave-config
+//!                    refuses a verified primary     ──► it is told ours again                    +fix-slave-config
 //!                    follows the new primary        ──► +slave-reconf-inprog, then -done
 //! ```
 //!
@@ -16,35 +17,51 @@ use units::LogLevel;
 use crate::event::{Action, Outbox};
 use crate::failover::State;
 use crate::info::Report;
-use crate::instance::{GroupId, Guard, HandOver, InstanceId, Ms, Reconf, Role};
+use crate::instance::{GroupId, Guard, HandOver, Instance, InstanceId, Ms, Reconf, Role};
 use crate::machine::Sentinel;
+use crate::succession::Verdict;
 use crate::text::text;
+
+/// For how long the primary's answer confirms an order.
+const CONFIRMATION: Ms = 3_000;
 
 impl Sentinel {
     pub(crate) fn refresh(&mut self, id: InstanceId, info: &[u8], out: &mut Outbox) {
         let report = Report::parse(info);
         let now = self.now;
         self.instance_mut(id).info = Some(info.to_vec());
+        let (group, known) = (self.instance(id).group, self.instance(id));
+        let is_new = known.runid != report.data.runid || known.data.loading;
         self.note_runid(id, &report, out);
         self.note_fields(id, &report);
-        if self.instance(id).is_primary() {
-            if report.role == Role::Primary {
-                let group = self.instance(id).group;
-                self.group_mut(group).extend_chain(&report.history);
-                self.group_mut(group).note_written(&report.history, report.end);
-            }
-            self.note_replicas(id, &report, out);
-        } else {
-            self.note_followed_history(id, &report);
-        }
         self.instance_mut(id).info_refresh = Some(now);
+        self.instance_mut(id).info_conn = self.link(id).commands.conn();
         self.note_role(id, report.role, out);
+        self.note_identity(id);
+        if self.instance(id).is_primary() {
+            self.note_primary(group, is_new, out);
+        }
+        if self.group(group).succession.verdict.serves() {
+            if self.instance(id).is_primary() {
+                if report.role == Role::Primary {
+                    self.group_mut(group).extend_chain(&report.data.history);
+                    self.group_mut(group).note_written(&report.data.history, report.data.end);
+                    self.note_identity(id);
+                }
+                self.note_replicas(id, &report, out);
+            } else {
+                self.note_followed_history(id, &report);
+            }
+        }
         let foreign = self.check_foreign(id, out);
+        self.judge_primary(group, out);
         self.hurry_failover(id);
         if self.tilt.since.is_some() || foreign {
             return;
         }
+        self.end_forgotten_pause(id, out);
         if self.instance(id).is_primary() {
+            self.resume_orders(group, out);
             self.answer_returned(id, report.role, out);
             return self.note_hand_over(id, out);
         }
@@ -58,25 +75,28 @@ impl Sentinel {
     /// A primary that has come back, and takes no writes before it knows whether it still is one, is told.
     fn answer_returned(&mut self, id: InstanceId, role: Role, out: &mut Outbox) {
         let instance = self.instance(id);
-        if instance.guard != Guard::Waits || role != Role::Primary {
+        if !instance.data.holds_writes || role != Role::Primary {
             return;
         }
+        let is_stale = instance.guard == Guard::Stale;
         let failover = &self.group_of(id).failover;
         match failover.promoted.filter(|_| failover.is_promoted()) {
             Some(promoted) => {
                 let target = self.instance(promoted).addr.clone();
                 self.send_replicaof(id, Some(&target), out);
             }
+            None if is_stale => self.release_primary(id, out),
             None => self.say_hello(id, out),
         }
     }
 
     fn note_runid(&mut self, id: InstanceId, report: &Report, out: &mut Outbox) {
-        let Some(runid) = &report.runid else { return };
+        let Some(runid) = &report.data.runid else { return };
         let instance = self.instance(id);
         let rebooted = instance.runid.as_ref().is_some_and(|known| known != runid);
         if rebooted {
             self.instance_mut(id).guard_since = self.now;
+            self.instance_mut(id).claimed_at = None;
             self.notify(LogLevel::Notice, "+reboot", id, "", out);
             if self.instance(id).is_primary() && self.group_of(id).reboot_down_after != 0 {
                 self.instance_mut(id).rebooted_since = Some(self.now);
@@ -89,7 +109,9 @@ impl Sentinel {
         let now = self.now;
         let instance = self.instance_mut(id);
         instance.primary_link_down_ms = report.primary_link_down_ms;
-        instance.history = report.history.clone();
+        instance.data = report.data.clone();
+        instance.listed = report.replicas.clone();
+        instance.refuses_since = report.refuses.then(|| instance.refuses_since.unwrap_or(now));
         let host = report.primary_host.as_ref().or(instance.primary_host.as_ref());
         let port = report.primary_port.unwrap_or(instance.primary_port);
         if instance.primary_host.as_ref() != host || instance.primary_port != port {
@@ -100,7 +122,6 @@ impl Sentinel {
         instance.primary_link_up = report.primary_link_up.unwrap_or(instance.primary_link_up);
         instance.priority = report.priority.unwrap_or(instance.priority);
         instance.offset = report.offset.unwrap_or(instance.offset);
-        instance.end = report.end.unwrap_or(instance.end);
         instance.announced = report.announced.unwrap_or(instance.announced);
         if std::mem::replace(&mut instance.guard, report.guard) != report.guard {
             instance.guard_since = now;
@@ -121,10 +142,16 @@ impl Sentinel {
         let (group, primary) = (instance.group, self.primary_of(instance.group));
         let host = report.primary_host.as_deref().unwrap_or_default();
         let ours = report.primary_port == Some(i64::from(primary.addr.port)) && self.names.is_at(&primary.addr, host);
-        let Some(newest) = report.history.first().filter(|_| report.primary_link_up == Some(true) && ours) else {
+        let Some(newest) = report.data.history.first().filter(|_| report.primary_link_up == Some(true) && ours) else {
             return;
         };
-        if self.group(group).place_in_chain(std::slice::from_ref(newest)).is_none() {
+        // The primary may have restarted unseen: a copy of it proves nothing while another replica holds other data.
+        let disputes = |other: &Instance| {
+            let is_other = other.data.keys > 0 && other.data.history.first() != Some(newest) && self.is_member(other);
+            is_other || other.refuses_since.is_some() || other.info_refresh.is_none()
+        };
+        let is_disputed = self.group(group).replicas.values().any(|id| disputes(self.instance(*id)));
+        if !is_disputed && self.group(group).place_in_chain(std::slice::from_ref(newest)).is_none() {
             self.group_mut(group).extend_chain(std::slice::from_ref(newest));
         }
     }
@@ -174,25 +201,44 @@ impl Sentinel {
 
     /// Whether the primary can be told about: it is one, says so, is up, and its INFO is fresh.
     fn primary_looks_sane(&self, id: InstanceId) -> bool {
-        let primary = self.primary_of(self.instance(id).group);
-        primary.role_reported == Role::Primary
+        let (group, primary) = (self.group_of(id), self.primary_of(self.instance(id).group));
+        // An order would make a replica that has more data accept a provisional primary's.
+        let keeps_data = match group.succession.verdict {
+            Verdict::Provisional => primary.data.lacks(&self.instance(id).data).is_none(),
+            verdict => verdict == Verdict::Verified,
+        };
+        keeps_data
+            && self.is_identified(primary.id)
+            && primary.role_reported == Role::Primary
             && !primary.s_down
             && !primary.o_down
             && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.info * 2)
     }
 
+    /// Whether a replica that refuses a full sync is wrong: the primary has been verified since the refusal was seen.
+    pub(crate) fn is_refusal_unfounded(&self, id: InstanceId) -> bool {
+        let (replica, primary) = (self.instance(id), self.primary_of(self.instance(id).group));
+        replica.refuses_since.is_some_and(|since| primary.info_refresh > Some(since))
+            && self.follows(replica, primary)
+            && !self.group_of(id).failover.in_progress()
+            && self.primary_looks_sane(id)
+    }
+
     fn replica_is_primary(&mut self, id: InstanceId, out: &mut Outbox) {
         let instance = self.instance(id);
         let group = self.group(instance.group);
-        if instance.promoted && group.failover.state == State::WaitPromotion {
+        if instance.promoted && group.failover.state == State::WaitPromotion && !self.has_lost_chosen(group.id) {
             return self.promoted(id, out);
         }
         let wait = self.periods.publish * 4;
         let long_enough = self.now - instance.role_reported_since > wait && instance.no_down_for(wait, self.now);
         // One that has come back knows that it may have been replaced, and has clients who wait.
         let long_enough = long_enough || self.is_known_as_replaced(id);
-        if !instance.promoted && long_enough && self.primary_looks_sane(id) {
-            self.put_right(id, "+convert-to-slave", out);
+        if !instance.promoted
+            && long_enough
+            && self.primary_looks_sane(id)
+            && self.put_right(id, "+convert-to-slave", out)
+        {
             // When it obeys, it may be promoted by somebody before we have asked for its role again.
             let now = self.now;
             self.instance_mut(id).role_reported_since = now;
@@ -204,7 +250,7 @@ impl Sentinel {
     fn is_known_as_replaced(&self, id: InstanceId) -> bool {
         let (server, group) = (self.instance(id), self.group_of(id));
         let heard = group.sentinels.values().filter(|other| self.instance(**other).last_hello > server.guard_since);
-        server.guard == Guard::Waits
+        server.data.holds_writes
             && group.leader_epoch <= group.config_epoch
             && 2 * (1 + heard.count()) > 1 + group.sentinels.len()
     }
@@ -231,14 +277,36 @@ impl Sentinel {
         let due = stuck && since(instance.hand_over_since) || astray && since(instance.conf_changed_at);
         if due && self.primary_looks_sane(id) && self.instance(id).no_down_for(wait, self.now) {
             self.put_right(id, "+fix-slave-config", out);
+        } else if self.is_refusal_unfounded(id) && self.put_right(id, "+fix-slave-config", out) {
+            self.instance_mut(id).refuses_since = None;
         }
         self.follow_reconf(id, out);
     }
 
-    fn put_right(&mut self, id: InstanceId, event: &str, out: &mut Outbox) {
-        let primary = self.primary_of(self.instance(id).group).addr.clone();
-        if self.send_replicaof(id, Some(&primary), out) {
+    /// Points a server at the primary, which authorizes a full sync. The primary must have answered INFO since that was first
+    /// wanted: a connection can outlive its process. False while that answer is awaited.
+    fn put_right(&mut self, id: InstanceId, event: &str, out: &mut Outbox) -> bool {
+        let (now, primary) = (self.now, self.group_of(id).primary);
+        let Some(wanted) = self.instance(id).order_wanted.filter(|at| now - at < CONFIRMATION) else {
+            self.instance_mut(id).order_wanted = Some(now);
+            self.send_info(primary, out);
+            return false;
+        };
+        let primary = self.instance(primary);
+        let addr = primary.addr.clone();
+        let sent = primary.info_refresh > Some(wanted) && self.send_replicaof(id, Some(&addr), out);
+        if sent {
+            self.instance_mut(id).order_wanted = None;
             self.notify(LogLevel::Notice, event, id, "", out);
+        }
+        sent
+    }
+
+    /// The primary has answered INFO: servers whose order waited for that are looked at again.
+    fn resume_orders(&mut self, group: GroupId, out: &mut Outbox) {
+        let waits = |id: &InstanceId| self.instance(*id).order_wanted.is_some_and(|at| self.now - at < CONFIRMATION);
+        for id in self.group(group).replicas.values().copied().filter(waits).collect::<Vec<_>>() {
+            self.send_info(id, out);
         }
     }
 

@@ -7,6 +7,7 @@ use crate::event::Outbox;
 use crate::failover::Failover;
 use crate::instance::{Credentials, Group, GroupId, Instance, InstanceId, Kind, Ms, Role};
 use crate::machine::Sentinel;
+use crate::succession::Succession;
 use std::collections::BTreeMap;
 
 /// How many replicas a group may have.
@@ -58,6 +59,7 @@ impl Sentinel {
             dead_agreed: false,
             chain: Vec::new(),
             written: None,
+            succession: Succession::default(),
         };
         self.groups.insert(id, group);
         self.by_name.insert(name.to_vec(), id);
@@ -142,6 +144,7 @@ impl Sentinel {
         self.group_mut(id).failover.clear();
         self.group_mut(id).leader = None;
         self.group_mut(id).dead_agreed = false;
+        self.group_mut(id).succession = Succession::default();
         self.remove_others(id, sentinels, out);
         // What the others have said is about the primary of before.
         for other in self.group(id).sentinels.values().copied().collect::<Vec<_>>() {
@@ -162,17 +165,18 @@ impl Sentinel {
     /// The group's primary is at `addr` from now on. The former one stays as a replica, so that it is put right when it
     /// comes back.
     pub(crate) fn switch_address(&mut self, id: GroupId, addr: Addr, out: &mut Outbox) {
-        let former = self.primary_of(id).addr.clone();
-        let replicas = self.group(id).replicas.values().map(|id| &self.instance(*id).addr);
-        let mut replicas: Vec<Addr> = replicas.filter(|replica| !replica.same(&addr)).cloned().collect();
-        if !former.same(&addr) {
-            replicas.push(former);
-        }
+        let group = self.group(id);
+        let servers = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id));
+        let (promoted, replicas): (Vec<_>, Vec<_>) =
+            servers.map(|server| (server.addr.clone(), server.identity.clone())).partition(|(at, _)| at.same(&addr));
+        let identity = promoted.into_iter().next().map(|(_, identity)| identity).unwrap_or_default();
         self.reset_group(id, false, out);
-        let primary = self.group(id).primary;
-        self.instance_mut(primary).addr = addr;
-        for replica in replicas {
-            if let Some(replica) = self.add_replica(id, replica) {
+        self.group_mut(id).succession = Succession::of(identity.member.clone().map(|(runid, _)| runid));
+        let primary = self.instance_mut(self.group(id).primary);
+        (primary.addr, primary.identity) = (addr, identity);
+        for (addr, identity) in replicas {
+            if let Some(replica) = self.add_replica(id, addr) {
+                self.instance_mut(replica).identity = identity;
                 self.notify(LogLevel::Notice, "+slave", replica, "", out);
             }
         }
@@ -185,6 +189,7 @@ impl Sentinel {
         for id in self.group_ids() {
             if structures::glob::matches(pattern, &self.group(id).name) {
                 self.reset_group(id, true, out);
+                self.group_mut(id).chain.clear();
                 let primary = self.group(id).primary;
                 self.notify(LogLevel::Warning, "+reset-master", primary, "", out);
                 count += 1;

@@ -25,9 +25,11 @@
 //! again and waits for the answers, at most a second, in which a replica that does not answer shows what it is worth. It also waits
 //! for one that has just closed the connection: every Sentinel that gives a server an order makes it do that.
 
+use crate::dataset::Origin;
 use crate::event::Outbox;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
 use crate::machine::Sentinel;
+use crate::succession::Verdict;
 use std::cmp::Reverse;
 
 /// How long candidates have to answer the INFO before the choice.
@@ -94,10 +96,19 @@ impl Sentinel {
     /// server's own: the primary's last may be younger than its last INFO.
     fn is_empty(&self, id: GroupId, server: &Instance) -> bool {
         let group = self.group(id);
-        let end = if is_stray(server) { server.end } else { server.offset };
-        let newest = server.history.first();
-        let sharing = group.replicas.values().filter(|id| self.instance(**id).history.first() == newest).count();
-        group.has_emptied(newest, end) || sharing < 2 && group.is_outside(&server.history)
+        let end = if is_stray(server) { server.data.end } else { server.offset };
+        let newest = server.data.history.first();
+        let sharing = group.replicas.values().filter(|id| self.instance(**id).data.history.first() == newest).count();
+        // With a working link it has whatever the primary wrote after this INFO.
+        let is_fed = !is_stray(server) && server.primary_link_up;
+        // A replica that restarted from an AOF without a replication ID has its data under a new one.
+        let is_copy = is_fed || newest == self.primary_of(id).data.history.first();
+        let has_reloaded = (!is_stray(server) || self.lists_us(server))
+            && !is_copy
+            && server.data.origin == Origin::Untracked
+            && server.data.keys > 0;
+        let is_outside = sharing < 2 && !has_reloaded && group.is_outside(&server.data.history);
+        group.has_emptied(newest, end) && !is_fed || is_outside
     }
 
     /// Whether the primary has been waited for long enough.
@@ -120,6 +131,7 @@ impl Sentinel {
             let link = self.link(replica.id);
             !replica.s_down
                 && !replica.foreign
+                && (self.is_member(replica) || !self.follows_outsider(replica))
                 && link.auth_error.is_none()
                 && self.now - link.last_avail <= self.periods.ping * 5
                 && replica.priority != 0
@@ -129,9 +141,17 @@ impl Sentinel {
     /// Whether a replica has not been without the primary for much longer than the primary is down.
     fn is_linked(&self, id: GroupId, replica: &Instance) -> bool {
         let primary = self.primary_of(id);
+        let succession = &self.group(id).succession;
+        // Old data are better than none.
+        if succession.verdict == Verdict::Stale {
+            return true;
+        }
+        // SDOWN may have been declared long after the last sign of life: in TILT, or while a stranger answered.
+        let is_other = succession.verdict.is_lost() || self.link(primary.id).auth_error.is_some();
+        let last_seen = succession.seen.filter(|_| is_other).unwrap_or(self.link(primary.id).last_avail);
         // One that says it is a replica has been of no use since then, long before it counts as down.
         let follows_since = (primary.role_reported == Role::Replica).then_some(primary.role_reported_since);
-        let since = primary.s_down_since.into_iter().chain(follows_since).min();
+        let since = primary.s_down_since.into_iter().chain(follows_since).chain([last_seen]).min();
         let down_for = since.filter(|_| primary.s_down).map_or(0, |since| self.now - since);
         replica.primary_link_down_ms <= down_for + self.group(id).down_after * 10
     }
@@ -143,15 +163,20 @@ impl Sentinel {
         // unless the primary has handed over to it, and nobody has seen that.
         let has_taken_over = |server: &Instance| {
             let is_heir = is_stray(server) && group.failover.plan.heir == Some(server.id);
-            is_heir || self.has_handed_over(primary, server)
+            // The primary itself may have moved to the address of a replica.
+            let has_moved = is_stray(server) && server.runid.is_some() && server.runid == group.succession.verified;
+            is_heir || has_moved || self.has_handed_over(primary, server)
         };
         replicas
             .filter(|replica| !(planned && is_stray(replica) && !has_taken_over(replica)))
             .min_by_key(|replica| {
                 // Before any history is known, all are alike.
-                let place = group.place_in_chain(&replica.history);
+                let place = group.place_in_chain(&replica.data.history);
                 (
                     !has_taken_over(replica),
+                    // A copy of a stale primary must not win, whatever its role.
+                    group.succession.verdict.is_lost() && place.is_none(),
+                    group.succession.verdict == Verdict::Stale && primary.data.lacks(&replica.data).is_none(),
                     is_stray(replica),
                     planned && !replica.primary_link_up,
                     place.is_none(),

@@ -3,5 +3,6 @@
 mod commands;
 mod failover;
 mod groups;
+mod identity;
 mod planned;
 mod universe;

@@ -138,10 +138,43 @@ fn a_hand_over_that_does_not_end_is_aborted_and_writes_go_on() {
 fn a_primary_that_gives_up_is_not_waited_for() {
     let mut it = willing(62, FailsOver::GivesUp);
     let begin = it.now;
-    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    assert!(it.sentinel(0, "failover mymaster coordinated").is_ok());
     it.run_until(3_000, |it| it.any_heard("-failover-abort-slave-timeout", begin));
     it.run(1_000);
     assert!(goes_on(&mut it), "{}", it.story());
+}
+
+#[test]
+fn a_primary_that_cannot_run_failover_is_drained_and_replaced() {
+    for ends in [FailsOver::GivesUp, FailsOver::NotNow] {
+        let mut it = willing(80, ends);
+        it.server(1).offset = 5_000;
+        assert!(it.sentinel(0, "failover mymaster").is_ok());
+        it.run_until(8_000, |it| it.any_heard("+switch-master", 0));
+        let new = it.server(1).primary.expect("it is a replica now");
+        assert_eq!((it.servers[&new].offset, it.server(1).paused), (5_000, false), "{ends:?}");
+    }
+}
+
+#[test]
+fn a_primary_that_accepts_connections_and_answers_nothing_is_replaced() {
+    let file = FILE.replace("mymaster 5000", "mymaster 60000");
+    let mut it = Universe::settled(&file, 81);
+    (1..=3).for_each(|number| it.server(number).knows_failover = true);
+    it.run(11_000);
+    it.server(1).hung = true;
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run_until(10_000, |it| it.any_heard("+switch-master", 0));
+}
+
+#[test]
+fn servers_without_config_are_reconfigured_and_unpaused() {
+    let mut it = willing(82, FailsOver::AtOnce);
+    (1..=3).for_each(|number| it.server(number).has_config = false);
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run_until(10_000, |it| it.any_heard("+switch-master", 0));
+    assert!(!it.server(1).paused);
+    assert_eq!(it.servers.values().filter(|server| server.primary == it.servers[&server_at(1)].primary).count(), 2);
 }
 
 #[test]
@@ -316,7 +349,11 @@ fn a_server_that_came_back_with_nothing_is_not_promoted_while_the_primary_may_re
     // Before the next attempt is due: one that is under way when the primary returns goes on, with a replica that has its data again.
     it.run(40_000);
     assert!(it.any_heard("-failover-abort-no-good-slave", 0), "{}", it.story());
-    assert!(it.nodes.iter().any(|node| node.logs.iter().any(|line| line.contains("without any data of this group"))));
+    assert!(
+        it.nodes
+            .iter()
+            .any(|node| node.logs.iter().any(|line| line.contains("No reachable replica has this group's data")))
+    );
     it.restart(1);
     it.run(200_000);
     assert!(!it.any_heard("+switch-master", 0), "{}", it.story());

@@ -1,6 +1,6 @@
 //! A server as Sentinels see it.
 
-use super::{Place, server_at};
+use super::{Place, sentinel_at, server_at};
 use resp::Value;
 use sentinel::ConnId;
 use std::collections::BTreeMap;
@@ -44,6 +44,16 @@ pub struct Server {
     pub guards: bool,
     /// It has come back, and as a primary it waits to hear that.
     pub waits: bool,
+    pub keys: u64,
+    /// Further lines of its INFO.
+    pub extra_info: String,
+    /// As a replica it keeps its data rather than sync from a primary that lacks its history.
+    pub keeps_data: bool,
+    /// Sentinels reach it through a proxy.
+    pub proxied: bool,
+    pub has_config: bool,
+    /// The Sentinels that have published a hello here, by ID.
+    pub watchers: BTreeMap<String, usize>,
     /// Role changes that it was told, in order.
     pub orders: Vec<String>,
     authenticated: Vec<(usize, ConnId)>,
@@ -72,6 +82,12 @@ impl Server {
             loading: false,
             guards: true,
             waits: false,
+            keys: 0,
+            extra_info: String::new(),
+            keeps_data: false,
+            proxied: false,
+            has_config: true,
+            watchers: BTreeMap::new(),
             orders: Vec::new(),
             authenticated: Vec::new(),
             subscribers: Vec::new(),
@@ -99,6 +115,17 @@ impl Server {
         self.subscribers.clone()
     }
 
+    /// It returns as a primary without data or files.
+    pub fn restart_empty(&mut self) {
+        let runs = self.runs + 1;
+        *self = Server { runs, offset: 0, history: vec![replid(self.number, runs)], ..Server::primary(self.number) };
+    }
+
+    /// Whether it does not sync from this primary.
+    fn refuses(&self, primary: &Server) -> bool {
+        self.keeps_data && !primary.history.contains(&self.history[0]) || primary.password != self.password
+    }
+
     pub fn restart(&mut self) {
         self.runs += 1;
         self.alive = true;
@@ -124,15 +151,16 @@ fn error(text: &str) -> Value {
 
 /// Replicas take over their primary's history and offset while they reach it.
 fn replicate(servers: &mut BTreeMap<Place, Server>) {
-    let primaries: BTreeMap<Place, (Vec<String>, u64)> = servers
+    let primaries: BTreeMap<Place, Server> = servers
         .iter()
         .filter(|(_, it)| it.alive && !it.hung && it.primary.is_none())
-        .map(|(place, it)| (*place, (it.history.clone(), it.offset)))
+        .map(|(place, it)| (*place, it.clone()))
         .collect();
     for server in servers.values_mut().filter(|it| it.alive && !it.hung) {
-        if let Some((history, offset)) = server.primary.and_then(|primary| primaries.get(&primary)) {
-            server.history = history.clone();
-            server.offset = server.offset.max(*offset);
+        if let Some(primary) = server.primary.and_then(|at| primaries.get(&at)).filter(|it| !server.refuses(it)) {
+            server.history = primary.history.clone();
+            server.offset = server.offset.max(primary.offset);
+            server.keys = primary.keys;
         }
     }
 }
@@ -166,7 +194,9 @@ pub fn serve(
         return vec![(from, conn, ok())];
     }
     if name == "EXEC" {
-        let Some(orders) = server.transactions.remove(&(from, conn)) else {
+        let is_valid =
+            |orders: &Vec<Vec<Vec<u8>>>| server.has_config || orders.iter().all(|order| order[0] != b"CONFIG");
+        let Some(orders) = server.transactions.remove(&(from, conn)).filter(is_valid) else {
             return vec![(from, conn, error("EXECABORT Transaction discarded because of previous errors."))];
         };
         let results = orders.iter().map(|order| run(servers, place, order)).collect();
@@ -188,7 +218,10 @@ pub fn serve(
                 Value::Array(vec![Value::Bulk(b"subscribe".to_vec()), Value::Bulk(args[1].clone()), Value::Integer(1)]);
             vec![(from, conn, value)]
         }
-        "PUBLISH" => publish(servers, place, from, conn, args),
+        "PUBLISH" => {
+            server.watchers.extend(String::from_utf8_lossy(&args[2]).split(',').nth(2).map(|id| (id.to_owned(), from)));
+            publish(servers, place, from, conn, args)
+        }
         _ => vec![(from, conn, run(servers, place, args))],
     }
 }
@@ -281,7 +314,8 @@ fn info(servers: &BTreeMap<Place, Server>, place: Place) -> String {
     match server.primary {
         None => {
             text += "role:master\r\n";
-            let replicas = servers.iter().filter(|(_, it)| it.alive && it.primary == Some(place));
+            let replicas =
+                servers.iter().filter(|(_, it)| it.alive && it.primary == Some(place) && !it.refuses(server));
             for (number, ((ip, port), it)) in replicas.enumerate() {
                 text += &format!("slave{number}:ip={ip},port={port},state=online,offset={},lag=0\r\n", it.offset);
             }
@@ -289,11 +323,15 @@ fn info(servers: &BTreeMap<Place, Server>, place: Place) -> String {
         Some((ip, port)) => {
             // Whose history is another one is being sent a copy; the link is up when it has that.
             let copies = |it: &Server| it.history.first() != server.history.first();
-            let serves = |it: &Server| it.alive && !it.hung && it.primary.is_none() && !copies(it);
+            let serves =
+                |it: &Server| it.alive && !it.hung && it.primary.is_none() && !copies(it) && !server.refuses(it);
             let up = servers.get(&(ip, port)).is_some_and(serves);
             let status = if up { "up" } else { "down" };
             text += &format!("role:slave\r\nmaster_host:{ip}\r\nmaster_port:{port}\r\nmaster_link_status:{status}\r\n");
             text += &format!("slave_repl_offset:{}\r\nslave_priority:{}\r\n", server.offset, server.priority);
+            if servers.get(&(ip, port)).is_some_and(|it| it.password != server.password) {
+                text += "master_link_down_since_seconds:3\r\n";
+            }
             text += "replica_announced:1\r\n";
         }
     }
@@ -302,6 +340,11 @@ fn info(servers: &BTreeMap<Place, Server>, place: Place) -> String {
     } else if server.guards {
         text += "sentinel_guard:ready\r\n";
     }
+    for (number, (id, node)) in server.watchers.iter().enumerate() {
+        let from = if server.proxied { place.0 } else { sentinel_at(*node).0 };
+        text += &format!("sentinel_watcher{number}:id={id},ip={from},laddr={}:{}\r\n", place.0, place.1);
+    }
+    text += &format!("db0:keys={}\r\n{}", server.keys, server.extra_info);
     if server.knows_failover {
         let state = if server.failing_over { "waiting-for-sync" } else { "no-failover" };
         text += &format!("master_failover_state:{state}\r\n");

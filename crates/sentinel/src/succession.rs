@@ -1,0 +1,223 @@
+//! Decides whether a new process at the primary's address is still the primary.
+//!
+//! ```text
+//!   another run ID ─► Checking ─┬─ no replica has more ───────────────────────► Verified
+//!                               ├─ a replica that cannot be promoted now may ─► Provisional ─ the window ends ─► Verified
+//!                               ├─ a replica that can be promoted has more ───► Stale      SDOWN at once
+//!                               └─ it is another server ──────────────────────► Stranger   SDOWN after down-after
+//! ```
+//!
+//! The verdict is derived again on every tick until it is `Verified`. Only a `Verified` or `Provisional` primary receives hellos,
+//! extends the group's history and introduces replicas, so a restarted Rubellite primary holds its writes during the check.
+//!
+//! `Stale` needs no waiting time: the former process has ended, and the failover will discard whatever the new one accepts. A
+//! stranger proves nothing about the primary, which may be running at another address.
+//!
+//! Redis Sentinel logs `+reboot` and carries on, and the replicas copy the empty primary.
+
+use units::LogLevel;
+
+use crate::dataset::{Loss, Origin};
+use crate::event::Outbox;
+use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role, place_in};
+use crate::link::Asked;
+use crate::machine::Sentinel;
+use crate::text::text;
+
+/// How long replicas have to answer INFO during a check.
+const ANSWER_TIME: Ms = 1_000;
+
+/// The shortest time for which a returning replica can still replace a provisional primary.
+const LEAST_WINDOW: Ms = 60_000;
+
+/// How long a stale primary is paused, which is about what its replacement takes.
+const PAUSE: Ms = 3_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    #[default]
+    Verified,
+    Checking,
+    Provisional,
+    Stale,
+    Stranger,
+}
+
+impl Verdict {
+    /// Whether the process is treated as the primary.
+    pub fn serves(self) -> bool {
+        matches!(self, Verdict::Verified | Verdict::Provisional)
+    }
+
+    /// Whether the primary has to be replaced.
+    pub fn is_lost(self) -> bool {
+        matches!(self, Verdict::Stale | Verdict::Stranger)
+    }
+}
+
+/// The check of the process at the primary's address.
+#[derive(Debug, Default)]
+pub(crate) struct Succession {
+    pub verdict: Verdict,
+    /// The run ID of the last verified process.
+    pub verified: Option<Vec<u8>>,
+    /// When that process last reported INFO as the primary.
+    pub seen: Option<Ms>,
+    /// When the current process was first seen.
+    pub since: Ms,
+    /// The group's chain before that.
+    chain: Vec<Vec<u8>>,
+}
+
+impl Succession {
+    /// After a failover to the server with this run ID.
+    pub fn of(runid: Option<Vec<u8>>) -> Succession {
+        Succession { verified: runid, ..Succession::default() }
+    }
+}
+
+impl Sentinel {
+    /// INFO has arrived from the primary's address. `is_new`: from another process than the last one, or still loading then.
+    pub(crate) fn note_primary(&mut self, id: GroupId, is_new: bool, out: &mut Outbox) {
+        let (now, runid) = (self.now, self.primary_of(id).runid.clone());
+        let group = self.group_mut(id);
+        let it = &mut group.succession;
+        if runid == it.verified {
+            (it.verdict, it.seen) = (Verdict::Verified, Some(now));
+        } else if is_new {
+            match it.verdict {
+                Verdict::Verified => it.chain = group.chain.clone(),
+                _ => group.chain = it.chain.clone(),
+            }
+            (it.verdict, it.since) = (Verdict::Checking, now);
+            self.ask_candidates(id, out);
+        }
+        self.judge_primary(id, out);
+    }
+
+    /// Derives the verdict, and acts if it has changed.
+    pub(crate) fn judge_primary(&mut self, id: GroupId, out: &mut Outbox) {
+        let (primary, before) = (self.group(id).primary, self.group(id).succession.verdict);
+        // An election under way relies on the verdict, and changes the replicas that it was derived from.
+        let is_fixed = before.is_lost() && self.group(id).failover.in_progress();
+        if before == Verdict::Verified || is_fixed {
+            return;
+        }
+        let (verdict, reason) = self.verdict(id);
+        if verdict == before {
+            return;
+        }
+        let (now, instance) = (self.now, self.instance(primary));
+        let (runid, data) = (instance.runid.clone(), instance.data.clone());
+        let group = self.group_mut(id);
+        group.succession.verdict = verdict;
+        match verdict.serves() {
+            true => group.extend_chain(&data.history),
+            false => group.chain = group.succession.chain.clone(),
+        }
+        if verdict == Verdict::Verified {
+            (group.succession.verified, group.succession.seen) = (runid, Some(now));
+        }
+        if !reason.is_empty() {
+            self.log(LogLevel::Warning, text!(self.described(primary), " ", reason), out);
+        }
+        if verdict == Verdict::Stale {
+            self.draw_first_candidate(id);
+            if !data.holds_writes && !self.is_stranger(primary) && self.tilt.since.is_none() {
+                self.send_pause(primary, PAUSE, out);
+            }
+        }
+        if verdict.serves() && before != Verdict::Provisional && self.instance(primary).info_refresh < Some(now) {
+            self.send_info(primary, out);
+        }
+        self.hurry();
+    }
+
+    /// The verdict, and the reason for the log.
+    fn verdict(&self, id: GroupId) -> (Verdict, Vec<u8>) {
+        let (group, primary) = (self.group(id), self.primary_of(id));
+        let it = &group.succession;
+        if primary.data.loading {
+            return (Verdict::Checking, Vec::new());
+        }
+        let passed = self.now - it.since;
+        let in_window = passed < group.failover_timeout.saturating_mul(2).max(LEAST_WINDOW);
+        let is_outside = !it.chain.is_empty() && place_in(&it.chain, &primary.data.history).is_none();
+        let has_other_history = primary.data.origin == Origin::Loaded && primary.data.history.len() > 1;
+        if is_outside && !self.lists_us(primary) && (primary.identity.predates || has_other_history && in_window) {
+            let reason = "is not the primary: another server, with another replication history, answers at its address. It \
+                          counts as down. If this is intended, run SENTINEL RESET";
+            return (Verdict::Stranger, reason.into());
+        }
+        if it.seen.is_some() && primary.role_reported == Role::Replica {
+            return (
+                Verdict::Stranger,
+                "is not the primary: a replica answers at its address. It counts as down".into(),
+            );
+        }
+        let replicas = || group.replicas.values().map(|id| self.instance(*id)).filter(|replica| !replica.foreign);
+        let is_fresh = |replica: &Instance| replica.info_refresh >= Some(it.since);
+        let ahead = || replicas().filter_map(|replica| Some((replica, self.loss(id, replica)?)));
+        // Without having seen the restart, a replica that is ahead may be one that the last failover left out.
+        let was_never_promoted = is_outside && primary.data.history.len() == 1;
+        let is_certain = |replica: &Instance| {
+            it.seen.is_some() || was_never_promoted || replica.refuses_since.is_some() || primary.guard == Guard::Stale
+        };
+        let can_replace =
+            |replica: &Instance| is_fresh(replica) && !replica.s_down && replica.priority != 0 && is_certain(replica);
+        if let Some((replica, loss)) = ahead().find(|(replica, _)| can_replace(replica)) {
+            let what = match loss {
+                Loss::Behind => "has restarted with older data than replica ",
+                Loss::Unrelated => "has restarted without the data of replica ",
+            };
+            return (
+                Verdict::Stale,
+                text!(what, replica.name, ". It counts as down at once, and a replica replaces it"),
+            );
+        }
+        let is_awaited = |replica: &Instance| !is_fresh(replica) && !replica.s_down;
+        let may_return = it.seen.is_some() && ahead().any(|(replica, _)| !is_fresh(replica));
+        if passed < ANSWER_TIME && replicas().any(is_awaited) || passed < group.down_after && may_return {
+            return (Verdict::Checking, Vec::new());
+        }
+        let is_missing = |replica: &Instance| replica.foreign || replica.data.loading || !is_fresh(replica);
+        let is_unknown =
+            (is_outside || it.chain.is_empty()) && group.replicas.values().any(|id| is_missing(self.instance(*id)));
+        match in_window && (is_unknown || ahead().next().is_some()) {
+            true => (Verdict::Provisional, Vec::new()),
+            false => (Verdict::Verified, Vec::new()),
+        }
+    }
+
+    /// What a full sync from the primary would cost this replica, if its data are the group's.
+    fn loss(&self, id: GroupId, replica: &Instance) -> Option<Loss> {
+        let (chain, primary) = (&self.group(id).succession.chain, self.primary_of(id));
+        let place = place_in(chain, &replica.data.history);
+        // A member that restarted from an AOF without a replication ID is still better than an empty primary.
+        let has_reloaded =
+            replica.data.origin == Origin::Untracked && (self.follows(replica, primary) || self.lists_us(replica));
+        let is_better = has_reloaded && primary.data.origin == Origin::Empty;
+        if !chain.is_empty() && !is_better && (place.is_none() || place < place_in(chain, &primary.data.history)) {
+            return None;
+        }
+        primary.data.lacks(&replica.data)
+    }
+
+    /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.
+    pub(crate) fn release_primary(&mut self, primary: InstanceId, out: &mut Outbox) {
+        let (instance, group) = (self.instance(primary), self.group_of(primary));
+        let has_answered = |id: &InstanceId| {
+            self.instance(*id).info_refresh > Some(instance.guard_since) && self.loss_is_ruled_out(group.id, *id)
+        };
+        let is_settled = group.succession.verdict == Verdict::Verified && !group.failover.in_progress();
+        if is_settled && !instance.s_down && !group.replicas.is_empty() && group.replicas.values().all(has_answered) {
+            let args = vec![self.renamed(primary, "SLAVEOF"), b"NO".to_vec(), b"ONE".to_vec()];
+            self.send(primary, args, Asked::Order, out);
+        }
+    }
+
+    fn loss_is_ruled_out(&self, id: GroupId, replica: InstanceId) -> bool {
+        let replica = self.instance(replica);
+        replica.foreign || replica.role_reported == Role::Replica && self.loss(id, replica).is_none()
+    }
+}

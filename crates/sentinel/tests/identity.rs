@@ -1,0 +1,138 @@
+//! Another process answers at a known address: a primary that restarted empty, a stranger, a proxy.
+
+use crate::universe::server::{Server, host};
+use crate::universe::{Universe, sentinel_at, server_at};
+
+const FILE: &str = "port 26379\nsentinel monitor mymaster 10.0.0.1 6379 2\n\
+                    sentinel down-after-milliseconds mymaster 3000\nsentinel failover-timeout mymaster 10000\n";
+
+/// A primary with keys, one replica that keeps them, and three Sentinels.
+fn with_data(file: &str, seed: u64) -> Universe {
+    let mut it = Universe::new(3, file, seed).with_servers(1);
+    it.server(1).keys = 100;
+    it.start_all();
+    it.settle("mymaster");
+    it.server(2).keeps_data = true;
+    it
+}
+
+fn patient() -> String {
+    FILE.replace("mymaster 3000", "mymaster 30000")
+}
+
+fn logged(it: &Universe, text: &str) -> bool {
+    it.nodes.iter().any(|node| node.logs.iter().any(|line| line.contains(text)))
+}
+
+#[test]
+fn a_primary_that_returns_empty_is_replaced_at_once_and_follows() {
+    let mut it = with_data(&patient(), 1);
+    it.stop(1);
+    it.server(1).restart_empty();
+    it.await_switch("mymaster", 2, 3_000);
+    it.run(1_000);
+    assert_eq!((it.server(1).primary, it.server(1).keys, it.server(2).keys), (Some(server_at(2)), 100, 100));
+    assert!(logged(&it, "has restarted without the data of replica 10.0.0.2:6379"));
+}
+
+#[test]
+fn a_replica_that_was_away_still_replaces_the_empty_primary() {
+    let mut it = with_data(FILE, 2);
+    it.server(2).hung = true;
+    it.stop(1);
+    it.server(1).restart_empty();
+    it.run(20_000);
+    it.wake(2);
+    it.await_switch("mymaster", 2, 5_000);
+    assert_eq!(it.server(2).keys, 100);
+}
+
+#[test]
+fn a_redis_primary_that_returns_with_its_aof_stays() {
+    let mut it = with_data(FILE, 3);
+    it.stop(1);
+    it.server(1).restart_empty();
+    (it.server(1).keys, it.server(1).extra_info) = (100, "aof_enabled:1\r\n".to_owned());
+    it.run(30_000);
+    assert!(!it.any_heard("+sdown", 0), "{}", it.story());
+}
+
+#[test]
+fn a_running_server_at_the_primarys_address_is_down_and_left_alone() {
+    let mut it = with_data(FILE, 4);
+    let begin = it.now;
+    it.stop(1);
+    let mut stranger = Server::primary(50);
+    (stranger.keys, stranger.extra_info) = (7, "uptime_in_seconds:3600\r\n".to_owned());
+    it.servers.insert(server_at(1), stranger);
+    it.await_switch("mymaster", 2, 10_000);
+    assert!(it.heard(0, "+sdown", begin).is_none_or(|at| at > begin + 3_000), "{}", it.story());
+    it.run(60_000);
+    assert!(it.server(1).orders.is_empty() && it.server(1).watchers.is_empty() && !it.server(1).paused);
+    assert!(logged(&it, "another server, with another replication history"));
+}
+
+#[test]
+fn a_server_that_rejects_sentinels_and_replicas_is_down() {
+    let mut it = with_data(FILE, 5);
+    it.stop(1);
+    let mut stranger = Server::primary(50);
+    stranger.password = Some(b"theirs".to_vec());
+    it.servers.insert(server_at(1), stranger);
+    it.await_switch("mymaster", 2, 10_000);
+    assert!(logged(&it, "rejects our password"));
+}
+
+#[test]
+fn another_sentinel_at_a_known_address_is_down() {
+    let mut it = with_data(FILE, 6);
+    it.crash(2);
+    it.nodes[2].file = b"port 26379\n".to_vec();
+    it.start(2);
+    it.run(6_000);
+    let at = sentinel_at(2).0.to_string();
+    assert!(it.nodes[0].events.iter().any(|(_, name, text)| name == "+sdown" && text.contains(&at)), "{}", it.story());
+    assert!(logged(&it, "a Sentinel with another ID answers"));
+}
+
+#[test]
+fn refused_connections_are_a_death_only_without_a_proxy_and_a_linked_replica() {
+    for (proxied, dies, grace, is_early) in [
+        (false, true, "", true),
+        (true, true, "", false),
+        (false, false, "", false),
+        (true, true, "sentinel dead-grace-ms 500\n", true),
+    ] {
+        let mut it = with_data(&(patient() + grace), 7);
+        it.server(1).proxied = proxied;
+        it.run(11_000);
+        match dies {
+            true => it.kill(1),
+            false => (0..3).for_each(|node| it.refuse(node, 1)),
+        }
+        it.run(10_000);
+        assert_eq!(it.primary_of(0, "mymaster"), Some(host(if is_early { 2 } else { 1 })), "{proxied} {dies}");
+        assert_eq!(logged(&it, "counts as down before down-after-milliseconds"), is_early);
+    }
+}
+
+#[test]
+fn a_replica_that_restarts_from_its_aof_is_elected() {
+    let mut it = with_data(FILE, 8);
+    it.kill(2);
+    it.kill(1);
+    it.restart(2);
+    (it.server(2).history, it.server(2).extra_info) = (vec!["e".repeat(40)], "aof_enabled:1\r\n".to_owned());
+    it.await_switch("mymaster", 2, 10_000);
+}
+
+#[test]
+fn a_primary_that_died_during_tilt_is_replaced_afterwards() {
+    let mut it = with_data(&FILE.replace("mymaster 3000", "mymaster 1000"), 9);
+    it.clock_skew += 10_000;
+    it.run(1_000);
+    it.kill(1);
+    it.run(25_000);
+    it.server(2).extra_info = "master_link_down_since_seconds:29\r\n".to_owned();
+    it.await_switch("mymaster", 2, 30_000);
+}
