@@ -145,3 +145,15 @@ pub fn promoted(client: &str) -> String {
 pub fn full_sync_loaded(keys: u64, bytes: u64, seconds: f64) -> String {
     format!("Full sync received from the primary: {keys} keys, {bytes} bytes in {seconds:.3} seconds")
 }
+
+pub const PRIMARY_BEHIND: &str = "the primary has restarted with older data than this replica's";
+pub const PRIMARY_UNRELATED: &str =
+    "the server at the primary's address does not have this replica's replication history";
+pub const PRIMARY_FOREIGN: &str = "the server at the primary's address is monitored by other Sentinels";
+
+/// A replica under Sentinel keeps its data; `why` is one of the three above.
+pub fn sync_refused(why: &str) -> String {
+    format!(
+        "Refusing a full sync: {why}. Waiting for the Sentinels to decide. To sync anyway, repeat REPLICAOF on this replica"
+    )
+}

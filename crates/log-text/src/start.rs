@@ -5,18 +5,30 @@ pub fn guarded(ms: u64) -> String {
     format!("Writes are refused until REPLICAOF tells this server its role, or for {ms} ms (sentinel-guard-ms)")
 }
 
-pub const UNGUARDED: &str = "Nobody has told this server another role: it takes writes from now on";
+pub const UNGUARDED: &str = "No other role was assigned to this server: accepting writes";
 
-/// Sentinels have watched this server before.
+/// Sentinels have monitored this server before.
 pub const WAITS_FOR_SENTINELS: &str =
-    "Writes wait until the Sentinels that watch this server have said whether it is the primary still";
+    "Holding writes until the Sentinels confirm that this server is still the primary";
 
-pub const CONFIRMED: &str = "Most of the Sentinels name this server as the primary: it takes writes";
+pub const CONFIRMED: &str = "The Sentinels have confirmed that this server is the primary: accepting writes";
+
+/// The process did not run for `ms`.
+pub fn stalled(ms: i64) -> String {
+    format!("This server was unresponsive for {ms} ms and may have been replaced. {WAITS_FOR_SENTINELS}")
+}
+
+pub const REPLACED: &str =
+    "A Sentinel names another server as the primary: holding writes until this server is reconfigured";
+
+pub const STALE: &str = "A replica has data that this restarted primary lacks: holding writes and refusing full syncs until a \
+                         replica is promoted. To keep this server's data instead, run REPLICAOF NO ONE here and repeat \
+                         REPLICAOF on each replica";
 
 /// `why` is the system's reason.
 pub fn watchers_not_kept(file: &str, why: &str) -> String {
     format!(
-        "Cannot keep {file}, by which this server would ask its Sentinels after a crash whether it is the primary still: {why}"
+        "Cannot write {file}: {why}. After a restart this server will not wait for its Sentinels to confirm its role"
     )
 }
 

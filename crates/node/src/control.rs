@@ -90,6 +90,8 @@ pub enum Guard {
     Refuses(UnixMillis),
     /// They wait for the word of those who watch it ([`crate::life::watched`]).
     Waits,
+    /// They wait because a replica has newer data, and Sentinels are told so.
+    Stale,
 }
 
 /// A change of the control value that is to be made as soon as somebody has the world.
@@ -253,7 +255,7 @@ impl Control {
 
     /// Whether writes wait until it is known who leads.
     pub fn waits_for_its_role(&self) -> bool {
-        self.guard == Some(Guard::Waits) && !self.is_replica()
+        matches!(self.guard, Some(Guard::Waits | Guard::Stale)) && !self.is_replica()
     }
 
     /// Whether nothing may change data by the clock or for want of memory: writes are paused, or held back by the guard.

@@ -61,7 +61,7 @@ impl Publication<'_> {
     /// Gives it to those who are not subscribers of this server.
     fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
         if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
-            crate::life::watched::hear(executor.server, &executor.control(), from.card.laddr, self.message);
+            crate::life::watched::hear(executor.server, &executor.control(), &from.card, self.message);
         }
         self.tell_cluster(executor, from);
     }

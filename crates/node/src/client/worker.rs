@@ -125,7 +125,11 @@ impl<'s> Worker<'s> {
     /// The client's input was extended, or may be looked at again.
     pub fn received(&mut self, token: usize, turn: &mut dyn Turn<'s>) {
         self.with(token, |worker, client| {
-            client.card.last_seen.store(worker.executor.server.engine.now().0, Ordering::Relaxed);
+            let now = worker.executor.server.engine.now();
+            client.card.last_seen.store(now.0, Ordering::Relaxed);
+            if worker.executor.beside == 0 {
+                crate::life::watched::check_stall(&mut worker.executor, now);
+            }
             worker.count_input(client);
             if client.owns_input && worker.executor.server.clients.memory.is_limited() {
                 worker.note_input(client, client.input.len(), client.input.capacity());

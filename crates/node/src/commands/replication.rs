@@ -14,8 +14,9 @@ use structures::number;
 use super::{Call, ControlBinding, Done, free, world};
 use crate::client::line;
 use crate::control::Role;
-use crate::life::failover;
+use crate::life::{failover, watched};
 use crate::replication::role::change_role;
+use crate::replication::trust::{NEWER_DATA, Trust};
 use crate::replication::{Announced, Feed, LinkStage, Replica, Stage, Version, Wants, primary, wait};
 use crate::server::{LogLevel, Server};
 use crate::stats::add;
@@ -60,6 +61,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"rdb-channel-repl" => announced.rdb_channel = true,
                 b"vector-sets" => announced.knows |= keyspace::Rare::VECTOR_SETS,
                 b"arrays" => announced.knows |= keyspace::Rare::ARRAYS,
+                NEWER_DATA => watched::claim(server),
                 // Who knows more than we do finds out by what it is answered.
                 _ => {}
             },
@@ -224,6 +226,12 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if let Role::Replica { online: false, .. } = call.executor.control().role {
         return Err(error::replication::SYNC_WITHOUT_LINK);
     }
+    // Only Rubellite announces this capability, and its replicas verify their primary themselves.
+    let verifies =
+        server.replication.announced.lock().get(&client.id()).is_some_and(|it| it.knows.has(keyspace::Rare::ARRAYS));
+    if !watched::admits_sync(server, wish.filter(|_| !verifies)) {
+        return Err(error::replication::SYNC_WHILE_STALE);
+    }
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }
@@ -316,7 +324,8 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         if control.is_replica() {
             change_role(call.executor, Role::Primary);
             server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
-        } else if control.guard.is_some() {
+        } else {
+            server.life.watched.role_assigned(server.engine.now());
             call.executor.publish_control(|control| control.guard = None);
         }
         call.client.out.ok();
@@ -334,6 +343,9 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         // It may be waiting after a copy that it has refused, and whoever says this has mended the cause.
         let is_up = matches!(&control.role, Role::Replica { online: true, .. });
         server.replication.hurry.store(!is_up, Ordering::Relaxed);
+        if !is_up {
+            *server.replication.trust.lock() = Trust::ordered(server.engine.now().0);
+        }
         call.client.out.status("OK Already connected to specified master");
         return Ok(());
     }

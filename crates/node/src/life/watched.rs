@@ -1,274 +1,130 @@
-//! A primary that Sentinels watch: when it comes back, is it the primary still?
+//! Keeps a primary under Sentinel from acknowledging writes while it may have been replaced.
 //!
 //! ```text
-//!   while it leads   PUBLISH __sentinel__:hello …  ─► who watches, under which name, in which epochs ─► sentinels-<port>.conf
-//!   after a start    the file is there ─► writes wait ─┬─ most of them name this server, and none has voted since ─► it goes on
-//!                                                      ├─ REPLICAOF                                               ─► a replica
-//!                                                      └─ nobody is heard                                         ─► it goes on
+//!   while it leads    PUBLISH __sentinel__:hello …  ─► which Sentinels, which name, which epochs ─► sentinels-<port>.conf
+//!
+//!   it restarts       ─┐                ┌─ a majority names this server, and none has voted since ─► writes continue
+//!   it has stalled    ─┼─► writes wait ─┼─ REPLICAOF                                              ─► a replica
+//!   another is named  ─┘                └─ no Sentinel is heard                                   ─► writes continue
+//!
+//!   it has just restarted, and a replica has newer data ─► stale: writes wait, syncs are refused, Sentinels get an error for PING
 //! ```
 //!
-//! A server that died may have been replaced, and would lose what it takes until somebody tells it. Sentinels of every make
-//! say hello on the servers that they watch, and a hello says whom they take for the primary and which epoch they have heard
-//! of. Whoever is elected has the votes of a majority, and a vote begins a new epoch; so when a majority names this server in the epoch
-//! that this server knew before, nobody has been elected. If the epoch is a later one there was an election, maybe in vain: then its
-//! outcome is waited for.
+//! Sentinels of every make publish hellos and count that error as no answer, so this works with those of Redis and Valkey too.
+//! Reads are served meanwhile. Nothing expires, so that the server can continue as a replica without a full sync. Where the file
+//! cannot be written, INFO omits `sentinel_guard`, and Sentinels wait for all of `down-after-milliseconds`.
 //!
-//! Reads are served meanwhile. Nothing expires, so that the server can go on as a replica without a full copy. Where the file cannot
-//! be kept, INFO does not say `sentinel_guard`, and Sentinels give the server all the time that they are told to give.
-//!
-//! Redis takes writes at once, and loses them when a Sentinel turns it into a replica some ten seconds later.
+//! Redis accepts writes at once, and loses them when a Sentinel turns it into a replica about ten seconds later.
 
-use std::collections::BTreeMap;
+mod memory;
+
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, Ordering};
 
+use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
-use resp::inline;
 use sentinel::Hello;
+use sentinel::dataset::Origin;
+use session::{ClientCard, Flag};
 
-use crate::control::{Change, Control};
+use self::memory::{Memory, Outcome, Watcher};
+use crate::control::{Change, Control, Guard};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use crate::world::disk;
 
-/// When nobody has been heard for so long after the start, nobody watches any more.
-const SILENCE_MS: i64 = 10_000;
-/// So long it takes at most until an election that was held is heard of.
-const ELECTION_MS: i64 = 5_000;
-/// So long is waited for REPLICAOF after the last word that another server leads, and for a majority.
-const DOUBT_MS: i64 = 30_000;
-/// Who has not been heard for so long does not watch any more.
-const GONE_MS: i64 = 600_000;
-/// An address by which nobody has come, as behind a proxy, is this server's when it has been named for so long.
-const STEADY_MS: i64 = 10_000;
-/// When a file that could not be written is tried again.
-const RETRY_MS: i64 = 60_000;
-
-const MOST_GROUPS: usize = 8;
-const MOST_SENTINELS: usize = 64;
-
-const HEAD: &[u8] =
-    b"# Sentinels that watch this primary. After a start it takes writes when most of them say that it still is one.\n";
-
-type Name = Vec<u8>;
-type Id = Vec<u8>;
-
-/// How a group is known to those who watch it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-struct Group {
-    host: Vec<u8>,
-    port: u16,
-    config_epoch: u64,
-    /// The latest epoch whose election is over: it was heard of long ago, and this server still leads.
-    epoch: u64,
-    /// A later one, and since when it is heard of.
-    next: Option<(u64, i64)>,
-    /// When each was last heard.
-    sentinels: BTreeMap<Id, i64>,
-}
-
-impl Group {
-    fn of(hello: &Hello<'_>) -> Group {
-        Group {
-            host: hello.primary_host.to_vec(),
-            port: hello.primary_port,
-            config_epoch: hello.config_epoch,
-            epoch: hello.config_epoch,
-            next: None,
-            sentinels: BTreeMap::new(),
-        }
-    }
-
-    fn note_epoch(&mut self, now: i64, epoch: u64) {
-        match self.next {
-            _ if epoch <= self.epoch => {}
-            Some((next, since)) if next == epoch => {
-                if now - since >= ELECTION_MS {
-                    self.epoch = epoch;
-                }
-            }
-            Some((next, _)) if next > epoch => {}
-            _ => self.next = Some((epoch, now)),
-        }
-    }
-
-    /// Whether a hello names the same server.
-    fn is_named(&self, hello: &Hello<'_>) -> bool {
-        self.config_epoch == hello.config_epoch || self.host == hello.primary_host && self.port == hello.primary_port
-    }
-
-    fn majority(&self) -> usize {
-        self.sentinels.len() / 2 + 1
-    }
-}
-
-/// A server that has come back and waits for their word.
-#[derive(Debug)]
-struct Back {
-    since: i64,
-    /// Who has named this server; whether no election was known to them.
-    named: BTreeMap<(Name, Id), bool>,
-    /// Since when a majority has, with or without elections.
-    agreed: Option<i64>,
-    /// When another server was last said to lead.
-    replaced: Option<i64>,
-}
-
-/// Why a server that waited goes on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Outcome {
-    /// Most of those who watch say that it is the primary.
-    Confirmed,
-    /// Nobody speaks, or too few.
-    Silence,
-}
+/// A process that has not run for this long may have been replaced.
+const STALL_MS: i64 = 1_000;
+/// How often at most the I/O threads record that the process runs.
+const HEARTBEAT_MS: i64 = 200;
+/// For how long after its start a primary accepts that a replica has newer data. Later only the Sentinels decide.
+const YOUNG_MS: i64 = 15_000;
+/// How long Sentinels take to reconnect to a restarted server.
+const RECONNECT_MS: i64 = 1_200;
+/// How long PING fails after the last claim. Redis Sentinel does not reconfigure a server that it sees as down.
+const DOWN_MS: i64 = 3_000;
+/// How long writes wait after the last claim, which covers the time from a promotion to this server's reconfiguration.
+const CLAIM_MS: i64 = 20_000;
+/// How long Sentinels get to replace a stale primary. After that it continues, and replicas that still hear hellos accept it.
+pub(crate) const FAILOVER_MS: i64 = 120_000;
 
 #[derive(Default, Debug)]
-struct Memory {
-    groups: BTreeMap<Name, Group>,
-    /// Groups whose primary may be this server, since when.
-    maybe: BTreeMap<Name, (Group, i64)>,
-    back: Option<Back>,
-    /// What is on the disk, and where.
-    written: Option<(Name, Vec<u8>)>,
-    failed: Option<i64>,
+struct State {
+    memory: Memory,
+    origin: Origin,
+    /// When this process began to serve as a primary that no command has confirmed.
+    started: Option<i64>,
+    /// The first and the last claim of a replica to have newer data.
+    claims: Option<(i64, i64)>,
+    /// The guard has been seen raised, so its absence means that a command has lifted it.
+    is_holding: bool,
 }
 
-impl Memory {
-    /// `reached`: the one who speaks has come by the address that it names.
-    fn hear(&mut self, now: i64, hello: &Hello<'_>, reached: bool) {
-        if self.back.is_some() {
-            return self.hear_back(now, hello);
-        }
-        let name = hello.group;
-        if !self.groups.get(name).is_some_and(|group| group.is_named(hello)) {
-            // Another server, or an address of ours that was not known.
-            let (group, since) = self.maybe.get(name).cloned().unwrap_or_else(|| (Group::of(hello), now));
-            let since = if group.is_named(hello) { since } else { now };
-            if !reached && now - since < STEADY_MS {
-                if self.maybe.len() < MOST_GROUPS || self.maybe.contains_key(name) {
-                    self.maybe.insert(name.to_vec(), (Group::of(hello), since));
-                }
-                return;
-            }
-            if self.groups.len() >= MOST_GROUPS && !self.groups.contains_key(name) {
-                return;
-            }
-            self.groups.insert(name.to_vec(), Group::of(hello));
-        }
-        self.maybe.remove(name);
-        let Some(group) = self.groups.get_mut(name) else { return };
-        group.host = hello.primary_host.to_vec();
-        group.port = hello.primary_port;
-        group.config_epoch = group.config_epoch.max(hello.config_epoch);
-        group.epoch = group.epoch.max(group.config_epoch);
-        group.note_epoch(now, hello.current_epoch);
-        if group.sentinels.len() < MOST_SENTINELS || group.sentinels.contains_key(hello.runid) {
-            group.sentinels.insert(hello.runid.to_vec(), now);
-        }
+impl State {
+    fn is_young(&self, now: i64) -> bool {
+        self.started.is_some_and(|started| now - started < YOUNG_MS)
     }
 
-    fn hear_back(&mut self, now: i64, hello: &Hello<'_>) {
-        let (Some(back), Some(group)) = (&mut self.back, self.groups.get(hello.group)) else { return };
-        if group.is_named(hello) {
-            let by = (hello.group.to_vec(), hello.runid.to_vec());
-            if group.sentinels.contains_key(hello.runid) {
-                back.named.insert(by, hello.current_epoch <= group.epoch);
-            }
-        } else if hello.config_epoch > group.config_epoch {
-            back.replaced = Some(now);
-        }
-    }
-
-    /// Whether a server that has come back may go on, and why.
-    fn outcome(&mut self, now: i64) -> Option<Outcome> {
-        let back = self.back.as_mut()?;
-        if back.replaced.is_some_and(|at| now - at < DOUBT_MS) {
-            return None;
-        }
-        let named = |name: &Name, calm: bool| {
-            back.named.iter().filter(|((group, _), was_calm)| group == name && (**was_calm || !calm)).count()
-        };
-        let agree = |calm| self.groups.iter().any(|(name, group)| named(name, calm) >= group.majority());
-        if agree(true) {
-            return Some(Outcome::Confirmed);
-        }
-        if agree(false) && now - *back.agreed.get_or_insert(now) >= ELECTION_MS {
-            return Some(Outcome::Confirmed);
-        }
-        let limit = if back.named.is_empty() && back.replaced.is_none() { SILENCE_MS } else { DOUBT_MS };
-        (now - back.since >= limit).then_some(Outcome::Silence)
-    }
-
-    fn text(&self) -> Vec<u8> {
-        let mut text = HEAD.to_vec();
-        for (name, group) in &self.groups {
-            inline::quote(&mut text, name);
-            text.push(b' ');
-            inline::quote(&mut text, &group.host);
-            text.extend(format!(" {} {} {}", group.port, group.config_epoch, group.epoch).bytes());
-            for id in group.sentinels.keys() {
-                text.push(b' ');
-                text.extend_from_slice(id);
-            }
-            text.push(b'\n');
-        }
-        text
-    }
-
-    /// What a file tells; lines that say nothing are left out.
-    fn parse(text: &[u8], now: i64) -> BTreeMap<Name, Group> {
-        let line = |line: &[u8]| {
-            let words = inline::split_owned(line).ok()?;
-            let [name, host, port, config_epoch, epoch, sentinels @ ..] = words.as_slice() else { return None };
-            let number = |word: &[u8]| resp::integer::parse(word).and_then(|n| u64::try_from(n).ok());
-            let sentinels: BTreeMap<Id, i64> =
-                sentinels.iter().take(MOST_SENTINELS).map(|id| (id.clone(), now)).collect();
-            let group = Group {
-                host: host.clone(),
-                port: u16::try_from(number(port)?).ok()?,
-                config_epoch: number(config_epoch)?,
-                epoch: number(epoch)?,
-                next: None,
-                sentinels,
-            };
-            (!group.sentinels.is_empty()).then(|| (name.clone(), group))
-        };
-        let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#"));
-        lines.filter_map(line).take(MOST_GROUPS).collect()
-    }
-
-    /// The file and what is to be in it, if it is out of date.
-    fn unwritten(&mut self, now: i64, file: Name) -> Option<(Name, Vec<u8>)> {
-        for group in self.groups.values_mut() {
-            group.sentinels.retain(|_, heard| now - *heard < GONE_MS);
-        }
-        self.groups.retain(|_, group| !group.sentinels.is_empty());
-        let present = (file, self.text());
-        let is_due = self.failed.is_none_or(|at| now - at >= RETRY_MS);
-        (is_due && self.written.as_ref() != Some(&present)).then_some(present)
-    }
-
-    fn is_kept(&self) -> bool {
-        let has_lines = self.written.as_ref().is_some_and(|(_, text)| text.len() > HEAD.len());
-        self.back.is_some() || !self.groups.is_empty() && has_lines && self.failed.is_none()
+    fn release(&mut self, now: i64, outcome: Option<Outcome>) {
+        self.memory.stop_waiting(now, outcome);
+        (self.claims, self.is_holding) = (None, false);
     }
 }
 
-/// See the head of this file.
+/// The Sentinels that monitor this server.
 #[derive(Default, Debug)]
-pub struct Watched(Mutex<Memory>);
+pub struct Watched {
+    state: Mutex<State>,
+    /// When the process was last seen running; 0 unless this is a monitored primary. The wall clock also counts a suspended VM.
+    heartbeat: AtomicI64,
+}
 
 impl Watched {
-    /// What INFO says; nothing where no Sentinel could rely on it.
-    pub(crate) fn state(&self) -> Option<&'static str> {
-        let memory = self.0.lock();
-        memory.is_kept().then(|| if memory.back.is_some() { "waits" } else { "ready" })
+    /// Adds the fields that Sentinels and replicas read to INFO.
+    pub(crate) fn info(&self, put: &mut dyn FnMut(&str, String)) {
+        let state = self.state.lock();
+        if state.claims.is_some() {
+            put("sentinel_guard", "stale".to_owned());
+        } else if state.memory.is_kept() {
+            put("sentinel_guard", if state.memory.waits() { "waits" } else { "ready" }.to_owned());
+        }
+        for (index, (id, watcher)) in state.memory.watchers.iter().enumerate() {
+            let route = watcher.route.map(|(ip, laddr)| format!(",ip={ip},laddr={laddr}")).unwrap_or_default();
+            put(&format!("sentinel_watcher{index}"), format!("id={}{route}", String::from_utf8_lossy(id)));
+        }
+        put("master_repl_origin", state.origin.name().to_owned());
+    }
+
+    /// When a Sentinel was last heard, unless none monitors this server.
+    pub(crate) fn last_heard(&self) -> Option<i64> {
+        self.state.lock().memory.last_heard()
+    }
+
+    /// Whether this Sentinel monitors this server.
+    pub(crate) fn has_watcher(&self, id: &[u8]) -> bool {
+        self.state.lock().memory.watchers.contains_key(id)
+    }
+
+    /// The link to a primary is established, so the data have that primary's replication ID.
+    pub(crate) fn synced(&self) {
+        let mut state = self.state.lock();
+        if state.origin == Origin::Untracked {
+            state.origin = Origin::Loaded;
+        }
+    }
+
+    /// `REPLICAOF` has assigned a role.
+    pub(crate) fn role_assigned(&self, now: UnixMillis) {
+        let mut state = self.state.lock();
+        state.release(now.0, None);
+        state.started = None;
+        self.heartbeat.store(0, Ordering::Relaxed);
     }
 }
 
-/// In the folder of now: CONFIG SET may have changed it.
-fn file_name(control: &Control) -> Name {
+/// In the current directory: CONFIG SET may have changed it.
+fn file_name(control: &Control) -> Vec<u8> {
     let name = format!("sentinels-{}.conf", control.config.main_port()).into_bytes();
     match control.config.general.dir.as_slice() {
         dir @ [b'/', ..] => [dir, b"/", &name].concat(),
@@ -276,186 +132,280 @@ fn file_name(control: &Control) -> Name {
     }
 }
 
-/// Somebody publishes on the Sentinels' channel, having come by this address of ours.
-pub(crate) fn hear(server: &Server, control: &Control, reached: Option<SocketAddr>, message: &[u8]) {
-    let (false, Ok(hello)) = (control.is_replica(), Hello::parse(message)) else { return };
+/// Whether a client has the name that Sentinels give their connections.
+pub(crate) fn is_sentinel(card: &ClientCard) -> bool {
+    card.texts.lock().name.starts_with(b"sentinel-")
+}
+
+/// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello arrives.
+pub(crate) fn has_sentinel_client(server: &Server) -> bool {
+    server.clients.cards.all().iter().any(|card| is_sentinel(card))
+}
+
+/// A client publishes on the Sentinels' channel.
+pub(crate) fn hear(server: &Server, control: &Control, from: &ClientCard, message: &[u8]) {
+    // Hellos in the replication stream are from the primary's Sentinels, which need not know this replica.
+    let (false, Ok(hello)) = (from.is(Flag::Primary) || control.cluster.is_some(), Hello::parse(message)) else {
+        return;
+    };
+    let now = server.engine.now().0;
+    let laddr = from.laddr.map(|laddr| SocketAddr::new(laddr.ip().to_canonical(), laddr.port()));
+    let route = from.addr.map(|addr| addr.ip().to_canonical()).zip(laddr);
+    let mut state = server.life.watched.state.lock();
+    state.memory.note_watcher(hello.runid, Watcher { heard: now, route });
+    if control.is_replica() {
+        return;
+    }
     let config = &control.config.replication;
-    let is_ours = |address: &SocketAddr| {
-        let ip = address.ip().to_canonical().to_string().into_bytes();
+    let reached = laddr.is_some_and(|address| {
+        let ip = address.ip().to_string().into_bytes();
         let announced = config.replica_announce_ip.as_deref() == Some(hello.primary_host);
         let port = if config.replica_announce_port != 0 { config.replica_announce_port } else { address.port() };
         (ip == hello.primary_host || announced) && (address.port() == hello.primary_port || port == hello.primary_port)
-    };
-    let reached = reached.as_ref().is_some_and(is_ours);
-    server.life.watched.0.lock().hear(server.engine.now().0, &hello, reached);
+    });
+    if !reached && state.memory.is_replaced_by(now, &hello) {
+        drop(state);
+        return server.host.log(LogLevel::Warning, log_text::start::REPLACED);
+    }
+    state.memory.hear(now, &hello, reached);
 }
 
-/// The data are here. Whether writes are to wait until Sentinels have been heard.
+/// The data are loaded. Returns whether writes have to wait for the Sentinels.
 pub(crate) fn comes_back(server: &Server, control: &Control) -> bool {
+    let mut state = server.life.watched.state.lock();
+    state.origin = match server.journal.history().second {
+        _ if server.engine.counts().is_empty() => Origin::Empty,
+        None if control.config.aof.appendonly => Origin::Untracked,
+        _ => Origin::Loaded,
+    };
     if control.cluster.is_some() || server.is_sentinel() {
         return false;
     }
-    let name = file_name(control);
-    let Ok(Some(text)) = server.disk.read(disk::path(&name)) else { return false };
-    let now = server.engine.now().0;
-    let mut memory = server.life.watched.0.lock();
-    let groups = Memory::parse(&text, now);
-    memory.written = Some((name, text));
-    if control.is_replica() || groups.is_empty() {
-        return false;
+    let (name, now) = (file_name(control), server.engine.now().0);
+    state.started = (!control.is_replica()).then_some(now);
+    if let Ok(Some(text)) = server.disk.read(disk::path(&name)) {
+        state.memory.load(now, name, text, !control.is_replica());
     }
-    memory.groups = groups;
-    memory.back = Some(Back { since: now, named: BTreeMap::new(), agreed: None, replaced: None });
-    true
+    state.is_holding = state.memory.waits();
+    state.is_holding
 }
 
-/// Ten times a second: ends the waiting, and keeps the file.
+/// A replica reports that it has data which this primary lacks.
+pub(crate) fn claim(server: &Server) {
+    let now = server.engine.now().0;
+    let mut state = server.life.watched.state.lock();
+    match state.claims {
+        Some((first, _)) => state.claims = Some((first, now)),
+        None if state.is_young(now) => {
+            state.claims = Some((now, now));
+            drop(state);
+            server.host.log(LogLevel::Warning, log_text::start::STALE);
+        }
+        None => {}
+    }
+}
+
+/// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself, as Redis and Valkey do not.
+pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)>) -> bool {
+    let now = server.engine.now().0;
+    let state = server.life.watched.state.lock();
+    let (is_stale, is_monitored) = (state.claims.is_some(), state.memory.last_heard().is_some());
+    let history = server.journal.history();
+    let is_ahead = position.is_some_and(|(id, offset)| match history.second {
+        _ if offset.0 == 0 || history.covers(&id, offset) => false,
+        Some((former, _)) => id == former,
+        None => state.origin == Origin::Empty,
+    });
+    if !is_ahead || !is_stale && !state.is_young(now) {
+        return !is_stale;
+    }
+    let has_just_started = state.started.is_some_and(|started| now - started < RECONNECT_MS);
+    drop(state);
+    if is_stale || is_monitored || has_sentinel_client(server) {
+        claim(server);
+        return false;
+    }
+    !has_just_started
+}
+
+/// Holds writes if the process has not been running. Called before a client's input is executed, because after a stall the I/O
+/// threads may run before the control thread does.
+#[inline]
+pub(crate) fn check_stall(executor: &mut Executor<'_>, now: UnixMillis) {
+    let last = executor.server.life.watched.heartbeat.load(Ordering::Relaxed);
+    if last != 0 && (now.0 - last).abs() >= HEARTBEAT_MS {
+        beat(executor, now.0, last);
+    }
+}
+
+#[cold]
+fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
+    let server = executor.server;
+    let watched = &server.life.watched;
+    if now - last >= STALL_MS {
+        let mut state = watched.state.lock();
+        // Every thread comes here until the guard is raised. The first one starts the wait.
+        let is_first = state.memory.wait_after_stall(now, last);
+        drop(state);
+        if is_first {
+            server.host.log(LogLevel::Warning, &log_text::start::stalled(now - last));
+        }
+        if executor.control().guard.is_none() {
+            executor.lease.release();
+            if !set_guard(executor, Some(Guard::Waits)) {
+                return;
+            }
+        }
+    }
+    let _ = watched.heartbeat.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed);
+}
+
+/// False if the change is still queued for the global lock. Commands that start now run after it.
+fn set_guard(executor: &mut Executor<'_>, guard: Option<Guard>) -> bool {
+    executor.later(Change::new(move |control| control.guard = guard.filter(|_| !control.is_replica())));
+    executor.make_changes();
+    executor.control().guard == guard
+}
+
+/// Ten times a second: raises or lifts the guard, and keeps the file up to date.
 pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
-    let (server, control) = (executor.server, executor.control());
-    let mut memory = server.life.watched.0.lock();
-    let memory_has = !memory.groups.is_empty() || memory.written.is_some();
-    if !memory_has || control.loading {
+    check_stall(executor, now);
+    let (server, control, now) = (executor.server, executor.control(), now.0);
+    let watched = &server.life.watched;
+    let mut state = watched.state.lock();
+    if control.loading || state.memory.is_blank() && state.claims.is_none() && control.guard.is_none() {
         return;
     }
     if control.is_replica() {
-        let written = memory.written.take();
-        *memory = Memory { written, ..Memory::default() };
+        state.memory.forget_groups();
     }
-    if memory.back.is_some() {
-        let outcome = memory.outcome(now.0);
-        if let Some(outcome) = outcome
-            && control.guard.is_some()
-        {
-            drop(memory);
-            executor.later(Change::new(|control| control.guard = None));
-            executor.make_changes();
-            if executor.control().guard.is_none() {
-                let mut memory = server.life.watched.0.lock();
-                let is_alone = memory.back.take().is_some_and(|back| back.named.is_empty());
-                if outcome == Outcome::Silence && is_alone {
-                    memory.groups.clear();
-                }
-                drop(memory);
-                let line = match outcome {
-                    Outcome::Confirmed => log_text::start::CONFIRMED,
-                    Outcome::Silence => log_text::start::UNGUARDED,
-                };
-                server.host.log(LogLevel::Notice, line);
-            }
-            return;
-        }
-        if control.guard.is_none() {
-            // Somebody has told this server its role.
-            memory.back = None;
-        }
-        return;
+    if control.is_replica() || state.is_holding && control.guard.is_none() {
+        state.release(now, None);
+        state.started = None;
     }
-    let Some(present) = memory.unwritten(now.0, file_name(&control)) else { return };
-    drop(memory);
-    let result = disk::write_file(&*server.disk, disk::path(&present.0), &mut |write| write(&present.1));
-    let mut memory = server.life.watched.0.lock();
-    let had_failed = memory.failed.take().is_some();
-    match result {
-        Ok(()) => memory.written = Some(present),
-        Err(why) => {
-            memory.failed = Some(now.0);
-            drop(memory);
-            if !had_failed {
-                let name = String::from_utf8_lossy(&present.0).into_owned();
-                server.host.log(LogLevel::Warning, &log_text::start::watchers_not_kept(&name, &why));
-            }
-        }
+    let is_armed = state.memory.is_monitored(now) || state.memory.waits();
+    if !is_armed {
+        watched.heartbeat.store(0, Ordering::Relaxed);
+    } else if watched.heartbeat.load(Ordering::Relaxed) == 0 {
+        watched.heartbeat.store(now, Ordering::Relaxed);
+    }
+    let outcome = match state.claims {
+        Some((first, last)) => (now - last >= CLAIM_MS || now - first >= FAILOVER_MS).then_some(Outcome::Silence),
+        None => state.memory.outcome(now),
+    };
+    if let Some(outcome) = outcome {
+        state.release(now, Some(outcome));
+        drop(state);
+        set_guard(executor, None);
+        let line = if outcome == Outcome::Confirmed { log_text::start::CONFIRMED } else { log_text::start::UNGUARDED };
+        return server.host.log(LogLevel::Notice, line);
+    }
+    let wanted = match state.claims {
+        Some((_, last)) if now - last < DOWN_MS => Some(Guard::Stale),
+        claims => (claims.is_some() || state.memory.waits()).then_some(Guard::Waits),
+    };
+    state.is_holding = wanted.is_some() && control.guard.is_some();
+    let unwritten = if wanted.is_none() { state.memory.unwritten(now, file_name(&control)) } else { None };
+    drop(state);
+    if wanted != control.guard && !matches!(control.guard, Some(Guard::Refuses(_))) {
+        set_guard(executor, wanted);
+    }
+    if let Some((name, text)) = unwritten {
+        save(server, now, name, text);
+    }
+}
+
+fn save(server: &Server, now: i64, name: Vec<u8>, text: Vec<u8>) {
+    let result = disk::write_file(&*server.disk, disk::path(&name), &mut |write| write(&text));
+    let shown = String::from_utf8_lossy(&name).into_owned();
+    let is_news = server.life.watched.state.lock().memory.note_written(now, result.is_ok().then_some((name, text)));
+    if let (true, Err(why)) = (is_news, result) {
+        server.host.log(LogLevel::Warning, &log_text::start::watchers_not_kept(&shown, &why));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{Node, Peer};
 
-    fn id(n: usize) -> String {
-        format!("{n:040}")
-    }
-
-    /// Sentinel `n` says who leads, and which epochs it knows.
-    fn says(memory: &mut Memory, now: i64, n: usize, primary: &str, epoch: u64, config_epoch: u64) {
-        let text = format!("10.0.0.9,26379,{},{epoch},mymaster,{primary},6379,{config_epoch}", id(n));
-        let hello = Hello::parse(text.as_bytes()).expect("a hello");
-        memory.hear(now, &hello, primary == "10.0.0.1");
-    }
-
-    /// A server that three Sentinels have watched in epoch 7, and that is back at 1000.
-    fn back() -> Memory {
-        let mut before = Memory::default();
-        for now in [0, ELECTION_MS] {
-            (1..=3).for_each(|n| says(&mut before, now, n, "10.0.0.1", 7, 3));
+    /// Three Sentinels name the primary at this port, in this epoch.
+    fn hellos(node: &mut Node, sentinel: Peer, port: u16, epoch: u64) {
+        for n in 1..=3 {
+            let hello = format!("127.0.0.1,26379,{n:040},{epoch},m,127.0.0.1,{port},{epoch}");
+            node.say(sentinel, &format!("PUBLISH __sentinel__:hello {hello}"));
         }
-        let groups = Memory::parse(&before.text(), 1000);
-        assert_eq!(groups["mymaster".as_bytes()].sentinels.len(), 3);
-        let back = Back { since: 1000, named: BTreeMap::new(), agreed: None, replaced: None };
-        Memory { groups, back: Some(back), ..Memory::default() }
+    }
+
+    /// A primary that has just started without files, a Sentinel's connection and a client's.
+    fn started() -> (Node<'static>, Peer, Peer) {
+        let mut node = Node::start("");
+        assert!(!comes_back(node.server, &node.server.control.load()));
+        let (sentinel, client) = (node.connect(), node.connect());
+        node.say(sentinel, "CLIENT SETNAME sentinel-00000000-cmd");
+        (node, sentinel, client)
     }
 
     #[test]
-    fn it_goes_on_when_most_say_so_and_nobody_has_voted() {
-        let mut it = back();
-        says(&mut it, 1100, 1, "10.0.0.1", 7, 3);
-        says(&mut it, 1100, 1, "10.0.0.1", 7, 3);
-        says(&mut it, 1100, 9, "10.0.0.1", 7, 3);
-        assert_eq!(it.outcome(1100), None, "one of those who are known");
-        says(&mut it, 1200, 3, "10.0.0.1", 7, 3);
-        assert_eq!(it.outcome(1200), Some(Outcome::Confirmed));
+    fn the_first_write_after_a_stall_waits_for_new_hellos() {
+        let (mut node, sentinel, client) = started();
+        hellos(&mut node, sentinel, 6379, 0);
+        node.pass(100);
+        node.pass_idle(5_000);
+        assert_eq!(node.say(client, "SET k v"), "", "the control thread has not run yet");
+        hellos(&mut node, sentinel, 6379, 0);
+        node.pass(300);
+        assert_eq!(node.heard(client), "", "those hellos were queued during the stall");
+        hellos(&mut node, sentinel, 6379, 0);
+        node.pass(100);
+        assert_eq!(node.heard(client), "+OK\r\n");
     }
 
     #[test]
-    fn after_a_vote_the_outcome_is_waited_for() {
-        let mut it = back();
-        (1..=2).for_each(|n| says(&mut it, 1100, n, "10.0.0.1", 8, 3));
-        assert_eq!(it.outcome(1100), None);
-        assert_eq!(it.outcome(1100 + ELECTION_MS - 1), None);
-        let mut replaced = back();
-        (1..=2).for_each(|n| says(&mut replaced, 1100, n, "10.0.0.1", 8, 3));
-        says(&mut replaced, 1500, 3, "10.0.0.2", 8, 8);
-        assert_eq!(replaced.outcome(1100 + DOUBT_MS), None, "it will be told whom to follow");
-        assert_eq!(it.outcome(1100 + ELECTION_MS), Some(Outcome::Confirmed), "nobody was elected");
+    fn a_server_without_sentinels_writes_after_a_stall() {
+        let (mut node, _, client) = started();
+        node.pass(100);
+        node.pass_idle(5_000);
+        assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
     }
 
     #[test]
-    fn an_election_may_go_on_beyond_a_death() {
-        let mut it = Memory::default();
-        (1..=3).for_each(|n| says(&mut it, 0, n, "10.0.0.1", 3, 3));
-        says(&mut it, ELECTION_MS, 1, "10.0.0.1", 8, 3);
-        it.back = Some(Back { since: 1000, named: BTreeMap::new(), agreed: None, replaced: None });
-        (1..=3).for_each(|n| says(&mut it, 9000, n, "10.0.0.1", 8, 3));
-        assert_eq!(it.outcome(9000), None);
+    fn a_hello_that_names_a_newer_primary_stops_writes() {
+        let (mut node, sentinel, client) = started();
+        hellos(&mut node, sentinel, 6379, 0);
+        hellos(&mut node, sentinel, 6380, 1);
+        node.pass(100);
+        assert_eq!(node.say(client, "SET k v"), "");
+        node.say(sentinel, "REPLICAOF 127.0.0.1 6380");
+        assert_eq!(node.server.engine.keys(keyspace::DbIndex(0)), 0);
     }
 
     #[test]
-    fn nobody_is_waited_for_in_vain() {
-        assert_eq!(back().outcome(1000 + SILENCE_MS - 1), None);
-        assert_eq!(back().outcome(1000 + SILENCE_MS), Some(Outcome::Silence));
-        let mut it = back();
-        says(&mut it, 1100, 1, "10.0.0.1", 7, 3);
-        assert_eq!(it.outcome(1000 + SILENCE_MS), None, "some watch, and the others may have decided without them");
-        assert_eq!(it.outcome(1000 + DOUBT_MS), Some(Outcome::Silence));
+    fn a_new_primary_steps_aside_for_a_replica_with_data_until_it_is_told_otherwise() {
+        let psync = format!("PSYNC {} 500", "a".repeat(40));
+        for request in ["REPLCONF capa newer-data", &psync] {
+            let (mut node, sentinel, client) = started();
+            let [replica, other] = [node.connect(), node.connect()];
+            node.say(replica, request);
+            node.pass(100);
+            assert!(node.say(other, "PSYNC ? -1").starts_with("-NOMASTERLINK"));
+            assert!(node.say(sentinel, "PING").starts_with("-STALE"));
+            assert_eq!(node.say(client, "PING"), "+PONG\r\n");
+            assert_eq!(node.say(client, "SET k v"), "");
+            node.say(other, "REPLICAOF NO ONE");
+            node.say(replica, "REPLCONF capa newer-data");
+            node.pass(100);
+            assert_eq!(node.heard(client), "+OK\r\n");
+            assert_eq!(node.say(sentinel, "PING"), "+PONG\r\n");
+        }
     }
 
     #[test]
-    fn an_address_behind_a_proxy_is_ours_when_it_is_named_for_long() {
-        let mut it = Memory::default();
-        says(&mut it, 0, 1, "10.0.0.7", 7, 3);
-        says(&mut it, STEADY_MS - 1, 1, "10.0.0.7", 7, 3);
-        assert!(it.groups.is_empty());
-        says(&mut it, STEADY_MS, 1, "10.0.0.7", 7, 3);
-        assert_eq!(it.groups.len(), 1);
-        // Another server leads, and this one has not been told yet.
-        says(&mut it, STEADY_MS, 2, "10.0.0.8", 8, 8);
-        assert_eq!(it.groups["mymaster".as_bytes()].host, b"10.0.0.7");
-    }
-
-    #[test]
-    fn a_file_that_was_edited_says_what_it_can() {
-        let text = format!("# x\n\"my group\" h 6379 1 2 {}\nshort\n\"open\nm h x 1 2 {}\nm h 1 1 2\n", id(1), id(1));
-        let groups = Memory::parse(text.as_bytes(), 0);
-        assert_eq!(groups.keys().collect::<Vec<_>>(), [b"my group"]);
+    fn an_established_primary_ignores_a_claim() {
+        let (mut node, _, client) = started();
+        node.pass(YOUNG_MS);
+        node.say(client, "REPLCONF capa newer-data");
+        node.pass(100);
+        assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
     }
 }

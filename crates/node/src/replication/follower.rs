@@ -25,6 +25,7 @@ use session::ClientCard;
 
 use super::replica::{Applied, Applier, Halt, Old, Target, resume_point, target};
 use super::trial::Trial;
+use super::trust::NEWER_DATA;
 use super::verify::Check;
 use super::{LinkStage, Trouble};
 use crate::life::failover;
@@ -322,7 +323,13 @@ impl<'s> Follower<'s> {
                 Action::Log(text) => self.note(text),
                 Action::Probed(replies) => {
                     let (server, talk, mut next) = (self.server, self.talk()?, Vec::new());
-                    talk.check.probed(server, &replies)?;
+                    let verdict = talk.check.probed(server, &replies);
+                    if talk.check.claims_newer_data() {
+                        let mut bytes = Vec::new();
+                        encode::command(&mut bytes, &[&b"REPLCONF"[..], b"capa", NEWER_DATA]);
+                        line.send(&bytes)?;
+                    }
+                    verdict?;
                     talk.link.proceed(&mut next);
                     self.act(next, line)?;
                 }

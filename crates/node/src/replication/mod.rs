@@ -45,6 +45,7 @@ pub mod role;
 pub mod staging;
 pub mod sync;
 mod trial;
+pub(crate) mod trust;
 mod verify;
 pub mod wait;
 
@@ -261,6 +262,8 @@ pub struct Replication {
     pub link: Mutex<LinkFacts>,
     /// Why the last link has ended, until the next one stands.
     pub trouble: Mutex<Option<Trouble>>,
+    /// Whether this replica accepts a full sync under Sentinel.
+    pub(crate) trust: Mutex<trust::Trust>,
     /// Commands of the primary that have had no effect here.
     pub missed: Mutex<Missed>,
     /// Somebody wants the next attempt at once.
@@ -408,6 +411,9 @@ impl Server {
                 if let Some(trouble) = self.replication.trouble.lock().as_ref().filter(|_| !*online) {
                     put("master_link_down_reason", trouble.text.replace(['\r', '\n'], " "));
                 }
+                if self.replication.trust.lock().refuses() {
+                    put("master_sync_refused", "1".to_owned());
+                }
                 if let Some(missed) = self.replication.missed.lock().text() {
                     put("master_commands_missed", missed);
                 }
@@ -449,9 +455,7 @@ impl Server {
             None => (journal::ReplId::NONE, -1),
         };
         put("master_failover_state", crate::life::failover::state_name(self).to_owned());
-        if let Some(state) = self.life.watched.state() {
-            put("sentinel_guard", state.to_owned());
-        }
+        self.life.watched.info(&mut put);
         put("master_replid", history.id.to_string());
         put("master_replid2", second.to_string());
         put("master_repl_offset", end.to_string());

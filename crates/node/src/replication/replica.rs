@@ -222,6 +222,9 @@ impl<'s> Applier<'s> {
         link.has_stood |= stage == LinkStage::Connected;
         if stage == LinkStage::Connected {
             *self.server.replication.trouble.lock() = None;
+            drop(link);
+            *self.server.replication.trust.lock() = super::trust::Trust::default();
+            self.server.life.watched.synced();
         }
     }
 

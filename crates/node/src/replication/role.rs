@@ -10,6 +10,7 @@ use resp::error;
 use session::Flag;
 
 use super::LinkFacts;
+use super::trust::Trust;
 use crate::control::{Control, Role};
 use crate::life::failover;
 use crate::run::Executor;
@@ -23,6 +24,8 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
     let promoted = role == Role::Primary;
     server.host.role_changed(!promoted);
     *server.replication.trouble.lock() = None;
+    *server.replication.trust.lock() = Trust::ordered(server.engine.now().0);
+    server.life.watched.role_assigned(server.engine.now());
     *server.replication.link.lock() = LinkFacts { down_since: server.engine.now().0, ..LinkFacts::default() };
     if role == Role::Primary {
         let old = server.journal.history().id;

@@ -7,18 +7,31 @@
 //! An error ends the link with the data and the offset untouched, and the next attempt follows after the usual pause.
 
 use journal::{ReplId, ReplOffset};
+use log_text::replica::{PRIMARY_UNRELATED, sync_refused};
+use sentinel::dataset::Dataset;
 
+use crate::life::failover;
 use crate::server::Server;
 
 /// The rules that apply to one connection to a primary.
 pub(super) enum Check {
     /// Whatever answers at the address is the primary.
     None,
+    /// Sentinels monitor this replica: see [`super::trust`].
+    Sentinel {
+        /// The primary has answered INFO, and was accepted.
+        is_verified: bool,
+        /// The primary was refused, and is to be told that this replica has newer data.
+        claims: bool,
+    },
 }
 
 impl Check {
     /// Selects the rules for a connection that has just been established.
-    pub fn of(_server: &Server) -> Check {
+    pub fn of(server: &Server) -> Check {
+        if !failover::asks_to_take_over(server) && server.replication.trust.lock().applies(server) {
+            return Check::Sentinel { is_verified: false, claims: false };
+        }
         Check::None
     }
 
@@ -26,20 +39,41 @@ impl Check {
     pub fn probes(&self) -> Vec<&'static [&'static str]> {
         match self {
             Check::None => Vec::new(),
+            Check::Sentinel { .. } => vec![&["INFO"]],
         }
     }
 
     /// Judges the replies to the probes. A reply is `None` if the primary refused the command.
-    pub fn probed(&mut self, _server: &Server, _replies: &[Option<Vec<u8>>]) -> Result<(), String> {
+    pub fn probed(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), String> {
         match self {
             Check::None => Ok(()),
+            Check::Sentinel { is_verified, claims } => {
+                let mut trust = server.replication.trust.lock();
+                let Some(Some(info)) = replies.first() else {
+                    return trust
+                        .may_ask(server.engine.now().0)
+                        .then_some(())
+                        .ok_or_else(|| sync_refused(PRIMARY_UNRELATED));
+                };
+                let verdict = trust.judge(server, &Dataset::parse(info));
+                (*is_verified, *claims) = (verdict.is_ok(), verdict.as_ref().is_err_and(|refusal| refusal.claims));
+                verdict.map_err(|refusal| sync_refused(refusal.why))
+            }
         }
     }
 
+    /// Whether a primary that [`Check::probed`] has refused is to be told that this replica has newer data.
+    pub fn claims_newer_data(&self) -> bool {
+        matches!(self, Check::Sentinel { claims: true, .. })
+    }
+
     /// Judges the position that `+FULLRESYNC` announces.
-    pub fn full_sync(&self, _server: &Server, _id: ReplId, _offset: ReplOffset) -> Result<(), String> {
+    pub fn full_sync(&self, server: &Server, id: ReplId, offset: ReplOffset) -> Result<(), String> {
         match self {
-            Check::None => Ok(()),
+            Check::None | Check::Sentinel { is_verified: true, .. } => Ok(()),
+            Check::Sentinel { .. } => {
+                server.replication.trust.lock().judge_position(server, id, offset).map_err(sync_refused)
+            }
         }
     }
 }

@@ -14,7 +14,8 @@ use session::{Client, Flag};
 
 use super::write_check::{Refusal, check_disk, check_write};
 use crate::cluster::route;
-use crate::control::{Control, Pause, PauseReason, Role};
+use crate::control::{Control, Guard, Pause, PauseReason, Role};
+use crate::life::watched;
 use crate::server::Server;
 
 /// The name that clients look for in LOADING and MISCONF texts.
@@ -165,6 +166,9 @@ pub fn judge(
         // if the failover is aborted.
         Err(Refusal::ReadOnlyReplica) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
+    }
+    if control.guard == Some(Guard::Stale) && row.is(Traits::TELLS_HEALTH) && watched::is_sentinel(&client.card) {
+        return Refuse(error::replication::STALE_PRIMARY);
     }
     if client.is_subscribed() && client.out.proto == Proto::Resp2 && !row.is(Traits::WHILE_SUBSCRIBED) {
         return Refuse(error::common::not_in_pubsub(row.fullname));

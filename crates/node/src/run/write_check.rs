@@ -46,7 +46,7 @@ pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refu
     match control.guard {
         None => Ok(()),
         Some(Guard::Refuses(_)) => Err(Refusal::RestartGuard),
-        Some(Guard::Waits) => Err(Refusal::RoleUnconfirmed),
+        Some(Guard::Waits | Guard::Stale) => Err(Refusal::RoleUnconfirmed),
     }
 }
 
@@ -127,7 +127,7 @@ mod tests {
         use Expected::{Held, Refused, Written};
         const FOREVER: UnixMillis = UnixMillis(i64::MAX);
         type State = (&'static str, fn(&mut Control), Expected);
-        let states: [State; 13] = [
+        let states: [State; 14] = [
             ("", |_| (), Written),
             ("", replica, Refused("READONLY")),
             ("replica-read-only no", replica, Written),
@@ -139,6 +139,7 @@ mod tests {
             ("min-replicas-to-write 1", |_| (), Refused("NOREPLICAS")),
             ("", |control| control.guard = Some(Guard::Refuses(FOREVER)), Refused("sentinel-guard-ms")),
             ("", |control| control.guard = Some(Guard::Waits), Held),
+            ("", |control| control.guard = Some(Guard::Stale), Held),
             ("", |control| control.begin_pause(PauseReason::Client, Pause::Writes, FOREVER), Held),
             ("maxmemory 1000000", |_| (), Refused("OOM")),
         ];

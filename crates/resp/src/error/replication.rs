@@ -77,3 +77,11 @@ pub const FAILOVER_TARGET: Error = Error::fixed("ERR FAILOVER target HOST and PO
 pub const FAILOVER_OFFLINE: Error = Error::fixed("ERR FAILOVER target replica is not online.");
 pub const FAILOVER_IN_CLUSTER: Error =
     Error::fixed("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.");
+
+// --- a restarted primary whose replicas have newer data
+/// The reply to a Sentinel's PING: Sentinels of every make count it as no answer.
+pub const STALE_PRIMARY: Error =
+    Error::fixed("STALE This primary has restarted with less data than a replica and is waiting to be replaced");
+/// Replicas of every make retry after this code.
+pub const SYNC_WHILE_STALE: Error =
+    Error::fixed("NOMASTERLINK Can't SYNC while this restarted primary may have less data than its replicas");

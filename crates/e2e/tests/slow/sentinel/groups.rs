@@ -89,7 +89,8 @@ fn a_primary_that_is_restarted_stays_the_primary() {
         group
             .sentinels
             .iter()
-            .all(|sentinel| sentinel.run("SENTINEL INFO-CACHE m").to_string().contains("sentinel_guard:ready"))
+            .map(|sentinel| sentinel.run("SENTINEL INFO-CACHE m").to_string())
+            .all(|info| info.contains("sentinel_guard:ready") && info.contains("laddr="))
     });
     group.primary.kill();
     let new = group.replica.port().to_string();
@@ -134,6 +135,54 @@ fn a_primary_that_was_replaced_takes_no_write_that_it_would_lose() {
         group.primary.wait_for_info("master_link_status", "up");
         assert_eq!(group.primary.read("MGET before after").to_string(), "1) \"1\"\n2) (nil)");
     }
+}
+
+#[test]
+fn a_primary_that_returns_without_its_files_follows_its_replica() {
+    for sentinels in [Program::ours()].into_iter().chain(Program::peers()) {
+        let Some(mut group) = Watched::start(&sentinels, 2_000) else { return };
+        let mut client = group.primary.connect();
+        client.expect("SET before 1", "OK");
+        client.expect("WAIT 1 0", "(integer) 1");
+        wait::until("a hello on the replica", || group.replica.run("INFO").text().contains("sentinel_watcher0"));
+        group.primary.kill();
+        std::fs::remove_dir_all(group.primary.file("appendonlydir")).expect("it has an AOF");
+        std::fs::remove_file(group.primary.file(&format!("sentinels-{}.conf", group.primary.port()))).expect("a file");
+        group.primary.boot();
+        group.primary.wait_for_info("role", "slave");
+        group.primary.wait_for_info("master_link_status", "up");
+        assert_eq!(group.primary.read("GET before").to_string(), "\"1\"");
+    }
+}
+
+#[test]
+fn a_primary_that_was_paused_and_replaced_acknowledges_no_write() {
+    let Some(group) = Watched::start(&Program::ours(), 2_000) else { return };
+    let mut client = group.primary.connect();
+    client.expect("SET before 1", "OK");
+    group.primary.signal("STOP");
+    let new = group.replica.port().to_string();
+    wait::until("another primary", || group.leader().as_ref() == Some(&new));
+    group.primary.signal("CONT");
+    let answer = client.call(&["SET", "after", "2"]).map(|reply| reply.to_string());
+    assert!(answer.as_ref().is_err() || answer.as_ref().is_ok_and(|text| text.contains("READONLY")), "{answer:?}");
+}
+
+#[test]
+fn a_manual_failover_works_under_a_pause_and_without_masterauth() {
+    let Some(group) = Watched::start(&Program::ours(), 60_000) else { return };
+    let (mut old, mut new) = (group.primary.connect(), group.replica.connect());
+    old.expect("SET before 1", "OK");
+    // The primary has no credentials with which it could ask the replica to take over.
+    new.expect("ACL SETUSER default -psync", "OK");
+    old.expect("CLIENT PAUSE 600000 WRITE", "OK");
+    wait::until("a blocked hello from each Sentinel", || group.primary.info("blocked_clients") == "3");
+    wait::until("the failover to begin", || group.sentinels[0].run("SENTINEL FAILOVER m").to_string() == "OK");
+    let port = group.replica.port().to_string();
+    wait::until("another primary", || group.leader().as_ref() == Some(&port));
+    group.primary.wait_for_info("role", "slave");
+    group.primary.wait_for_info("paused_actions", "none");
+    assert_eq!(group.replica.read("GET before").to_string(), "\"1\"");
 }
 
 #[test]

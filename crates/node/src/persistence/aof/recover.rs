@@ -56,7 +56,7 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
     });
     match reader.executor.control().guard {
         Some(Guard::Refuses(_)) => world.notice(log_text::start::guarded(config.replication.sentinel_guard_ms)),
-        Some(Guard::Waits) => world.notice(log_text::start::WAITS_FOR_SENTINELS),
+        Some(Guard::Waits | Guard::Stale) => world.notice(log_text::start::WAITS_FOR_SENTINELS),
         None => {}
     }
     reader.executor.lease.release();
