@@ -78,6 +78,14 @@ impl Ledger {
         }
     }
 
+    /// Excuses the promises whose key `is_gone`.
+    pub fn excuse_if(&mut self, mut is_gone: impl FnMut(&str) -> bool) {
+        for (_, in_force) in self.promises.iter_mut().filter(|(promise, in_force)| *in_force && is_gone(&promise.key)) {
+            *in_force = false;
+            self.excused += 1;
+        }
+    }
+
     /// What was promised after a moment is excused.
     pub fn excuse_since(&mut self, moment: Micros) {
         for (_, in_force) in self.promises.iter_mut().filter(|(promise, in_force)| *in_force && promise.at > moment) {

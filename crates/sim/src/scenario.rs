@@ -7,6 +7,7 @@
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, failover, force
 //!   rest-ms    600           how long it rests in between
 //!   clients    1..3
+//!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
@@ -65,6 +66,8 @@ pub struct Scenario {
     pub patient: bool,
     /// No choice of a primary may lose anything that was answered, whether replicas were waited for or not.
     pub nothing_lost: bool,
+    /// Whether a second deployment under Sentinel runs in the same network.
+    pub second_deployment: bool,
     /// Clients that write.
     pub clients: Span,
     /// How long a client thinks between two writes, on average, in ms.
@@ -112,6 +115,7 @@ impl Scenario {
             sentinels: one(0),
             patient: false,
             nothing_lost: false,
+            second_deployment: false,
             clients: one(2),
             think_ms: one(20),
             calm_ms: 300,
@@ -152,6 +156,7 @@ impl Scenario {
             "sentinels" => self.sentinels = Span::parse(value)?,
             "operator" if value == "patient" => self.patient = true,
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
+            "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,

@@ -35,6 +35,7 @@ scenarios! {
     replication: "replication.txt",
     replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",
+    sentinel_addresses: "sentinel-addresses.txt",
     sentinel_durable: "sentinel-durable.txt",
     threads: "threads.txt",
 }

@@ -317,7 +317,7 @@ impl ClientProgram {
                 Ok((used, value)) => {
                     at += used;
                     let Some(value) = value else { break };
-                    refused |= self.answered(value, (to, u.net.life(conn)), u.now);
+                    refused |= self.answered(value, (u.net.peer(conn, CALLER), u.net.life(conn)), u.now);
                 }
                 Err(e) => panic!("a server answers with what is no reply: {e:?}"),
             }

@@ -24,7 +24,15 @@ impl World<'_> {
         self.u
             .trace
             .say(self.u.now, || format!("fault {number} {verb}: {} {} {:x}", fault.name.text(), who.0, fault.side));
-        let all: Vec<Pid> = self.processes.iter().map(|process| process.pid).collect();
+        let all: Vec<Pid> = self.processes[..self.own_processes()].iter().map(|process| process.pid).collect();
+        let is_volatile = self.processes[who.index()].server().is_some_and(|server| !server.is_durable());
+        let forgets = match fault.name {
+            Name::Crash | Name::CrashPrimary | Name::Power | Name::ReuseAddress => is_volatile,
+            name => name == Name::RestartEmpty,
+        };
+        if begins && forgets && self.sentinels > 0 {
+            self.forgets(who);
+        }
         match fault.name {
             Name::Crash | Name::CrashPrimary if begins => self.processes[who.index()].stop(true, &mut self.u),
             Name::Power if begins => self.processes[who.index()].stop(false, &mut self.u),
@@ -126,7 +134,7 @@ impl World<'_> {
 
     /// The process that takes over the address of `who`.
     fn stranger_for(&self, who: Pid, draw: u64) -> Pid {
-        self.peer_of(who, draw)
+        self.neighbor_like(who, draw).unwrap_or_else(|| self.peer_of(who, draw))
     }
 
     /// Whom faults of the primary hit.

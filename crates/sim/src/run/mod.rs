@@ -7,6 +7,7 @@
 mod cluster;
 mod files;
 mod happen;
+mod neighbor;
 mod operator;
 mod watch;
 
@@ -168,8 +169,10 @@ impl<'s> World<'s> {
             let tags = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
             cluster::Watch::new(tags, shards, servers, &template.config)
         });
-        let processes =
-            (0..servers + sentinels + operators + clients).map(|n| Process::new(Pid(n as u16), &mut u)).collect();
+        let neighbors = if scenario.second_deployment { neighbor::PROCESSES } else { 0 };
+        let processes = (0..servers + sentinels + operators + clients + neighbors)
+            .map(|n| Process::new(Pid(n as u16), &mut u))
+            .collect();
         let mut world = World {
             active: vec![None; faults.len()],
             hit: vec![None; faults.len()],
@@ -200,6 +203,9 @@ impl<'s> World<'s> {
                 world.processes[n].disk.place(CONFIG, world.first_server_paper(n));
             }
         }
+        if scenario.second_deployment {
+            world.start_neighbor_servers();
+        }
         for (number, fault) in world.faults.iter().enumerate() {
             if world.keep.as_ref().is_none_or(|keep| keep.contains(&number)) {
                 world.u.agenda.enter(fault.at, Event::Fault { number, begins: true });
@@ -228,6 +234,9 @@ impl<'s> World<'s> {
             Err(why) => panic!("server {} cannot start: {why}", pid.0),
         };
         process.start(Program::Server(Box::new(program)), &mut self.u);
+        if pid.index() >= self.servers {
+            return;
+        }
         if self.sentinels > 0 {
             self.reborn(pid);
         }
@@ -252,10 +261,13 @@ impl<'s> World<'s> {
     fn begin(&mut self) {
         let all_sentinels: Vec<Pid> = (self.servers..self.servers + self.sentinels).map(|n| Pid(n as u16)).collect();
         for pid in &all_sentinels {
-            self.processes[pid.index()].disk.place(CONFIG, self.first_paper());
+            self.processes[pid.index()].disk.place(CONFIG, self.first_paper(Pid(0), self.sentinels));
             self.start_sentinel(*pid);
         }
-        for n in 0..self.processes.len() - self.servers - self.sentinels {
+        if self.scenario.second_deployment {
+            self.start_neighbor_sentinels();
+        }
+        for n in 0..self.own_processes() - self.servers - self.sentinels {
             let pid = Pid((self.servers + self.sentinels + n) as u16);
             let random = self.u.random.fork();
             let finding = if self.sentinels > 0 { Finding::Ask(all_sentinels.clone()) } else { Finding::Told(Pid(0)) };
@@ -378,6 +390,9 @@ impl<'s> World<'s> {
 
     /// Something has happened to a process: takes note of what a client was promised, and of what Sentinels do.
     fn look_at(&mut self, pid: Pid) -> Result<(), String> {
+        if pid.index() >= self.own_processes() {
+            return Ok(());
+        }
         self.observe(pid)?;
         self.watch_node(pid)?;
         self.watch_save(pid);
@@ -458,8 +473,7 @@ impl<'s> World<'s> {
         if self.cluster.is_some() {
             return self.discord();
         }
-        let primaries: Vec<Pid> = self
-            .processes
+        let primaries: Vec<Pid> = self.processes[..self.servers]
             .iter()
             .filter(|process| process.server().is_some_and(ServerProgram::is_primary))
             .map(|process| process.pid)
@@ -479,12 +493,15 @@ impl<'s> World<'s> {
                 return Some(format!("server {} is at {:?}, not at {:?}", process.pid.0, server.position(), (id, end)));
             }
         }
-        self.dissent(primary)
+        self.dissent(primary, self.servers..self.servers + self.sentinels)
     }
 
     fn last_checks(&mut self) -> Result<(), String> {
         let primary = (0..self.servers).find(|n| self.processes[*n].server().is_some_and(ServerProgram::is_primary));
         let Some(primary) = primary else { return Err("there is no primary".to_owned()) };
+        if self.scenario.second_deployment {
+            self.check_neighbor()?;
+        }
         let mut digests = Vec::new();
         for n in 0..self.servers {
             let Some(server) = self.processes[n].server_mut() else { continue };

@@ -4,6 +4,7 @@
 //! in the same epoch, and whether a better replica was within its reach when it chose.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::World;
 use crate::process::sentinel::{GROUP, PORT};
@@ -94,12 +95,14 @@ impl World<'_> {
                 }
                 "+selected-slave" => {
                     let replica = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
+                    let replica = replica.map(|owner| self.u.net.reached(owner));
                     let Some(replica) = replica else { return Err(format!("a choice of nobody: {text}")) };
                     let campaign = elections.campaigns.get(&pid).copied().unwrap_or_default();
                     elections.selections.insert(pid, (at, replica, campaign));
                 }
                 "+promoted-slave" => {
                     promoted = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
+                    promoted = promoted.map(|owner| self.u.net.reached(owner));
                 }
                 _ => {}
             }
@@ -192,8 +195,8 @@ impl World<'_> {
     }
 
     /// Why the Sentinels do not agree on this primary yet.
-    pub(super) fn dissent(&mut self, primary: Pid) -> Option<String> {
-        for n in self.servers..self.servers + self.sentinels {
+    pub(super) fn dissent(&mut self, primary: Pid, sentinels: Range<usize>) -> Option<String> {
+        for n in sentinels {
             let process = &mut self.processes[n];
             let Some(sentinel) = process.sentinel_mut() else { return Some(format!("Sentinel {n} is down")) };
             let said = sentinel.ask(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", GROUP], &mut self.u);
@@ -225,9 +228,9 @@ impl World<'_> {
     }
 
     /// The text of a Sentinel's first file.
-    pub(super) fn first_paper(&self) -> Vec<u8> {
-        let quorum = self.sentinels / 2 + 1;
-        let primary = crate::process::server::address(Pid(0));
+    pub(super) fn first_paper(&self, primary: Pid, sentinels: usize) -> Vec<u8> {
+        let quorum = sentinels / 2 + 1;
+        let primary = crate::process::server::address(primary);
         let mut text = format!(
             "port {PORT}\nprotected-mode no\nsentinel monitor {GROUP} {primary} {} {quorum}\n",
             crate::process::server::PORT
@@ -260,6 +263,22 @@ impl World<'_> {
         self.promotions(pid)
     }
 
+    /// A server is about to lose its data. That excuses the writes of which no other running server has a copy.
+    pub(super) fn forgets(&mut self, pid: Pid) {
+        if self.chosen.0 == pid {
+            // Replies that are still on their way count no longer.
+            self.chosen.1 = 0;
+        }
+        let servers = &mut self.processes[..self.servers];
+        self.ledger.excuse_if(|key| {
+            let holders = servers.iter_mut().filter_map(|process| {
+                let holder = process.pid;
+                process.server_mut()?.glance(key.as_bytes()).then_some(holder)
+            });
+            holders.eq([pid])
+        });
+    }
+
     /// A server has started: what it was when it ended, it may have forgotten.
     pub(super) fn reborn(&mut self, pid: Pid) {
         let process = &self.processes[pid.index()];
@@ -268,11 +287,10 @@ impl World<'_> {
         // A promotion that its leader has not seen is given up: then the former primary is the primary again.
         let is_the_primary = self.chosen.0 == pid || self.choices > 0 && !self.elections.is_known;
         if is_primary && is_the_primary {
-            let is_durable = process.server().is_some_and(ServerProgram::is_durable);
             let is_the_same = self.chosen.0 == pid;
             self.chosen = (pid, process.life);
-            if !is_durable || !is_the_same {
-                // It begins with nothing, and whoever follows it has nothing either; or two had a say meanwhile.
+            if !is_the_same {
+                // Two primaries accepted writes meanwhile.
                 self.chosen_at = self.u.now;
                 self.ledger.excuse_all();
             }
