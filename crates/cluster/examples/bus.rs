@@ -75,7 +75,14 @@ fn main() {
             Ok(news) => bus.hear(news),
             Err(RecvTimeoutError::Timeout) => {
                 let link = PrimaryLink::Up { heard: now() };
-                bus.tell(Event::Replication(Replication { offset: bus.offset, link, hollow: false }));
+                let view = bus.node.view().clone();
+                if let Some(primary) = view.primary_of(view.my_index()) {
+                    bus.node
+                        .verify_primary(now(), Some(primary.id.as_bytes()), &mut bus.out)
+                        .expect("it is the primary");
+                }
+                let offset = bus.offset;
+                bus.tell(Event::Replication(Replication { offset, data_offset: offset, link, hollow: false }));
                 bus.tell(Event::Timer);
             }
             Err(RecvTimeoutError::Disconnected) => return,

@@ -45,6 +45,8 @@ pub enum Event<'a> {
 pub struct Replication {
     /// On a primary the journal's end, on a replica how far the primary's stream is applied.
     pub offset: u64,
+    /// On a replica: the offset of the last change to the data, which excludes the pings after it.
+    pub data_offset: u64,
     /// On a replica: the link to the primary.
     pub link: PrimaryLink,
     /// On a replica: a full sync has taken what was here, and not brought what is to take its place.
@@ -68,6 +70,8 @@ pub enum Action {
     SaveConfig { bytes: Vec<u8> },
     /// The file is out of date ([`crate::Cluster::saved_config`]), and is to be written by then.
     ConfigChanged { by: Due },
+    /// Write the file again if possible. Only the time of a replica's last sync has changed, so a failure is harmless.
+    RefreshConfig,
     /// What the data plane decides by has changed.
     ViewChanged(Arc<View>),
     /// Open a connection to a bus port; answered by `LinkUp` or `LinkDown`.

@@ -25,12 +25,14 @@ use crate::membership::Blacklist;
 use crate::node::{Node, Nodes};
 use crate::ping::Audience;
 use crate::random::Random;
-use crate::role::{Followed, Synced};
+use crate::recovery::{Loaded, Recovery};
+use crate::role::Followed;
 use crate::seek::Seek;
 use crate::slots::Slots;
 use crate::stats::Stats;
 use crate::tick::PERIOD_MS;
 use crate::turn::{Todo, Turn};
+use crate::upstream::Upstream;
 use crate::view::View;
 use resp::error::{Error, cluster as error};
 use std::sync::Arc;
@@ -53,6 +55,8 @@ pub struct Cluster {
     pub(crate) stats: Stats,
     pub(crate) replication: Replication,
     pub(crate) followed: Followed,
+    pub(crate) upstream: Upstream,
+    pub(crate) recovery: Recovery,
     pub(crate) flush_all: bool,
     pub(crate) seek: Seek,
     pub(crate) debug: Debug,
@@ -114,8 +118,15 @@ impl Cluster {
             blacklist: Blacklist::default(),
             complaints: Complaints::default(),
             stats: Stats::default(),
-            replication: Replication { offset: 0, link: PrimaryLink::Down { since: now }, hollow: false },
+            replication: Replication {
+                offset: 0,
+                data_offset: 0,
+                link: PrimaryLink::Down { since: now },
+                hollow: false,
+            },
             followed: Followed::default(),
+            upstream: Upstream::default(),
+            recovery: Recovery::Done,
             flush_all: false,
             seek: Seek::default(),
             debug: Debug::default(),
@@ -146,7 +157,7 @@ impl Cluster {
 
     /// Runs `body` and then what it put off.
     fn turn<R>(&mut self, now: UnixMillis, out: &mut Outbox, body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R) -> R {
-        if now.0 - self.last_turn > self.config.deafness_ms() {
+        if now.0 - self.last_turn > self.config.deafness_ms() || self.health.ok && now.0 > self.health.lease_until {
             self.todo.state = true;
         }
         self.last_turn = now.0;
@@ -221,7 +232,7 @@ impl Cluster {
             Event::LinkDown { link } => cluster.link_down(t, link),
             Event::Received { link, bytes } => cluster.received(t, link, bytes),
             Event::Sent { link, bytes } => cluster.sent(link, bytes),
-            Event::Replication(replication) => cluster.hear_replication(replication),
+            Event::Replication(replication) => cluster.hear_replication(t, replication),
             Event::WritesPaused { offset } => cluster.writes_paused(t, offset),
             Event::Stalled(stalled) => cluster.stalled = stalled,
         });
@@ -238,12 +249,10 @@ impl Cluster {
         }
     }
 
-    fn hear_replication(&mut self, replication: Replication) {
+    fn hear_replication(&mut self, t: &mut Turn<'_>, replication: Replication) {
         self.todo.view |= (self.replication.offset == 0) != (replication.offset == 0);
+        self.track_sync(t, replication);
         self.replication = replication;
-        if self.nodes.myself().is_replica() && matches!(replication.link, PrimaryLink::Up { .. }) {
-            self.followed.synced = Synced::WithPrimary;
-        }
         self.todo.manual |= self.manual.is_running() && self.nodes.myself().is_replica();
     }
 
@@ -258,6 +267,11 @@ impl Cluster {
     /// The picture that the data plane decides by; the one last told by [`Action::ViewChanged`].
     pub fn view(&self) -> &Arc<View> {
         &self.view
+    }
+
+    /// Until when this primary cannot have been replaced by an election. It must acknowledge no write after that.
+    pub fn lease_until(&self) -> UnixMillis {
+        UnixMillis(self.health.lease_until)
     }
 
     pub fn config(&self) -> &Config {
@@ -391,7 +405,9 @@ impl Cluster {
 
     /// `CLUSTER BUMPEPOCH`: the epoch, and whether it is new. A replica speaks under its primary's.
     pub fn bump_epoch(&mut self, now: UnixMillis, out: &mut Outbox) -> (Epoch, bool) {
-        let new = self.command(now, out, |cluster, t| cluster.nodes.myself().is_primary() && cluster.bump(t));
+        let new = self.command(now, out, |cluster, t| {
+            cluster.nodes.myself().is_primary() && (cluster.keep_loaded_data(t) || cluster.bump(t))
+        });
         (self.nodes.myself().config_epoch, new)
     }
 
@@ -445,6 +461,33 @@ impl Cluster {
             }
         });
         Ok(())
+    }
+
+    /// The data files are loaded. A node that started from `nodes.conf` is neither elected nor serves replicas before this.
+    pub fn loaded(&mut self, now: UnixMillis, loaded: Loaded<'_>, out: &mut Outbox) {
+        self.turn(now, out, |cluster, t| cluster.finish_loading(t, loaded));
+    }
+
+    /// Whether replication may go on with a server that reports this node ID (`None`: it refused to say).
+    ///
+    /// # Errors
+    /// The reason, for the log.
+    pub fn verify_primary(&mut self, now: UnixMillis, reached: Option<&[u8]>, out: &mut Outbox) -> Result<(), String> {
+        self.turn(now, out, |cluster, t| cluster.check_primary(t, reached))
+    }
+
+    /// Whether a full sync from the primary, which is at this offset, may replace the data. If not, an election starts.
+    ///
+    /// # Errors
+    /// The reason, for the log.
+    pub fn verify_full_sync(
+        &mut self,
+        now: UnixMillis,
+        offset: u64,
+        uptime_ms: Option<i64>,
+        out: &mut Outbox,
+    ) -> Result<(), String> {
+        self.turn(now, out, |cluster, t| cluster.check_full_sync(t, offset, uptime_ms))
     }
 
     /// The slots in which keys were found after loading, or after becoming a primary ([`Action::Lead`]). Those that

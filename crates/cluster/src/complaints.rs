@@ -1,6 +1,7 @@
 //! What other nodes send wrongly is said in the log, and not again for a while: packets come all the time.
 
 use crate::codec::Kind;
+use crate::id::NodeId;
 use crate::node::Key;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -21,6 +22,8 @@ pub(crate) enum Complaint {
     BadNames(Option<Key>),
     /// A node that is known asks to be taken in: it does not hear us.
     Meets(Key),
+    /// This other node answers at the address of a known one.
+    Stranger(Key, NodeId),
     /// Bytes that are no packet.
     BadStream(Option<IpAddr>),
 }

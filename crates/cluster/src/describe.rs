@@ -100,7 +100,7 @@ impl Cluster {
                 out.push(b'\n');
             }
         }
-        nodes_conf::finish(out, self.epochs.current, self.epochs.last_vote)
+        nodes_conf::finish(out, self.epochs.current, self.epochs.last_vote, self.synced_at())
     }
 
     fn describe_node(&self, out: &mut Vec<u8>, key: Key, reader: Reader) {

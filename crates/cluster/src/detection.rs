@@ -7,19 +7,46 @@
 //!                 only after two node timeouts in which nobody has replaced it
 //! ```
 //!
+//! A node at whose address another node answers is unreachable like any other: it may be serving elsewhere, and only this
+//! node's address for it may be stale. Valkey marks it FAIL at once, which can replace a healthy primary and lose its writes.
+//!
 //! Any data from a node count as a sign of life, so that a link full of published messages is not taken for a dead one.
 
 use crate::cluster::Cluster;
 use crate::codec::{Flags, Kind, packet};
-use crate::node::Key;
+use crate::node::{Key, Node};
 use crate::turn::Turn;
 
 /// How many node timeouts a report counts.
 const REPORT_TIMEOUTS: i64 = 2;
 /// How many node timeouts a failed primary is given to be replaced, once it answers again.
 const UNDO_TIMEOUTS: i64 = 2;
+/// After how many node timeouts a node without an address has failed even without a quorum of reports.
+const NO_ADDRESS_TIMEOUTS: i64 = 2;
 
 impl Cluster {
+    /// Watches a node whose address belongs to another node now.
+    ///
+    /// Redis never reports such a node, so the quorum may stay out of reach. But if it were alive, the majority that this node
+    /// reaches would have gossiped its new address by now.
+    pub(crate) fn watch_without_address(&mut self, t: &mut Turn<'_>, key: Key) {
+        self.todo.state |= self.suspect(t, key);
+        let node = &self.nodes[key];
+        let since = node.former.as_ref().map_or(node.created, |(_, lost_at)| *lost_at).max(node.data_received);
+        let is_overdue = node.is(Flags::PFAIL) && t.now - since > self.config.timeout_ms() * NO_ADDRESS_TIMEOUTS;
+        if is_overdue && self.hears_majority(t.now) {
+            t.notice(|| format!("Marking node {} as failing (no node knows its address).", self.called(key)));
+            self.mark_failed(t, key);
+            self.tell_failure(t, key);
+        }
+    }
+
+    /// Whether a majority of the voting primaries has been heard within the node timeout.
+    fn hears_majority(&self, now: i64) -> bool {
+        let heard = |node: &Node| node.is(Flags::MYSELF) || now - node.data_received <= self.config.timeout_ms();
+        self.nodes.iter().filter(|(_, node)| node.votes() && heard(node)).count() >= self.quorum()
+    }
+
     /// Another node says that it can or cannot reach this one.
     pub(crate) fn hear_report(&mut self, t: &mut Turn<'_>, by: Key, about: Key, down: bool) {
         if !down {
@@ -96,6 +123,9 @@ impl Cluster {
         } else if node.has_failed() {
             self.undo_failure(t, key);
         }
+        if self.nodes[key].votes() {
+            self.renew_lease();
+        }
     }
 
     fn undo_failure(&mut self, t: &mut Turn<'_>, key: Key) {
@@ -112,6 +142,7 @@ impl Cluster {
         let me = self.nodes.myself_mut();
         if me.replica_of == Some(key) {
             me.flags.clear(Flags::MY_PRIMARY_FAILED);
+            self.upstream.primary_recovered();
         }
         self.todo.save_and_judge();
     }

@@ -16,7 +16,8 @@
 //!
 //! **Who may stand**: a replica that has been in sync with a primary of this shard, and not too long ago: so the shard goes on
 //! when a successor fails before the other replicas have reached it. An old primary that comes back and finds its successor failing
-//! does not take the slots back: it knows nothing of what was written since.
+//! does not take the slots back: it knows nothing of what was written since. A primary that has lost data counts as failed, and
+//! any replica with more data may replace it ([`crate::recovery`], [`crate::upstream`]).
 //!
 //! Whoever wins takes the election's epoch for its claim to the slots, and says so to everybody.
 
@@ -40,6 +41,8 @@ pub(crate) struct Election {
     pub rank: usize,
     pub primary_rank: usize,
     pub epoch: Epoch,
+    /// When the primary was last asked for its vote.
+    reminded: i64,
     obstacle: Option<(Obstacle, i64)>,
 }
 
@@ -54,6 +57,8 @@ enum Obstacle {
 
 /// The same obstacle is told again after so long.
 const RELOG_MS: i64 = 1000;
+/// How often a primary that has lost data is asked for its vote.
+const REMIND_MS: i64 = 200;
 /// The least time an attempt has.
 const LEAST_ATTEMPT_MS: i64 = 2000;
 /// Replicas without data wait so much longer.
@@ -79,14 +84,16 @@ impl Cluster {
             self.election.obstacle = None;
             return;
         };
-        if !manual && (!self.nodes[primary].has_failed() || self.config.replica_no_failover) {
+        let has_failed = self.nodes[primary].has_failed() || self.is_primary_behind();
+        if !manual && (!has_failed || self.config.replica_no_failover) {
             self.election.obstacle = None;
             return;
         }
-        if !manual && self.data_too_old(t.now) {
+        if !manual && !self.is_electable(t.now) {
             return self.tell_obstacle(t, Obstacle::OldData);
         }
-        let timeout = (self.config.timeout_ms() * 2).max(LEAST_ATTEMPT_MS);
+        let least = if self.is_primary_behind() { LEAST_ATTEMPT_MS * 2 } else { LEAST_ATTEMPT_MS };
+        let timeout = (self.config.timeout_ms() * 2).max(least);
         let mut age = t.now - self.election.start;
         if age > timeout * 2 {
             self.schedule(t);
@@ -106,27 +113,13 @@ impl Cluster {
         } else if self.election.votes >= self.quorum() {
             self.win(t);
         } else {
+            self.remind_primary(t, primary);
             self.tell_obstacle(t, Obstacle::Votes);
         }
     }
 
-    fn data_too_old(&self, now: i64) -> bool {
-        if self.replication.hollow {
-            return true;
-        }
-        let factor = i64::try_from(self.config.replica_validity_factor).unwrap_or(i64::MAX);
-        if factor == 0 {
-            return false;
-        }
-        let Some(last) = self.fresh_until() else { return true };
-        let timeout = self.config.timeout_ms();
-        let mut age = now - last.0;
-        // The time in which the primary was found to be down is not held against the replica.
-        if age > timeout {
-            age -= timeout;
-        }
-        let period = i64::try_from(self.config.repl_ping_period_ms).unwrap_or(i64::MAX);
-        age > timeout.saturating_mul(factor).saturating_add(period)
+    fn is_electable(&self, now: i64) -> bool {
+        !self.replication.hollow && !self.recovery.is_loading() && (self.is_primary_behind() || !self.is_too_old(now))
     }
 
     fn delay_unit(&self) -> i64 {
@@ -229,16 +222,28 @@ impl Cluster {
         self.epochs.current = self.epochs.current.next();
         self.election.epoch = self.epochs.current;
         self.election.asked = true;
+        self.election.reminded = t.now;
         let config_epoch = self.nodes.epoch_of(self.nodes.me);
         t.notice(|| text::election_started(self.election.epoch.0, config_epoch.0));
         let mut header = self.header();
-        if self.manual.is_running() || self.is_best_ranked() {
+        if self.manual.is_running() || self.is_best_ranked() || self.is_primary_behind() {
             header.message_flags |= FORCE_ACK;
         }
         let bytes = packet::bare(Kind::AuthRequest, &header);
         self.broadcast(t, Kind::AuthRequest, &bytes);
         self.todo.save_surely();
         self.todo.state = true;
+    }
+
+    /// A restarted primary does not vote in its first seconds, and a cluster of one or two shards needs its vote.
+    fn remind_primary(&mut self, t: &mut Turn<'_>, primary: Key) {
+        let is_due = t.now - self.election.reminded >= REMIND_MS;
+        if is_due && self.is_primary_behind() && self.epochs.current == self.election.epoch {
+            self.election.reminded = t.now;
+            let mut header = self.header();
+            header.message_flags |= FORCE_ACK;
+            self.send_to(t, primary, Kind::AuthRequest, packet::bare(Kind::AuthRequest, &header));
+        }
     }
 
     fn win(&mut self, t: &mut Turn<'_>) {
@@ -280,7 +285,8 @@ impl Cluster {
         }
         let current = self.epochs.current;
         let node = &self.nodes[candidate];
-        let primary_up = node.replica_of.is_some_and(|primary| !self.nodes[primary].has_failed());
+        let has_stepped_down = |primary: Key| primary == self.nodes.me && self.recovery.has_stepped_down();
+        let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].has_failed() && !has_stepped_down(key));
         let why = if !self.health.may_vote {
             ": it is not safe to vote in this moment".to_owned()
         } else if header.current_epoch < current {

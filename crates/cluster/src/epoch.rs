@@ -52,7 +52,7 @@ impl Cluster {
         });
     }
 
-    fn take_next_epoch(&mut self) {
+    pub(crate) fn take_next_epoch(&mut self) {
         self.epochs.current = self.epochs.current.next();
         self.nodes.myself_mut().config_epoch = self.epochs.current;
         self.todo.save_surely();

@@ -16,7 +16,8 @@
 //! quarter of the node timeout, and that three quarters of it without an answer from a majority stop the writes.
 //!
 //! One that has stood still for longer than the node timeout (SIGSTOP, a machine that slept) is in a minority of its own by the
-//! same count: whatever lay in its sockets answers pings that are too old.
+//! same count: whatever lay in its sockets answers pings that are too old. The count is exported as a lease, which the data plane
+//! checks at each write, so the node stops before its control thread has run again.
 
 use crate::cluster::Cluster;
 use crate::codec::Flags;
@@ -38,6 +39,8 @@ pub(crate) struct Health {
     pub may_vote: bool,
     /// How many primaries vote.
     pub size: usize,
+    /// Until when a majority cannot suspect this primary.
+    pub lease_until: i64,
     why: Option<Down>,
     first_look: Option<i64>,
     in_minority: i64,
@@ -49,11 +52,22 @@ pub(crate) struct Health {
 enum Down {
     NotCovered,
     Minority,
+    /// A restarted primary has not yet shown that it has the newest data.
+    Recovering,
 }
 
 impl Health {
     pub fn new() -> Health {
-        Health { ok: false, may_vote: false, size: 0, why: None, first_look: None, in_minority: 0, votes_since: None }
+        Health {
+            ok: false,
+            may_vote: false,
+            size: 0,
+            lease_until: i64::MAX,
+            why: None,
+            first_look: None,
+            in_minority: 0,
+            votes_since: None,
+        }
     }
 }
 
@@ -65,17 +79,18 @@ impl Cluster {
         self.health.size = self.nodes.iter().filter(|(_, node)| node.votes()).count();
         let first_look = *self.health.first_look.get_or_insert(t.now);
         let primary = self.nodes.myself().is_primary();
-        if primary && !self.health.ok && t.now - first_look < WRITABLE_DELAY_MS {
-            self.health.may_vote = false;
+        self.health.may_vote = !primary || self.health.ok || t.now - first_look >= WRITABLE_DELAY_MS;
+        self.compare_with_replicas(t);
+        if !self.health.may_vote {
             return;
         }
-        self.health.may_vote = true;
-        let mut why = None;
+        let mut why = self.recovery.offset().map(|_| Down::Recovering);
         if self.config.require_full_coverage && !self.is_covered() {
             why = Some(Down::NotCovered);
         }
         let voted_since = self.health.votes_since.unwrap_or(t.now);
         self.health.votes_since = self.nodes.myself().votes().then_some(voted_since);
+        self.renew_lease();
         if self.is_in_minority(t.now) {
             why = Some(Down::Minority);
             // Who has no slots cannot have been replaced, and is up as soon as it knows the others.
@@ -96,10 +111,30 @@ impl Cluster {
         if why != self.health.why {
             self.health.why = why;
             if let Some(why) = why {
-                let line = if why == Down::NotCovered { text::NOT_COVERED } else { text::MINORITY };
+                let line = match why {
+                    Down::NotCovered => text::NOT_COVERED,
+                    Down::Minority => text::MINORITY,
+                    Down::Recovering => text::RECOVERING,
+                };
                 t.warning(|| line.to_owned());
             }
         }
+    }
+
+    /// Computes when [`Cluster::is_in_minority`] becomes true unless more answers arrive.
+    pub(crate) fn renew_lease(&mut self) {
+        let Some(since) = self.health.votes_since else {
+            self.health.lease_until = i64::MAX;
+            return;
+        };
+        let until = |node: &Node| match node.is(Flags::MYSELF) {
+            true => i64::MAX,
+            false => since.max(node.reached) + self.config.timeout_ms(),
+        };
+        let voters = self.nodes.iter().filter(|(_, node)| node.votes() && !node.is(Flags::FAIL | Flags::PFAIL));
+        let mut ends: Vec<i64> = voters.map(|(_, node)| until(node)).collect();
+        ends.sort_unstable_by(|one, other| other.cmp(one));
+        self.health.lease_until = ends.get(self.quorum() - 1).copied().unwrap_or(0);
     }
 
     fn was_lately_alone(&self, now: i64) -> bool {

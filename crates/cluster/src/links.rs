@@ -31,6 +31,8 @@ pub(crate) struct Link {
     pub created: i64,
     /// Whether it stands. An outbound link begins as a wish.
     pub up: bool,
+    /// The expected node has answered on this outbound link.
+    pub has_answered: bool,
     pub framer: Framer,
     /// Bytes that are to be sent and have not left.
     pub queued: u64,
@@ -86,11 +88,20 @@ fn new(now: i64, node: Option<Key>) -> Link {
         node,
         created: now,
         up: false,
+        has_answered: false,
         framer: Framer::default(),
         queued: 0,
         extensions: false,
         peer: None,
         local: None,
+    }
+}
+
+/// Connects to an IP address or a host name.
+fn dial(link: LinkId, host: &[u8], port: u16) -> Action {
+    match std::str::from_utf8(host).ok().and_then(|text| text.parse::<IpAddr>().ok()) {
+        Some(ip) => Action::Connect { link, ip, port },
+        None => Action::ConnectName { link, host: host.to_vec(), port },
     }
 }
 
@@ -119,17 +130,13 @@ impl Cluster {
         }
         let id = self.links.open(t.now, Some(key));
         node.link = Some(id);
-        let (host, port) = (&node.address.ip, node.address.bus_port);
-        t.out.push(match std::str::from_utf8(host).ok().and_then(|text| text.parse::<IpAddr>().ok()) {
-            Some(ip) => Action::Connect { link: id, ip, port },
-            None => Action::ConnectName { link: id, host: host.clone(), port },
-        });
+        t.out.push(dial(id, &node.address.ip, node.address.bus_port));
     }
 
-    /// Asks for a connection to a name, of which it is not known who answers there.
+    /// Asks for a connection to a host at which any node may answer.
     pub(crate) fn connect_name(&mut self, t: &mut Turn<'_>, host: &[u8], port: u16) {
         let id = self.links.open(t.now, None);
-        t.out.push(Action::ConnectName { link: id, host: host.to_vec(), port });
+        t.out.push(dial(id, host, port));
     }
 
     pub(crate) fn link_up(&mut self, t: &mut Turn<'_>, id: LinkId, peer: IpAddr) {
@@ -142,7 +149,9 @@ impl Cluster {
         let Some(key) = link.node else { return self.send_ping(t, id, Kind::Ping) };
         // A ping that was under way when the last link broke is still unanswered.
         let waiting = self.nodes[key].ping_sent;
-        let kind = if self.nodes[key].is(Flags::MEET) { Kind::Meet } else { Kind::Ping };
+        // Only an operator's MEET goes to whichever node is at an address.
+        let node = &self.nodes[key];
+        let kind = if node.is(Flags::MEET) && node.is_handshake() { Kind::Meet } else { Kind::Ping };
         self.send_ping(t, id, kind);
         if waiting != 0 {
             self.nodes[key].ping_sent = waiting;

@@ -5,6 +5,7 @@ use crate::codec::Flags;
 use crate::id::{Epoch, NodeId};
 use crate::node::Node;
 use crate::nodes_conf::{self, NodesConf, SavedNode};
+use crate::recovery::Recovery;
 use crate::turn::Turn;
 use log_text::cluster as text;
 
@@ -77,6 +78,8 @@ impl Cluster {
             }
         }
         self.slots.moved = None;
+        let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();
+        self.recovery = Recovery::Loading { synced_at: conf.synced_at, failed };
         self.epochs.last_vote = conf.last_vote_epoch;
         self.epochs.current = conf.current_epoch;
         self.epochs.current = self.largest_epoch();

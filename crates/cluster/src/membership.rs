@@ -87,6 +87,7 @@ impl Cluster {
         let (id, shard) = (NodeId::random(&mut self.random), NodeId::random(&mut self.random));
         let mut node = Node::new(id, shard, flags, t.now);
         node.address = address;
+        node.is_new = true;
         let key = self.nodes.add(node);
         self.todo.view = true;
         key
@@ -187,6 +188,7 @@ impl Cluster {
         self.close_outbound(t, key);
         let node = &mut self.nodes[key];
         node.address = address;
+        node.former = None;
         node.flags.clear(Flags::NOADDR);
         t.notice(|| format!("Address updated for node {}", self.called(key)));
         self.todo.view = true;
@@ -216,7 +218,7 @@ impl Cluster {
             match self.nodes.find(&entry.name) {
                 Some(key) if key == self.nodes.me => {}
                 Some(key) => self.hear_about(t, sender, key, entry),
-                None => self.hear_of(t, entry),
+                None => self.hear_of(t, sender, entry),
             }
         }
     }
@@ -248,7 +250,7 @@ impl Cluster {
     }
 
     /// A node that we do not know, on the word of one that we do.
-    fn hear_of(&mut self, t: &mut Turn<'_>, entry: &Gossip) {
+    fn hear_of(&mut self, t: &mut Turn<'_>, sender: Key, entry: &Gossip) {
         if entry.flags.any(Flags::NOADDR) || self.blacklist.contains(&entry.name, t.now) {
             return;
         }
@@ -270,6 +272,8 @@ impl Cluster {
         let mut node = Node::new(entry.name, shard, flags, t.now);
         node.failed_at = if node.has_failed() { t.now } else { 0 };
         node.address = self.gossiped_address(entry);
+        // An established member introduces this node by its own gossip.
+        node.is_new = self.nodes[sender].is_new;
         if self.nodes.add(node).is_some() {
             self.todo.save();
         }
@@ -282,7 +286,9 @@ impl Cluster {
         }
         for (id, seconds) in &told.forgotten {
             let Some(key) = self.nodes.find(id) else { continue };
-            if key != self.nodes.me && key != sender && self.nodes.myself().replica_of != Some(key) {
+            if key == self.nodes.me {
+                self.nodes.iter_mut().for_each(|(_, node)| node.is_new = false);
+            } else if key != sender && self.nodes.myself().replica_of != Some(key) {
                 self.blacklist.put(*id, t.now, *seconds);
                 self.remove_node(t, key);
                 self.todo.save_and_judge();
@@ -301,7 +307,7 @@ impl Cluster {
     pub(crate) fn update_shard(&mut self, t: &mut Turn<'_>, key: Key, shard: ShardId) {
         let primary = self.nodes.primary_of(key);
         if primary != key && self.nodes[primary].shard != shard {
-            t.debug(|| format!("Shard id {shard} of node {} is not its primary's: not taken over", self.called(key)));
+            t.debug(|| format!("Ignoring shard ID {shard} of node {}: its primary has another", self.called(key)));
             return;
         }
         if self.nodes[key].shard != shard {

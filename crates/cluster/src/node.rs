@@ -38,7 +38,12 @@ pub(crate) struct Node {
     pub offset: u64,
 
     pub address: Address,
+    /// The address at which another node answered, and when. Kept until this node's new address is known.
+    pub former: Option<(Address, i64)>,
     pub announced: Announced,
+    /// It may not have completed its side of the handshake, so MEET is repeated if it never connects. Never set again once
+    /// it is a proven member: a member that stops connecting has forgotten this node on purpose.
+    pub is_new: bool,
 
     pub link: Option<LinkId>,
     pub inbound: Option<LinkId>,
@@ -100,7 +105,9 @@ impl Node {
             replicas: Vec::new(),
             offset: 0,
             address: Address::default(),
+            former: None,
             announced: Announced::default(),
+            is_new: false,
             link: None,
             inbound: None,
             created: now,

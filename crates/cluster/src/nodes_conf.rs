@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
-//!   vars checksum <16 hex digits> currentEpoch <n> lastVoteEpoch <n>
+//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!
 //! Slots are `n`, `n-m`, and on this node's own line `[n->-id]` (being given) and `[n-<-id]` (being taken). The form is
@@ -23,7 +23,7 @@ use crate::node::{Address, Announced};
 use plaintext::Foreign;
 use std::collections::BTreeMap;
 use structures::crc64::crc64;
-use units::{Slot, SlotSet};
+use units::{Slot, SlotSet, UnixMillis};
 
 /// A file, understood.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,6 +31,8 @@ pub(crate) struct NodesConf {
     pub nodes: Vec<SavedNode>,
     pub current_epoch: Epoch,
     pub last_vote_epoch: Epoch,
+    /// When this replica was last in sync with its primary.
+    pub synced_at: Option<UnixMillis>,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
 }
@@ -71,11 +73,11 @@ impl std::fmt::Display for Damage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Damage::Foreign(foreign) => foreign.fmt(f),
-            Damage::Cut => f.write_str("it was cut short"),
-            Damage::Checksum => f.write_str("its checksum does not hold"),
-            Damage::Line(number) => write!(f, "line {number} is not understood"),
-            Damage::Myself => f.write_str("it does not say which node this is"),
-            Damage::Twice(id) => write!(f, "node {id} stands in it twice"),
+            Damage::Cut => f.write_str("the file is truncated"),
+            Damage::Checksum => f.write_str("checksum mismatch"),
+            Damage::Line(number) => write!(f, "cannot parse line {number}"),
+            Damage::Myself => f.write_str("exactly one node must have the flag 'myself'"),
+            Damage::Twice(id) => write!(f, "node {id} is listed twice"),
         }
     }
 }
@@ -92,6 +94,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         nodes: Vec::new(),
         current_epoch: Epoch(0),
         last_vote_epoch: Epoch(0),
+        synced_at: None,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
     };
@@ -136,6 +139,8 @@ impl NodesConf {
                 self.current_epoch = Epoch(number(value).ok_or(None)?);
             } else if name.eq_ignore_ascii_case(b"lastVoteEpoch") {
                 self.last_vote_epoch = Epoch(number(value).ok_or(None)?);
+            } else if name == b"replicaSyncedAt" {
+                self.synced_at = number(value).and_then(|ms| i64::try_from(ms).ok()).map(UnixMillis);
             } else if name == CHECKSUM {
                 let told = std::str::from_utf8(value).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
                 let field = [b" ", CHECKSUM, b" ", value].concat();
@@ -284,8 +289,14 @@ fn checksum(text: &[u8]) -> u64 {
 }
 
 /// Ends a file whose node lines are `text`.
-pub(crate) fn finish(mut text: Vec<u8>, current_epoch: Epoch, last_vote_epoch: Epoch) -> Vec<u8> {
-    let epochs = format!(" currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n");
+pub(crate) fn finish(
+    mut text: Vec<u8>,
+    current_epoch: Epoch,
+    last_vote_epoch: Epoch,
+    synced_at: Option<UnixMillis>,
+) -> Vec<u8> {
+    let synced = synced_at.map_or_else(String::new, |at| format!(" replicaSyncedAt {}", at.0.max(0)));
+    let epochs = format!("{synced} currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n");
     text.extend_from_slice(b"vars");
     let sum = checksum(&[text.as_slice(), epochs.as_bytes()].concat());
     text.extend_from_slice(format!(" checksum {sum:016x}{epochs}").as_bytes());
@@ -306,7 +317,7 @@ mod tests {
     const OTHER: &str = "67ed2db8d677e59ec4a4cefb06858cf2a1a89fa1";
 
     fn lines(text: &str) -> Vec<u8> {
-        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2))
+        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2), None)
     }
 
     #[test]

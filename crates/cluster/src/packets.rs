@@ -13,8 +13,8 @@ use crate::codec::header::{HAS_EXTENSIONS, PAUSED};
 use crate::codec::packet::Refused;
 use crate::codec::{Body, Extensions, Flags, Header, Kind, Packet, gossip};
 use crate::complaints::Complaint;
-use crate::id::{Epoch, LinkId};
-use crate::node::{Address, Key};
+use crate::id::{Epoch, LinkId, NodeId};
+use crate::node::Key;
 use crate::slots::Inherited;
 use crate::turn::Turn;
 use log_text::cluster as text;
@@ -114,17 +114,21 @@ impl Cluster {
             }
             return Some(sender);
         };
-        if link.is_inbound() && self.nodes[key].id != header.sender {
-            t.notice(|| format!("Closing link of node {}: it now calls itself {}", self.called(key), header.sender));
-            self.close(t, link);
-            return None;
+        if self.nodes[key].id == header.sender {
+            return Some(Some(key));
         }
-        Some(Some(key))
+        if link.is_inbound() {
+            t.notice(|| format!("Closing link of node {}: its node ID changed to {}", self.called(key), header.sender));
+            self.close(t, link);
+        } else {
+            self.lost_address(t, key, link, header.sender);
+        }
+        None
     }
 
     /// What every full packet of a known node tells.
     fn hear_header(&mut self, t: &mut Turn<'_>, sender: Key, link: LinkId, header: &Header) {
-        if sender == self.nodes.me || self.nodes[sender].id != header.sender {
+        if sender == self.nodes.me {
             return;
         }
         let understands = self.links.get(link).is_some_and(|link| link.extensions);
@@ -178,6 +182,11 @@ impl Cluster {
             node.flags.clear(Flags::MEET);
             t.notice(|| format!("Successfully completed handshake with {}", self.called(sender)));
         }
+        let node = &mut self.nodes[sender];
+        if kind == Kind::Ping && t.now - node.created > self.config.handshake_timeout_ms() * 2 {
+            // A handshake would have timed out by now.
+            node.is_new = false;
+        }
         let refuses = header.flags.any(Flags::NOFAILOVER);
         if self.nodes[sender].flags.put(Flags::NOFAILOVER, refuses) {
             self.todo.save();
@@ -186,6 +195,9 @@ impl Cluster {
             self.todo.save_and_judge();
         }
         if kind == Kind::Pong && self.nodes[sender].link == Some(link) {
+            if let Some(link) = self.links.get_mut(link) {
+                link.has_answered = true;
+            }
             self.hear_answer(t, sender);
         }
         let was_replica = self.nodes[sender].is_replica();
@@ -282,6 +294,7 @@ impl Cluster {
                 t.verbose(|| {
                     format!("Handshake: we already know node {}, updating the address if needed.", self.called(known))
                 });
+                self.nodes[known].is_new = true;
                 if known != self.nodes.me && self.update_address(t, known, link, header) {
                     self.todo.save_and_judge();
                 }
@@ -305,26 +318,26 @@ impl Cluster {
             self.nodes[key].ping_sent = 0;
             return Some(key);
         }
-        if self.nodes[key].id != header.sender {
-            self.lost_address(t, key, link);
-            return None;
-        }
         Some(key)
     }
 
     /// Another node answers where this one was.
-    fn lost_address(&mut self, t: &mut Turn<'_>, key: Key, link: LinkId) {
-        let (age, flags) = (t.now - self.nodes[key].created, self.nodes[key].flags.0);
-        t.notice(|| text::wrong_sender(&self.called(key), age, flags));
+    fn lost_address(&mut self, t: &mut Turn<'_>, key: Key, link: LinkId, stranger: NodeId) {
+        let node = &self.nodes[key];
+        let (age, flags) = (t.now - node.created, node.flags.0);
+        // Gossip from nodes that have not noticed yet brings the address back.
+        if self.complaints.may_say(t.now, Complaint::Stranger(key, stranger)) {
+            t.notice(|| text::wrong_sender(&self.called(key), age, flags));
+            t.warning(|| text::stranger(stranger.as_str(), &self.called(key)));
+        }
         let node = &mut self.nodes[key];
         node.flags.set(Flags::NOADDR);
-        node.address = Address::default();
-        self.close(t, link);
-        // Nobody can reach it, so it has failed: or redirections would lead nowhere and its replicas would not move.
-        if !self.nodes[key].has_failed() {
-            self.mark_failed(t, key);
-            self.tell_failure(t, key);
+        node.flags.clear(Flags::MEET);
+        node.former = Some((std::mem::take(&mut node.address), t.now));
+        if node.ping_sent == 0 {
+            node.ping_sent = t.now;
         }
+        self.close(t, link);
         self.todo.save_and_judge();
     }
 
@@ -437,6 +450,9 @@ impl Cluster {
             Body::Fail(id) => {
                 if let Some(failing) = self.nodes.find(&id) {
                     self.hear_failure(t, sender, failing);
+                    if failing == sender {
+                        self.hear_step_down(sender, header.offset);
+                    }
                 }
             }
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
@@ -474,7 +490,6 @@ mod tests {
     use crate::action::Outbox;
     use crate::cluster::Saved;
     use crate::config::Config;
-    use crate::id::NodeId;
     use crate::node::Node;
     use crate::random::Random;
     use units::{LogLevel, Slot, UnixMillis};

@@ -40,7 +40,7 @@ impl Cluster {
             bus_port: self.config.announced_bus_port(),
             current_epoch: self.epochs.current,
             config_epoch: primary.config_epoch,
-            offset: self.replication.offset,
+            offset: self.recovery.offset().unwrap_or(self.replication.offset),
             sender: me.id,
             slots: primary.slots.clone(),
             replica_of: me.replica_of.map(|primary| self.nodes[primary].id),
@@ -71,6 +71,9 @@ impl Cluster {
         });
         let entries = self.gossip_for(to);
         let mut header = self.header();
+        if to.is_some() && to == self.nodes.myself().replica_of {
+            header.offset = self.offset_for_primary();
+        }
         header.message_flags |= HAS_EXTENSIONS;
         let extensions = understands.then(|| self.extensions(t.now));
         self.send(t, id, kind, packet::ping(kind, &header, &entries, extensions.as_ref()));
@@ -97,10 +100,8 @@ impl Cluster {
                 entries.push(self.gossip_about(node));
             }
         }
-        let suspects = self
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.is(Flags::PFAIL) && !node.is(Flags::HANDSHAKE | Flags::NOADDR | Flags::MYSELF));
+        let suspects =
+            self.nodes.iter().filter(|(_, node)| node.is(Flags::PFAIL) && !node.is(Flags::HANDSHAKE | Flags::MYSELF));
         entries.extend(suspects.map(|(_, node)| self.gossip_about(node)));
         entries
     }

@@ -4,14 +4,16 @@
 //! told is compared with what is so now ([`Cluster::tell_replication`]). A new primary, a primary's new address, and the
 //! end of being a replica are then one and the same case.
 
-use crate::action::{Action, Keys, PrimaryLink};
+use crate::action::{Action, Keys};
 use crate::cluster::Cluster;
 use crate::codec::Flags;
 use crate::id::{Epoch, NodeId};
 use crate::node::Key;
+use crate::recovery::Recovery;
 use crate::turn::Turn;
+use crate::upstream::Upstream;
 use resp::error::{Error, cluster as error};
-use units::{Slot, SlotSet, UnixMillis};
+use units::{Slot, SlotSet};
 
 /// What replication was last told.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -21,19 +23,6 @@ pub(crate) struct Followed {
     pub resync: bool,
     /// A new primary was chosen, even if its address is the same.
     pub renewed: bool,
-    pub synced: Synced,
-}
-
-/// With whom a replica has been in sync.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) enum Synced {
-    /// With nobody whose place it could take: its data are a file's, another shard's, or its own as a primary.
-    #[default]
-    Never,
-    /// With the primary whose place its present one has taken, until this time.
-    WithFormer(UnixMillis),
-    /// With the primary that it follows.
-    WithPrimary,
 }
 
 impl Cluster {
@@ -55,25 +44,17 @@ impl Cluster {
         self.update_shard(t, me, shard);
         self.followed.resync |= resync;
         self.followed.renewed = true;
-        self.followed.synced = match self.fresh_until() {
-            Some(heard) if !resync => Synced::WithFormer(heard),
-            _ => Synced::Never,
-        };
+        self.upstream.change_primary(resync);
+        match &mut self.recovery {
+            Recovery::Loading { synced_at, .. } => *synced_at = None,
+            recovery => *recovery = Recovery::Done,
+        }
         let mut foreign = SlotSet::full();
         foreign.subtract(&self.nodes[primary].slots);
         self.slots.moved.get_or_insert_default().unite(&foreign);
         self.reset_manual(t);
         self.election.reset();
         self.todo.view = true;
-    }
-
-    /// When this replica last had all that its shard had, if it ever did.
-    pub(crate) fn fresh_until(&self) -> Option<UnixMillis> {
-        match (self.followed.synced, self.replication.link) {
-            (Synced::Never, _) => None,
-            (Synced::WithFormer(last), _)
-            | (Synced::WithPrimary, PrimaryLink::Up { heard: last } | PrimaryLink::Down { since: last }) => Some(last),
-        }
     }
 
     /// A node that was a replica is a primary now.
@@ -93,6 +74,7 @@ impl Cluster {
         node.flags.set(Flags::PRIMARY);
         if myself {
             node.flags.clear(Flags::MY_PRIMARY_FAILED);
+            self.upstream = Upstream::default();
         }
         self.todo.save_and_judge();
     }
@@ -210,7 +192,7 @@ impl Cluster {
                 if self.followed.renewed || followed != target {
                     t.out.push(Action::Follow { ip: ip.clone(), port, resync: self.followed.resync });
                     let target = Some((ip.clone(), port));
-                    self.followed = Followed { target, resync: false, renewed: false, synced: self.followed.synced };
+                    self.followed = Followed { target, resync: false, renewed: false };
                 }
             }
             // Its address will be heard of.

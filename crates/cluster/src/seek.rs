@@ -42,9 +42,7 @@ impl Cluster {
         let others = || self.nodes.iter().filter(|(_, node)| !node.is(Flags::MYSELF | Flags::HANDSHAKE));
         let is_lost = |(_, node): (Key, &Node)| node.is(Flags::PFAIL | Flags::FAIL | Flags::NOADDR);
         let lost = others().filter(|entry| is_lost(*entry));
-        let named = lost.filter(|(_, node)| !node.announced.hostname.is_empty() && node.address.bus_port != 0);
-        let mut names: Vec<(Vec<u8>, u16)> =
-            named.map(|(_, node)| (node.announced.hostname.clone(), node.address.bus_port)).collect();
+        let mut names: Vec<(Vec<u8>, u16)> = lost.flat_map(|(_, node)| self.leads_to(node)).collect();
         // Two groups that have found themselves through different seeds must find each other.
         let lonely = || !others().any(|(key, _)| self.is_linked(key));
         if others().next().is_some() && (others().any(is_lost) || lonely()) {
@@ -55,6 +53,16 @@ impl Cluster {
             self.seek.next = self.seek.next.wrapping_add(1);
             self.connect_name(t, &host, port);
         }
+    }
+
+    /// Where a lost node may be: under its hostname, or back at the address that a stranger had.
+    fn leads_to(&self, node: &Node) -> impl Iterator<Item = (Vec<u8>, u16)> + use<> {
+        let former = node.former.as_ref().map(|(address, _)| (address.ip.clone(), address.bus_port));
+        // `nodes.conf` has no port for a node without an address. Nodes with hostnames mostly use the same one.
+        let ports = [node.address.bus_port, former.as_ref().map_or(0, |(_, port)| *port)];
+        let port = ports.into_iter().find(|port| *port != 0).unwrap_or(self.config.announced_bus_port());
+        let named = (!node.announced.hostname.is_empty()).then(|| (node.announced.hostname.clone(), port));
+        named.into_iter().chain(former)
     }
 
     /// Somebody whom we know has answered under a name: it is where that connection leads.

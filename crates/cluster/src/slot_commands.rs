@@ -61,6 +61,9 @@ impl Cluster {
         if !from_primary && self.nodes[me].is_replica() {
             return Err(error::SETSLOT_ON_REPLICA);
         }
+        if self.is_recovering() {
+            return Err(error::DOWN);
+        }
         let mine = self.slots.owner(slot) == Some(me);
         let other = |id: NodeId| {
             let key = self.nodes.find(&id).ok_or_else(|| error::setslot_unknown(id.as_bytes()))?;

@@ -262,7 +262,7 @@ impl Cluster {
         let is_current = self.nodes.myself().is_primary() && self.health.ok;
         if self.slots.importing.get(&slot) == Some(&claimant) && is_current {
             // The giver has let go and this node missed the last step, or took over from a primary that did.
-            t.notice(|| format!("Slot {slot} was let go by node {}: its import is complete.", self.called(claimant)));
+            t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
             self.slots.importing.remove(&slot);
             let me = self.nodes.me;
             if self.slots.owner(slot) != Some(me) {

@@ -91,7 +91,7 @@ impl Cluster {
         if !is_giver || self.nodes.myself().is_primary() {
             return false;
         }
-        t.notice(|| format!("Slot {slot} is still claimed by node {}: its import goes on.", self.called(claimant)));
+        t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
         self.slots.taken.remove(&slot);
         self.slots.importing.insert(slot, claimant);
         true

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::codec::{Flags, Kind};
+use crate::id::LinkId;
 use crate::node::Key;
 use crate::turn::Turn;
 
@@ -27,8 +28,10 @@ impl Cluster {
             self.ping_by_chance(t);
         }
         for key in self.nodes.keys() {
-            if !self.nodes[key].is(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
-                self.watch(t, key);
+            match &self.nodes[key] {
+                node if node.is(Flags::MYSELF | Flags::HANDSHAKE) => {}
+                node if node.is(Flags::NOADDR) => self.watch_without_address(t, key),
+                _ => self.watch(t, key),
             }
         }
         self.seek(t);
@@ -57,12 +60,15 @@ impl Cluster {
             });
             return self.remove_node(t, key);
         }
-        let forgotten = node.is_normal()
+        let is_unaware = node.is_new
+            && node.is_normal()
             && node.inbound.is_none()
             && t.now - node.inbound_lost > patience
             && t.now - node.meet_sent > patience
             && node.is(Flags::MULTI_MEET);
-        if let Some(link) = node.link.filter(|_| forgotten && self.is_linked(key)) {
+        // Only on a link that it has answered on: MEET would make a stranger at its address a member.
+        let has_answered = |link: &LinkId| self.links.get(*link).is_some_and(|link| link.has_answered);
+        if let Some(link) = node.link.filter(|link| is_unaware && has_answered(link)) {
             // It answers and never calls: it does not know this node.
             t.notice(|| {
                 format!("Sending MEET packet to node {} because there is no inbound link for it", self.called(key))

@@ -29,6 +29,7 @@ pub struct View {
     pub(crate) migrating: BTreeMap<Slot, u16>,
     pub(crate) importing: BTreeMap<Slot, u16>,
     pub(crate) ok: bool,
+    pub(crate) recovering: bool,
     pub(crate) preferred: Endpoint,
 }
 
@@ -67,6 +68,7 @@ impl View {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             ok: false,
+            recovering: false,
             preferred: Endpoint::Ip,
         }
     }
@@ -82,6 +84,11 @@ impl View {
     /// Whether the cluster serves: all slots covered (if that is required), and this node among the majority.
     pub fn is_ok(&self) -> bool {
         self.ok
+    }
+
+    /// Whether this is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
+    pub fn is_recovering(&self) -> bool {
+        self.recovering
     }
 
     pub fn node(&self, index: NodeIndex) -> &ViewNode {
@@ -182,6 +189,11 @@ impl View {
 }
 
 impl ViewNode {
+    /// False if another node has taken its address and its new one is not known.
+    pub fn has_address(&self) -> bool {
+        self.port != 0 || self.tls_port != 0
+    }
+
     /// The address for clients that came over IPv6, or over IPv4.
     pub fn ip_for(&self, ipv6: bool) -> &[u8] {
         let announced = if ipv6 { &self.client_ipv6 } else { &self.client_ipv4 };
@@ -243,6 +255,7 @@ impl crate::cluster::Cluster {
             migrating: open(&self.slots.migrating),
             importing: open(&self.slots.importing),
             ok: self.health.ok,
+            recovering: self.is_recovering(),
             preferred: self.config.preferred_endpoint,
         }
     }

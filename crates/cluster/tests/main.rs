@@ -3,3 +3,4 @@
 mod chaos;
 mod life;
 mod net;
+mod restart;

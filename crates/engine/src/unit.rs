@@ -165,6 +165,10 @@ pub trait Hooks {
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted>;
     /// A blocked client could be served, but not now: its command is to be run again from the start.
     fn put_off(&mut self, _waiter: &WaitEntry) {}
+    /// Whether a missing key of a blocked client may have been migrated to another node.
+    fn may_have_migrated(&self, _key: &[u8]) -> bool {
+        false
+    }
     /// A blocked client has its reply.
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64);
     /// A blocked client has read keys.
@@ -523,6 +527,10 @@ impl<'u> Unit<'u> {
                 self.space.select(waiter.db);
                 // A key whose time has come is left to the next one who looks at it.
                 let kind = self.space.glance(&self.space.key(&name)).map(|view| view.type_name());
+                if kind.is_none() && hooks.may_have_migrated(&name) {
+                    hooks.put_off(&waiter);
+                    continue;
+                }
                 if !serves(admitted.row, kind) || !waiter.end(WaitState::Claimed) {
                     continue;
                 }

@@ -152,3 +152,53 @@ pub fn loaded(id: &str) -> String {
 pub fn no_configuration(id: &str) -> String {
     format!("No cluster configuration found, I'm {id}")
 }
+
+pub const RECOVERING: &str =
+    "Cluster is currently down: this primary has restarted and waits until no replica has newer data than it.";
+pub const KEEPS_LOADED_DATA: &str =
+    "CLUSTER BUMPEPOCH: this primary keeps the data it loaded. Its replicas will discard theirs in a full sync.";
+pub const STILL_LOADING: &str = "Postponing the full sync until the loaded data have been compared with the primary's.";
+pub const NO_PRIMARY: &str = "Not replicating: this node has no primary in the cluster.";
+
+/// A node that is not the expected one answers on the bus.
+pub fn stranger(stranger: &str, expected: &str) -> String {
+    format!("A different node ({stranger}) answers at the address of node {expected}, which counts as unreachable.")
+}
+
+/// A node that is not the expected one answers on the replication link.
+pub fn wrong_primary(stranger: &str, expected: &str) -> String {
+    format!(
+        "A different node ({stranger}) answers at the address of primary {expected}. The primary counts as down, and this \
+         replica keeps its data."
+    )
+}
+
+/// Neither CLUSTER MYID nor the bus says who answers on the replication link.
+pub fn unverified_primary(expected: &str) -> String {
+    format!(
+        "Waiting for the cluster bus to confirm that primary {expected} is at its address, because the server there \
+         refuses CLUSTER MYID."
+    )
+}
+
+/// On a restarted primary.
+pub fn behind_replica(mine: u64, replica: &str, theirs: u64) -> String {
+    format!(
+        "This primary restarted with less data (offset {mine}) than its replica {replica} (offset {theirs}), and serves \
+         nothing until a replica takes over. If none does, run CLUSTER FAILOVER FORCE on the replica to keep its data, or \
+         CLUSTER BUMPEPOCH here to overwrite it."
+    )
+}
+
+/// On the replica of a restarted primary.
+pub fn primary_behind(primary: &str, theirs: u64, mine: u64) -> String {
+    format!(
+        "Refusing a full sync: primary {primary} has less data (offset {theirs}) than this replica (offset {mine}), so it \
+         counts as failed."
+    )
+}
+
+/// On a restarted replica.
+pub fn restored_sync(offset: u64, age_s: i64) -> String {
+    format!("The loaded data (offset {offset}) were in sync with the primary {age_s} seconds ago.")
+}

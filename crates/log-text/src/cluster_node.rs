@@ -10,7 +10,7 @@ pub const NO_BIND: &str = "No bind address is configured, but it is required for
 
 /// The folder that was to be ours holds the file of another node.
 pub fn of_another(file: &str) -> String {
-    format!("{file} is there already, and is another node's")
+    format!("{file} already exists and belongs to another node")
 }
 
 pub fn locked(file: &str) -> String {
@@ -26,8 +26,8 @@ pub fn cannot_lock(file: &str, why: &str) -> String {
 /// What a node knew cannot be understood; `why` tells the line.
 pub fn refused(file: &str, why: &str) -> String {
     format!(
-        "{why}. {file} stays as it is: mend that line or restore a copy; without the file this node begins anew, with another \
-         id and no slots"
+        "{why}. {file} was not changed: repair it or restore a backup. Without the file this node starts with a new ID and \
+         no slots"
     )
 }
 
@@ -87,11 +87,11 @@ pub fn manual(who: &str) -> String {
 
 /// At the start.
 pub fn still_aside(slots: usize, keys: usize) -> String {
-    format!("{keys} keys of {slots} slots are set aside since an earlier run")
+    format!("{keys} keys of {slots} slots are still set aside from an earlier run")
 }
 
 pub fn aside_unreadable(why: &str) -> String {
-    format!("What was set aside in an earlier run cannot be read, and is left where it is: {why}")
+    format!("Cannot read the keys that an earlier run set aside; their file was not changed: {why}")
 }
 
 /// Their slots are ours again.
@@ -101,7 +101,7 @@ pub fn put_back(keys: usize) -> String {
 
 /// `has_owner`: the slots' owners have all of them; else their time was over.
 pub fn aside_dropped(slots: usize, keys: usize, has_owner: bool) -> String {
-    let why = if has_owner { "their owner has them" } else { "cluster-set-aside-ttl is over" };
+    let why = if has_owner { "their owner has them" } else { "cluster-set-aside-ttl has expired" };
     format!("{keys} keys of {slots} slots that were set aside are dropped: {why}")
 }
 

@@ -12,8 +12,8 @@
 #![allow(dead_code, reason = "each file of tests uses some of it")]
 
 use cluster::{
-    Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, NodeId, Outbox, PrimaryLink, Replication, Saved,
-    Slot, SlotSet,
+    Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink, Replication,
+    Saved, Slot, SlotSet,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
@@ -48,7 +48,11 @@ pub struct Sim {
     pub heard: i64,
     /// A full sync has taken its data and not brought the new.
     pub hollow: bool,
+    /// False for a replica that accepts any full sync, as Redis does.
+    pub compares_offsets: bool,
     pub follows: Option<IpAddr>,
+    /// The node whose stream it receives.
+    source: Option<usize>,
     pub resyncs: Vec<bool>,
     pub paused: bool,
     pub pauses: usize,
@@ -130,7 +134,9 @@ impl Net {
             offset: 1,
             heard: self.now,
             hollow: false,
+            compares_offsets: true,
             follows: None,
+            source: None,
             resyncs: Vec::new(),
             paused: false,
             pauses: 0,
@@ -233,7 +239,7 @@ impl Net {
                 let node = &mut self.nodes[at];
                 node.before = std::mem::replace(&mut node.file, bytes);
             }
-            Action::ConfigChanged { .. } => {
+            Action::ConfigChanged { .. } | Action::RefreshConfig => {
                 let node = &mut self.nodes[at];
                 node.before = std::mem::replace(&mut node.file, node.cluster.saved_config());
             }
@@ -247,6 +253,7 @@ impl Net {
             Action::Unpause => self.nodes[at].paused = false,
             Action::Follow { ip, resync, .. } => {
                 self.nodes[at].follows = String::from_utf8(ip).ok().and_then(|ip| ip.parse().ok());
+                self.nodes[at].source = None;
                 self.nodes[at].resyncs.push(resync);
             }
             Action::Lead => self.nodes[at].follows = None,
@@ -289,6 +296,8 @@ impl Net {
     /// Kills a node: its connections break, its memory is gone.
     pub fn kill(&mut self, at: usize) {
         self.nodes[at].up = false;
+        self.nodes[at].source = None;
+        self.nodes.iter_mut().filter(|node| node.source == Some(at)).for_each(|node| node.source = None);
         let broken: Vec<LinkId> = self.wires.keys().filter(|(node, _)| *node == at).map(|(_, link)| *link).collect();
         broken.into_iter().for_each(|link| self.hang_up(at, link));
     }
@@ -306,6 +315,8 @@ impl Net {
         node.follows = None;
         node.paused = false;
         node.heard = self.now;
+        let loaded = Loaded { offset: node.offset, slots: &SlotSet::new(), saved_at: None };
+        node.cluster.loaded(UnixMillis(self.now), loaded, &mut out);
         self.carry_out(at, &mut out);
     }
 
@@ -364,16 +375,28 @@ impl Net {
                 continue;
             }
             let source = self.nodes[at].follows.and_then(|ip| self.at_ip(ip));
-            if let Some(from) =
-                source.filter(|from| self.nodes[*from].up && !self.nodes[*from].frozen && self.can_reach(at, *from))
-            {
+            let source =
+                source.filter(|from| self.nodes[*from].up && !self.nodes[*from].frozen && self.can_reach(at, *from));
+            self.nodes[at].source = source.filter(|from| self.nodes[at].source == source || self.handshake(at, *from));
+            if let Some(from) = self.nodes[at].source {
                 self.nodes[at].offset = self.nodes[from].offset;
                 self.nodes[at].heard = self.now;
             }
             let (offset, heard) = (self.nodes[at].offset, UnixMillis(self.nodes[at].heard));
             let link = if heard.0 == self.now { PrimaryLink::Up { heard } } else { PrimaryLink::Down { since: heard } };
-            self.tell(at, Event::Replication(Replication { offset, link, hollow: self.nodes[at].hollow }));
+            let hollow = self.nodes[at].hollow;
+            self.tell(at, Event::Replication(Replication { offset, data_offset: offset, link, hollow }));
         }
+    }
+
+    /// Whether the checks of both sides let a replica sync from a node.
+    fn handshake(&mut self, at: usize, from: usize) -> bool {
+        let (id, offset, compares) = (self.id(from), self.nodes[from].offset, self.nodes[at].compares_offsets);
+        let accepts = self.ask(at, |cluster, now, out| {
+            cluster.verify_primary(now, Some(id.as_bytes()), out).is_ok()
+                && (!compares || cluster.verify_full_sync(now, offset, None, out).is_ok())
+        });
+        accepts && !self.nodes[from].cluster.view().is_recovering()
     }
 
     // --- a usual cluster

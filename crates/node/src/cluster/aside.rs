@@ -311,7 +311,7 @@ impl Aside {
     }
 
     /// Which slots their owner is to be asked for now, all of one owner, and their keys in one database.
-    fn question(&self, now: UnixMillis, view: &View) -> Option<Question> {
+    fn question(&self, now: UnixMillis, view: &View, tls: bool) -> Option<Question> {
         let mut table = self.table.lock();
         if table.asking {
             return None;
@@ -325,13 +325,13 @@ impl Aside {
                 continue;
             }
             let node = view.node(owner);
-            if node.failed {
+            if node.failed || !node.has_address() {
                 continue;
             }
             let asked = question.get_or_insert_with(|| Question {
                 owner: node.id,
                 host: node.ip.clone(),
-                port: node.port,
+                port: if tls { node.tls_port } else { node.port },
                 db: **db,
                 slots: Vec::new(),
                 names: Vec::new(),
@@ -438,7 +438,7 @@ pub fn tick(executor: &mut Executor<'_>) {
         note_dropped(server, keys, known.len(), "owner");
     }
     if let Some(view) = control.cluster.as_ref().filter(|view| view.is_ok())
-        && let Some(question) = node.aside.question(now, view)
+        && let Some(question) = node.aside.question(now, view, control.config.tls.cluster)
     {
         ask(server, &control, &node.aside, question);
     }

@@ -9,7 +9,7 @@
 //! connections by numbers of his own, and is asked to connect, send and close.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering;
 
 use ::cluster::{Action, Event, LinkId};
@@ -24,7 +24,7 @@ use crate::server::Server;
 pub trait Wire {
     /// Begins to connect to a bus port: the number of the connection, or `None` when it cannot be made.
     fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize>;
-    /// Begins to look for the address of a host; it is told by [`Bus::resolved`].
+    /// Begins to resolve a host name. The addresses go to [`Bus::connect`].
     fn resolve(&mut self, link: LinkId, host: Vec<u8>, port: u16);
     /// Sends on a connection.
     fn send(&mut self, token: usize, bytes: Bytes);
@@ -38,6 +38,8 @@ struct Link {
     peer: IpAddr,
     /// The machine has closed it.
     closing: bool,
+    /// The other addresses of its host name, to be tried if it cannot be established.
+    fallbacks: VecDeque<SocketAddr>,
 }
 
 /// See the head of this file.
@@ -47,6 +49,8 @@ pub struct Bus {
     tokens: BTreeMap<LinkId, usize>,
     accepted: u64,
     wire: VecDeque<Action>,
+    /// Links whose last address could not be reached, with the addresses that are left.
+    redials: Vec<(LinkId, VecDeque<SocketAddr>)>,
 }
 
 impl Bus {
@@ -69,13 +73,14 @@ impl Bus {
     pub fn accepted(&mut self, server: &Server, token: usize, peer: IpAddr, local: IpAddr) {
         self.accepted += 1;
         let id = LinkId::inbound(self.accepted);
-        self.place(token, Link { id, peer, closing: false });
+        self.place(token, Link { id, peer, closing: false, fallbacks: VecDeque::new() });
         tell(server, Event::Accepted { link: id, peer, local });
     }
 
     /// A connection that was asked for stands.
     pub fn connected(&mut self, server: &Server, token: usize) {
-        if let Some(link) = self.living(token) {
+        if let Some(link) = self.links.get_mut(&token).filter(|link| !link.closing) {
+            link.fallbacks.clear();
             tell(server, Event::LinkUp { link: link.id, peer: link.peer });
         }
     }
@@ -98,31 +103,32 @@ impl Bus {
     pub fn closed(&mut self, server: &Server, token: usize) {
         let Some(link) = self.links.remove(&token) else { return };
         self.tokens.remove(&link.id);
-        if !link.closing {
-            tell(server, Event::LinkDown { link: link.id });
+        match link {
+            Link { closing: true, .. } => {}
+            Link { id, fallbacks, .. } if !fallbacks.is_empty() => self.redials.push((id, fallbacks)),
+            Link { id, .. } => tell(server, Event::LinkDown { link: id }),
         }
     }
 
-    /// An address was found, or there is none.
-    pub fn resolved(&mut self, server: &Server, link: LinkId, address: Option<(IpAddr, u16)>, wire: &mut dyn Wire) {
-        match address {
-            Some((ip, port)) => self.connect(server, link, ip, port, wire),
-            None => tell(server, Event::LinkDown { link }),
+    /// Connects a link to the first of these addresses that accepts it.
+    pub fn connect(&mut self, server: &Server, id: LinkId, mut addresses: VecDeque<SocketAddr>, wire: &mut dyn Wire) {
+        while let Some(address) = addresses.pop_front() {
+            let peer = address.ip().to_canonical();
+            if let Some(token) = wire.connect(peer, address.port()) {
+                return self.place(token, Link { id, peer, closing: false, fallbacks: addresses });
+            }
         }
-    }
-
-    fn connect(&mut self, server: &Server, id: LinkId, ip: IpAddr, port: u16, wire: &mut dyn Wire) {
-        match wire.connect(ip, port) {
-            Some(token) => self.place(token, Link { id, peer: ip, closing: false }),
-            None => tell(server, Event::LinkDown { link: id }),
-        }
+        tell(server, Event::LinkDown { link: id });
     }
 
     /// Does what the machine wants done with links. True when there was anything.
     fn drive(&mut self, executor: &mut Executor<'_>, node: &ClusterNode, wire: &mut dyn Wire) -> bool {
         let server = executor.server;
         node.take_wire(&mut self.wire);
-        let any = !self.wire.is_empty();
+        let any = !self.wire.is_empty() || !self.redials.is_empty();
+        for (link, addresses) in std::mem::take(&mut self.redials) {
+            self.connect(server, link, addresses, wire);
+        }
         if any {
             executor.pay_nodes(Payer::Bus);
         }
@@ -132,7 +138,9 @@ impl Bus {
         }
         while let Some(action) = self.wire.pop_front() {
             match action {
-                Action::Connect { link, ip, port } => self.connect(server, link, ip, port, wire),
+                Action::Connect { link, ip, port } => {
+                    self.connect(server, link, [SocketAddr::new(ip, port)].into(), wire)
+                }
                 Action::ConnectName { link, host, port } => wire.resolve(link, host, port),
                 Action::Send { link, bytes } => {
                     if let Some(&token) = self.tokens.get(&link) {
@@ -265,6 +273,39 @@ mod tests {
             bus.turn(&mut executor, &mut attempt, &mut wire);
             assert_eq!(wire.0, packets, "exit code {exit_code}");
         }
+    }
+
+    /// Records the addresses that it is asked to connect to.
+    #[derive(Default)]
+    struct Dials(Vec<IpAddr>);
+
+    impl Wire for Dials {
+        fn connect(&mut self, ip: IpAddr, _: u16) -> Option<usize> {
+            self.0.push(ip);
+            ip.is_ipv4().then_some(self.0.len())
+        }
+
+        fn resolve(&mut self, _: LinkId, _: Vec<u8>, _: u16) {}
+
+        fn send(&mut self, _: usize, _: Bytes) {}
+
+        fn close(&mut self, _: usize) {}
+    }
+
+    #[test]
+    fn the_addresses_of_a_name_are_tried_until_one_connects() {
+        let node = Node::start("cluster-enabled yes");
+        let mut executor = Executor::new(node.server, 1);
+        let mut attempt = executor.new_attempt(OwnTask::Cluster);
+        let (mut bus, mut wire) = (Bus::default(), Dials::default());
+        let ips: [IpAddr; 4] = ["::1", "10.0.0.1", "10.0.0.2", "10.0.0.3"].map(|ip| ip.parse().unwrap());
+        bus.connect(node.server, LinkId::inbound(1), ips.map(|ip| (ip, 17000).into()).into(), &mut wire);
+        bus.closed(node.server, 2);
+        bus.turn(&mut executor, &mut attempt, &mut wire);
+        bus.connected(node.server, 3);
+        bus.closed(node.server, 3);
+        bus.turn(&mut executor, &mut attempt, &mut wire);
+        assert_eq!(wire.0, ips[..3]);
     }
 
     #[test]

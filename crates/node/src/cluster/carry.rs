@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ::cluster::{Action, Event, View};
+use ::cluster::{Action, Cluster, Event, Loaded, View};
 use command::registry::Lookup;
 use command::row::Flags;
 use journal::History;
@@ -31,6 +31,7 @@ fn needs(action: &Action) -> Needs {
     match action {
         Action::SaveConfig { .. }
         | Action::ConfigChanged { .. }
+        | Action::RefreshConfig
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
         Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
@@ -85,6 +86,11 @@ impl Executor<'_> {
         match action {
             Action::SaveConfig { bytes } => return node.save_surely(server, &bytes),
             Action::ConfigChanged { by } => node.debt.add(now, by),
+            Action::RefreshConfig => {
+                if let Err(why) = node.save(&node.ask(Cluster::saved_config), false) {
+                    server.host.log(LogLevel::Verbose, &why);
+                }
+            }
             Action::Log { level, text } => {
                 server.host.log(level, &text);
             }
@@ -152,6 +158,7 @@ impl Executor<'_> {
     fn take_view(&mut self, node: &ClusterNode, view: Arc<View>) {
         let server = self.server;
         self.publish_control(|control| control.cluster = Some(view.clone()));
+        node.publish_lease(&node.state.lock());
         // What a replica writes into its journal, its primary has not written: keys come back when it leads.
         if node.aside.slots() > 0 && !self.control().is_replica() {
             self.bring_back(|slot| view.is_mine(slot));
@@ -167,8 +174,7 @@ impl Executor<'_> {
                 Lookup::Found(id) => server.registry.row(id).has(Flags::WRITE),
                 _ => true,
             };
-            let ipv6 = card.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
-            let waits = route::Blocked { key, read_only: card.is(Flag::ReadOnly), writes, ipv6 };
+            let waits = route::Blocked { key, read_only: card.is(Flag::ReadOnly), writes, asker: super::asker(&card) };
             if let Some(error) = route::blocked(&view, &waits) {
                 server.unblock(&card, Some(error));
             }
@@ -179,16 +185,24 @@ impl Executor<'_> {
     pub fn data_loaded(&mut self) {
         let Some(node) = &self.server.cluster else { return };
         super::aside::load(self);
-        if self.control().is_replica() {
-            return;
-        }
-        if node.aside.slots() > 0 {
+        let server = self.server;
+        let offset = server.journal.end().0;
+        let is_primary = !self.control().is_replica();
+        if is_primary && node.aside.slots() > 0 {
             let view = node.view();
             self.bring_back(|slot| view.is_mine(slot));
         }
         let held = self.held_slots();
-        let now = self.server.engine.now();
-        node.with(|machine, out| machine.adopt(now, &held, out));
+        let saved_at = UnixMillis(server.persistence.loading.saved_at.load(Ordering::Relaxed).saturating_mul(1000));
+        let saved_at = (!self.control().config.aof.appendonly).then_some(saved_at);
+        let now = server.engine.now();
+        node.with(|machine, out| {
+            machine.handle(now, Event::Replication(standing(server)), out);
+            machine.loaded(now, Loaded { offset, slots: &held, saved_at }, out);
+            if is_primary {
+                machine.adopt(now, &held, out);
+            }
+        });
         self.carry_out();
     }
 }
@@ -206,7 +220,9 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
         _ => PrimaryLink::Down { since: UnixMillis(link.down_since) },
     };
     // Whoever has no version of the data has no offset, whatever the journal was at.
-    Replication { offset: if syncs || hollow { 0 } else { server.journal.end().0 }, link, hollow }
+    let end = if hollow { 0 } else { server.journal.end().0 };
+    let data_offset = end.saturating_sub(server.replication.keepalive_bytes.load(Ordering::Relaxed));
+    Replication { offset: if syncs { 0 } else { end }, data_offset, link, hollow }
 }
 
 #[cfg(test)]

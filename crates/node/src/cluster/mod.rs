@@ -34,6 +34,7 @@ mod open;
 pub(crate) mod route;
 mod settings;
 pub mod stats;
+pub(crate) mod sync_checks;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -68,6 +69,8 @@ pub struct ClusterNode {
     heard: AtomicI64,
     /// For how long that may be ago.
     deafness_ms: AtomicI64,
+    /// Until when this primary may acknowledge writes, in ms.
+    lease_until: AtomicI64,
     /// Data were loaded, and the machine does not know.
     arrival: AtomicBool,
     /// What slots have cost.
@@ -142,6 +145,7 @@ impl ClusterNode {
         ClusterNode {
             heard: AtomicI64::new(i64::MAX),
             deafness_ms: AtomicI64::new(deafness_ms),
+            lease_until: AtomicI64::new(i64::MAX),
             state: Mutex::new(state),
             hand: Mutex::default(),
             wire: Mutex::default(),
@@ -171,7 +175,17 @@ impl ClusterNode {
         let result = f(machine, outbox);
         self.deafness_ms.store(machine.config().deafness_ms(), Ordering::Relaxed);
         state.gather();
+        self.publish_lease(&state);
         result
+    }
+
+    /// Hands the lease to the data plane. It is not extended while commands are still routed by an older view.
+    fn publish_lease(&self, state: &State) {
+        let until = state.machine.lease_until().0;
+        let extends = until > self.lease_until.load(Ordering::Relaxed);
+        if !extends || !state.pending.iter().any(|action| matches!(action, Action::ViewChanged(_))) {
+            self.lease_until.store(until, Ordering::Relaxed);
+        }
     }
 
     /// Asks the machine.
@@ -185,9 +199,10 @@ impl ClusterNode {
         self.heard.store(now.0, Ordering::Relaxed);
     }
 
-    /// Whether nobody has looked at the bus for longer than it takes to be replaced: the process stood still.
+    /// Whether this node may have been replaced without knowing it: its lease has expired, or the process was paused.
     pub fn is_deaf(&self, now: UnixMillis) -> bool {
-        now.0.saturating_sub(self.heard.load(Ordering::Relaxed)) > self.deafness_ms.load(Ordering::Relaxed)
+        now.0 > self.lease_until.load(Ordering::Relaxed)
+            || now.0.saturating_sub(self.heard.load(Ordering::Relaxed)) > self.deafness_ms.load(Ordering::Relaxed)
     }
 
     /// The machine's newest view.
@@ -232,9 +247,9 @@ impl ClusterNode {
 }
 
 /// How a client came, as the machine wants to know it.
-pub(crate) fn asker(client: &session::Client) -> Asker {
-    let ipv6 = client.card.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
-    Asker { tls: client.card.is(session::Flag::Tls), ipv6 }
+pub(crate) fn asker(card: &session::ClientCard) -> Asker {
+    let ipv6 = card.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
+    Asker { tls: card.is(session::Flag::Tls), ipv6 }
 }
 
 /// Whether this server is a node of a cluster.

@@ -11,7 +11,7 @@
 //! behind the gate: what the view says holds until the command has run. Only for a slot that is on its way the keys have to
 //! be looked for, and that is done when their shard is held; so no key can leave between the look and the command.
 
-use ::cluster::{NodeIndex, Slot, View};
+use ::cluster::{Asker, NodeIndex, Slot, View};
 use command::row::{Flags, Row};
 use engine::lease::Lease;
 use keyspace::{DbIndex, OnExpired};
@@ -20,6 +20,7 @@ use resp::error::{self, Error};
 use session::{Client, Flag};
 use structures::{crc16, number};
 
+use super::asker;
 use crate::control::Control;
 
 /// Whether a command is routed at all: whatever names keys or shard channels, and transactions.
@@ -87,6 +88,9 @@ pub fn route(
     if open != Open::No && moves_between_databases(client, row, &args) {
         return Err(error::cluster::TRYAGAIN);
     }
+    if view.is_recovering() && owner == view.my_index() && !shard_message && !control.loading {
+        return Err(error::cluster::DOWN);
+    }
     if !view.is_ok() {
         let cluster = &control.config.cluster;
         if shard_message {
@@ -112,7 +116,7 @@ pub fn route(
     if reads_here && view.is_my_shards(slot) || owner == view.my_index() {
         return Ok(());
     }
-    Err(moved(view, client, slot, owner))
+    Err(redirect(error::cluster::moved, view, asker(&client.card), slot, owner))
 }
 
 /// `None`: it has no keys.
@@ -188,11 +192,7 @@ pub fn open_slot(
     }
     match open {
         Open::Leaves(_) if missing && present => Err(error::cluster::TRYAGAIN),
-        Open::Leaves(target) if missing => {
-            let node = view.node(target);
-            let (host, port) = endpoint(view, client, node);
-            Err(error::cluster::ask(slot.number(), host, port))
-        }
+        Open::Leaves(target) if missing => Err(redirect(error::cluster::ask, view, asker(&client.card), slot, target)),
         Open::Comes if missing && several && (client.asking || any(Flags::ASKING)) => Err(error::cluster::TRYAGAIN),
         _ => Ok(()),
     }
@@ -209,8 +209,7 @@ pub fn blocked(view: &View, waits: &Blocked<'_>) -> Option<Error> {
     if owner == view.my_index() || reads_here || view.importing_from(slot).is_some() {
         return None;
     }
-    let node = view.node(owner);
-    Some(error::cluster::moved(slot.number(), view.endpoint(node, waits.ipv6), node.port_for(false)))
+    Some(redirect(error::cluster::moved, view, waits.asker, slot, owner))
 }
 
 /// A client that waits for keys.
@@ -221,23 +220,108 @@ pub struct Blocked<'k> {
     pub read_only: bool,
     /// Its command may write.
     pub writes: bool,
-    /// It came over IPv6.
-    pub ipv6: bool,
+    /// How it connected.
+    pub asker: Asker,
 }
 
-fn moved(view: &View, client: &Client, slot: Slot, owner: NodeIndex) -> Error {
-    let (host, port) = endpoint(view, client, view.node(owner));
-    error::cluster::moved(slot.number(), host, port)
-}
-
-fn endpoint<'v>(view: &'v View, client: &Client, node: &'v ::cluster::ViewNode) -> (&'v [u8], u16) {
-    let asker = super::asker(client);
-    (view.endpoint(node, asker.ipv6), node.port_for(asker.tls))
+/// A MOVED or ASK error with the address and port that suit the client's connection.
+fn redirect(kind: fn(u16, &[u8], u16) -> Error, view: &View, asker: Asker, slot: Slot, to: NodeIndex) -> Error {
+    let node = view.node(to);
+    if !node.has_address() {
+        return error::cluster::DOWN;
+    }
+    kind(slot.number(), view.endpoint(node, asker.ipv6), node.port_for(asker.tls))
 }
 
 #[cfg(test)]
 mod tests {
+    use ::cluster::{Cluster, Event, Loaded, Outbox, Saved, SlotSet};
+
+    use crate::cluster::settings;
     use crate::testing::Node;
+
+    const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
+
+    /// A primary two seconds after its restart. Another primary owns slot 0 and never answers; `others` are more lines of
+    /// its `nodes.conf`.
+    fn restarted(others: &str) -> Node<'static> {
+        let mut node = Node::start("cluster-enabled yes\ncluster-node-timeout 500\ncluster-allow-reads-when-down yes");
+        let file = format!(
+            "{} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 1-16383\n\
+             {OTHER} 10.0.0.2:7000@17000,,tls-port=7443 master - 0 0 2 connected 0\n\
+             {others}vars currentEpoch 2 lastVoteEpoch 0\n",
+            "a".repeat(40)
+        );
+        let server = node.server;
+        let now = server.engine.now();
+        server.cluster.as_ref().expect("it is a node").with(|machine, out| {
+            let saved = Saved { newest: Some(file.as_bytes()), previous: None };
+            let config = settings(&server.control.load().config);
+            *machine = Cluster::new(config, saved, 1, now, &mut Outbox::new()).expect("the file is valid");
+            machine.loaded(now, Loaded { offset: 0, slots: &SlotSet::new(), saved_at: None }, out);
+        });
+        node.pass(2000);
+        server.cluster.as_ref().expect("it is a node").tell(server.engine.now(), Event::Timer);
+        let admin = node.connect();
+        // A command that changes the cluster also publishes the new view.
+        node.say(admin, "CLUSTER MEET 10.0.0.9 7000");
+        node
+    }
+
+    #[test]
+    fn a_restarted_primary_serves_nothing_before_it_has_heard_its_replica() {
+        let mut node =
+            restarted(&format!("{} 10.0.0.3:7000@17000 slave {} 0 0 1 connected\n", "c".repeat(40), "a".repeat(40)));
+        let client = node.connect();
+        let commands = ["SET k 1", "GET k", "FLUSHALL", "CLUSTER COUNTKEYSINSLOT 1", "CLUSTER SETSLOT 1 STABLE"];
+        for command in commands {
+            assert!(node.say(client, command).starts_with("-CLUSTERDOWN "), "{command}");
+        }
+        assert!(node.say(client, "PSYNC ? -1").starts_with("-LOADING "));
+        assert!(node.say(client, "CLUSTER BUMPEPOCH").starts_with("+BUMPED "));
+        for command in commands {
+            assert!(!node.say(client, command).starts_with('-'), "{command}");
+        }
+    }
+
+    /// The control thread does not run in between, as after SIGCONT.
+    #[test]
+    fn a_primary_acknowledges_no_write_after_its_lease() {
+        let mut node = restarted("");
+        let client = node.connect();
+        assert_eq!(node.say(client, "SET k 1"), "+OK\r\n");
+        node.pass_idle(501);
+        for write in ["SET k 2", r#"EVAL "return redis.call('SET', KEYS[1], 2)" 1 k"#] {
+            assert!(node.say(client, write).starts_with('-'), "{write}");
+        }
+        assert_eq!(node.say(client, "GET k"), "$1\r\n1\r\n");
+    }
+
+    #[test]
+    fn blocked_clients_are_sent_to_the_port_of_their_protocol() {
+        let commands = ["BLPOP k 0", "BLMOVE k {k}2 LEFT LEFT 0", "BZMPOP 0 1 k MIN", "XREAD BLOCK 0 STREAMS k $"];
+        for (command, (tls, port)) in commands.into_iter().flat_map(|c| [(c, (true, 7443)), (c, (false, 7000))]) {
+            let mut node = restarted("");
+            let [admin, blocked] = [node.connect(), node.connect()];
+            node.client(blocked).expect("it is connected").card.set(session::Flag::Tls, tls);
+            assert_eq!(node.say(blocked, command), "");
+            assert_eq!(node.say(admin, &format!("CLUSTER SETSLOT 7629 NODE {OTHER}")), "+OK\r\n");
+            assert_eq!(node.heard(blocked), format!("-MOVED 7629 10.0.0.2:{port}\r\n"), "{command}");
+        }
+    }
+
+    #[test]
+    fn readers_of_a_stream_that_leaves_a_migrating_slot_follow_it() {
+        for command in ["XREADGROUP GROUP g c BLOCK 0 STREAMS k >", "XREAD BLOCK 0 STREAMS k $"] {
+            let mut node = restarted("");
+            let [admin, blocked] = [node.connect(), node.connect()];
+            node.say(admin, "XGROUP CREATE k g $ MKSTREAM");
+            assert_eq!(node.say(blocked, command), "");
+            assert_eq!(node.say(admin, &format!("CLUSTER SETSLOT 7629 MIGRATING {OTHER}")), "+OK\r\n");
+            assert_eq!(node.say(admin, "DEL k"), ":1\r\n");
+            assert_eq!(node.heard(blocked), "-ASK 7629 10.0.0.2:7000\r\n", "{command}");
+        }
+    }
 
     /// A minority of the primaries answers reads, if it is told to; it takes no writes, one by one or in a transaction.
     #[test]

@@ -72,6 +72,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             b"set-cluster-node-id" => {
                 let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
                 let id = node.ask(|machine| machine.node_named(value));
+                if id.is_none() {
+                    server.replication.announced.lock().entry(call.client.id()).or_default().is_unknown_node = true;
+                }
                 announced.node_id = Some(id.ok_or_else(|| error::cluster::unknown_node(value))?);
             }
             b"rdb-filter-only" => announced.wants = filter(value)?,
@@ -232,6 +235,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if !watched::admits_sync(server, wish.filter(|_| !verifies)) {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
+    crate::cluster::sync_checks::may_serve_replica(server, &client.card)?;
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }

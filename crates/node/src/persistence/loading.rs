@@ -59,6 +59,8 @@ pub struct Progress {
     pub loaded: AtomicU64,
     /// What the file says of the memory that its data took.
     pub used_mem: AtomicU64,
+    /// When the last snapshot file was created, in seconds.
+    pub saved_at: AtomicI64,
     /// Keys that the last snapshot file held.
     pub last_keys: AtomicU64,
     /// Keys of the last snapshot file that were left out because their time had come.
@@ -423,6 +425,8 @@ fn note(server: &Server, told: &mut Told, name: &[u8], value: &[u8]) {
         b"redis-ver" => tell(&log_text::snapshot::produced_by("Redis", &String::from_utf8_lossy(value))),
         b"valkey-ver" => tell(&log_text::snapshot::produced_by("Valkey", &String::from_utf8_lossy(value))),
         b"ctime" => {
+            let saved_at = number.and_then(|seconds| i64::try_from(seconds).ok());
+            server.persistence.loading.saved_at.store(saved_at.unwrap_or(0), Ordering::Relaxed);
             let now = server.engine.now().0 / 1000;
             tell(&log_text::snapshot::age(now.saturating_sub_unsigned(number.unwrap_or(0)).max(0)));
         }

@@ -71,6 +71,8 @@ pub struct Announced {
     pub old_sync: bool,
     /// Its name in the cluster.
     pub node_id: Option<NodeId>,
+    /// It announced a node ID that this cluster node does not know.
+    pub is_unknown_node: bool,
     /// The version of Valkey whose data it reads. Redis and older Valkeys tell none.
     pub version: Option<Version>,
     /// It can take a snapshot over a second connection. Only Redis 8 and later say so: it reads what they write.
@@ -258,6 +260,8 @@ pub struct Replication {
     pub idle: Sleeper,
     /// The data of this replica are no version of anything: they were flushed for a sync that has not ended.
     pub hollow: AtomicBool,
+    /// How many bytes at the end of the applied stream are pings and acknowledgement requests, which change no data.
+    pub keepalive_bytes: AtomicU64,
     /// The link to our primary.
     pub link: Mutex<LinkFacts>,
     /// Why the last link has ended, until the next one stands.

@@ -333,6 +333,13 @@ impl<'s> Applier<'s> {
         let db = self.client.db;
         let (_, end) = self.server.journal.append_verbatim(&unit.bytes, &[(unit.bytes.len(), Some(db))]);
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
+        let is_keepalive =
+            |args: &Args<'_>| [&b"ping"[..], b"replconf"].iter().any(|name| args.at(0).eq_ignore_ascii_case(name));
+        let tail = &self.server.replication.keepalive_bytes;
+        match commands.iter().all(|(_, args)| is_keepalive(args)) {
+            true => tail.store(tail.load(Ordering::Relaxed) + unit.bytes.len() as u64, Ordering::Relaxed),
+            false => tail.store(0, Ordering::Relaxed),
+        }
         self.executor.commit(db);
         if world || refused.is_some() {
             self.executor.lease.release();

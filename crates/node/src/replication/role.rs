@@ -32,6 +32,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         let id = replication_id(&*server.host);
         server.journal.change_id(id);
         server.replication.id_is_given.store(false, Ordering::Relaxed);
+        server.replication.keepalive_bytes.store(0, Ordering::Relaxed);
         let at = server.journal.end().next_byte();
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
         server.replication.alone_since.store(server.engine.now().0, Ordering::Relaxed);

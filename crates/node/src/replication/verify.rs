@@ -10,6 +10,7 @@ use journal::{ReplId, ReplOffset};
 use log_text::replica::{PRIMARY_UNRELATED, sync_refused};
 use sentinel::dataset::Dataset;
 
+use crate::cluster::sync_checks;
 use crate::life::failover;
 use crate::server::Server;
 
@@ -24,11 +25,16 @@ pub(super) enum Check {
         /// The primary was refused, and is to be told that this replica has newer data.
         claims: bool,
     },
+    /// The primary must be the expected cluster node, and must not have lost data.
+    Cluster,
 }
 
 impl Check {
     /// Selects the rules for a connection that has just been established.
     pub fn of(server: &Server) -> Check {
+        if server.cluster.is_some() {
+            return Check::Cluster;
+        }
         if !failover::asks_to_take_over(server) && server.replication.trust.lock().applies(server) {
             return Check::Sentinel { is_verified: false, claims: false };
         }
@@ -40,6 +46,7 @@ impl Check {
         match self {
             Check::None => Vec::new(),
             Check::Sentinel { .. } => vec![&["INFO"]],
+            Check::Cluster => sync_checks::PROBES.to_vec(),
         }
     }
 
@@ -59,6 +66,7 @@ impl Check {
                 (*is_verified, *claims) = (verdict.is_ok(), verdict.as_ref().is_err_and(|refusal| refusal.claims));
                 verdict.map_err(|refusal| sync_refused(refusal.why))
             }
+            Check::Cluster => sync_checks::verify_primary(server, replies),
         }
     }
 
@@ -71,6 +79,7 @@ impl Check {
     pub fn full_sync(&self, server: &Server, id: ReplId, offset: ReplOffset) -> Result<(), String> {
         match self {
             Check::None | Check::Sentinel { is_verified: true, .. } => Ok(()),
+            Check::Cluster => sync_checks::verify_full_sync(server, offset.0, None),
             Check::Sentinel { .. } => {
                 server.replication.trust.lock().judge_position(server, id, offset).map_err(sync_refused)
             }

@@ -96,6 +96,10 @@ impl Hooks for NodeHooks<'_> {
         }
     }
 
+    fn may_have_migrated(&self, key: &[u8]) -> bool {
+        self.control.cluster.as_ref().is_some_and(|view| view.migrating_to(::cluster::Slot::of(key)).is_some())
+    }
+
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64) {
         let failed = reply.error_at(0).map(|text| self.counters.note_error(crate::stats::code_of(text))).is_some();
         let Some(card) = self.server.clients.cards.get(waiter.client) else { return };

@@ -30,6 +30,8 @@ pub(crate) enum Refusal {
     RestartGuard,
     /// A restarted primary waits for its Sentinels to confirm its role. A command that has not started waits too.
     RoleUnconfirmed,
+    /// A restarted cluster primary may be replaced by a replica with newer data. Routing refuses the commands that have keys.
+    ClusterRecovering,
 }
 
 /// Decides whether a client may write. The answer holds until the executor leaves the gate, except for the lag of replicas.
@@ -42,6 +44,9 @@ pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refu
     check_disk(control)?;
     if server.too_few_replicas(control) {
         return Err(Refusal::TooFewReplicas);
+    }
+    if control.cluster.as_ref().is_some_and(|view| view.is_recovering()) && !control.loading {
+        return Err(Refusal::ClusterRecovering);
     }
     match control.guard {
         None => Ok(()),
@@ -69,6 +74,7 @@ impl Refusal {
             Refusal::AofFailed(reason) => error::common::misconf_aof(reason),
             Refusal::TooFewReplicas => error::common::NOREPLICAS,
             Refusal::RestartGuard | Refusal::RoleUnconfirmed => error::replication::GUARDED,
+            Refusal::ClusterRecovering => error::cluster::DOWN,
         }
     }
 

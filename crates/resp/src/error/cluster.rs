@@ -7,6 +7,11 @@ pub const CROSSSLOT: Error = Error::fixed("CROSSSLOT Keys in request don't hash 
 pub const TRYAGAIN: Error = Error::fixed("TRYAGAIN Multiple keys request during rehashing of slot");
 pub const DOWN: Error = Error::fixed("CLUSTERDOWN The cluster is down");
 pub const DOWN_READONLY: Error = Error::fixed("CLUSTERDOWN The cluster is down and only accepts read commands");
+/// Replicas keep their data and their offset after `LOADING` and `NOMASTERLINK`; other errors make them fall back to SYNC.
+pub const SYNC_WHILE_RECOVERING: Error =
+    Error::fixed("LOADING This primary has restarted and is checking that no replica has newer data");
+pub const SYNC_OF_OTHER_SHARD: Error =
+    Error::fixed("NOMASTERLINK This node is not the primary of your shard; it may have taken its address");
 pub const NOT_SERVED: Error = Error::fixed("CLUSTERDOWN Hash slot not served");
 
 pub fn moved(slot: u16, host: &[u8], port: u16) -> Error {
@@ -98,7 +103,7 @@ pub fn invalid_epoch(epoch: i64) -> Error {
 }
 
 pub const NO_ATOMIC_MIGRATION: Error = Error::fixed(
-    "ERR Atomic slot migration is not supported: use CLUSTER SETSLOT and MIGRATE, as the managers of clusters do",
+    "ERR Atomic slot migration is not supported: use CLUSTER SETSLOT and MIGRATE, or redis-cli --cluster reshard",
 );
 
 // --- CLUSTER SETSLOT

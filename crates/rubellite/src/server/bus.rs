@@ -24,7 +24,7 @@ use node::server::Server;
 use parking_lot::Mutex;
 use runtime::background::Lane;
 use runtime::reactor::{Inbox, MAX_SLICES};
-use runtime::{ConnInfo, Reenter, Verdict, Waker, clock, log};
+use runtime::{ConnInfo, Reenter, Verdict, Waker, clock, log, resolve};
 
 use super::tls::keys;
 
@@ -38,14 +38,14 @@ struct Socket {
     connecting: bool,
 }
 
-/// Names of hosts on their way to addresses: asking for one may take seconds, so another thread does it.
+/// Resolves host names on another thread, because a lookup may take seconds.
 struct Names {
     lane: Lane,
     found: Arc<Mutex<Vec<Found>>>,
 }
 
-/// For which link an address was asked for, and what it is; `None` when there is none.
-type Found = (LinkId, Option<SocketAddr>);
+/// A link, and the addresses of its host.
+type Found = (LinkId, VecDeque<SocketAddr>);
 
 impl Default for Names {
     fn default() -> Self {
@@ -54,12 +54,14 @@ impl Default for Names {
 }
 
 impl Names {
-    fn resolve(&self, link: LinkId, host: Vec<u8>, port: u16, waker: &Arc<Waker>) {
+    /// `lot` chooses the address to try first, so that one that drops packets or belongs to a stranger does not hide the others.
+    fn resolve(&self, link: LinkId, host: Vec<u8>, port: u16, lot: u64, waker: &Arc<Waker>) {
         let (found, waker) = (self.found.clone(), waker.clone());
         self.lane.submit(move || {
             let name = String::from_utf8_lossy(&host).into_owned();
-            let address = (name.as_str(), port).to_socket_addrs().ok().and_then(|mut all| all.next());
-            found.lock().push((link, address));
+            let mut addresses: VecDeque<_> = (name.as_str(), port).to_socket_addrs().into_iter().flatten().collect();
+            addresses.rotate_left((lot % addresses.len().max(1) as u64) as usize);
+            found.lock().push((link, addresses));
             waker.notify();
         });
     }
@@ -81,6 +83,7 @@ pub struct Bus<'s> {
 
 /// The sockets, while the loop is at hand.
 struct Wire<'b> {
+    server: &'b Server,
     io: &'b mut dyn Reenter,
     sockets: &'b mut Vec<Option<Socket>>,
     touched: &'b mut Vec<usize>,
@@ -89,13 +92,14 @@ struct Wire<'b> {
 
 impl bus::Wire for Wire<'_> {
     fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize> {
-        let token = self.io.connect(SocketAddr::new(ip, port), None, keys().for_bus().as_deref()).ok()?;
+        let source = self.server.control.load().config.network.bind_source_addr.as_deref().and_then(resolve::now);
+        let token = self.io.connect(SocketAddr::new(ip, port), source, keys().for_bus().as_deref()).ok()?;
         place(self.sockets, token, Socket { connecting: true, ..Socket::default() });
         Some(token)
     }
 
     fn resolve(&mut self, link: LinkId, host: Vec<u8>, port: u16) {
-        self.names.resolve(link, host, port, self.io.inbox().waker());
+        self.names.resolve(link, host, port, self.server.host.entropy(), self.io.inbox().waker());
     }
 
     fn send(&mut self, token: usize, bytes: Bytes) {
@@ -148,12 +152,12 @@ impl<'s> Bus<'s> {
         socket.connecting = false;
         match result {
             Ok(()) => self.links.connected(self.server, token),
-            // What is wrong with a certificate, somebody has to mend.
+            // A certificate problem needs an operator.
             Err(e)
                 if e.kind() == ErrorKind::InvalidData
                     && self.complaint.is_due((clock::monotonic_us() / 1000) as i64) =>
             {
-                log::warning(format!("Another node of the cluster cannot be reached: {e}"));
+                log::warning(format!("TLS handshake with a cluster node failed: {e}"));
             }
             Err(_) => {}
         }
@@ -232,10 +236,10 @@ impl<'s> Bus<'s> {
     /// Lets happen what the cluster's machine wants, and what follows from that.
     pub fn turn(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt, io: &mut dyn Reenter) {
         let found = self.names.found();
-        let mut wire = Wire { io, sockets: &mut self.sockets, touched: &mut self.touched, names: &self.names };
-        for (link, address) in found {
-            let address = address.map(|address| (address.ip().to_canonical(), address.port()));
-            self.links.resolved(self.server, link, address, &mut wire);
+        let server = self.server;
+        let mut wire = Wire { server, io, sockets: &mut self.sockets, touched: &mut self.touched, names: &self.names };
+        for (link, addresses) in found {
+            self.links.connect(server, link, addresses, &mut wire);
         }
         self.links.turn(executor, attempt, &mut wire);
     }

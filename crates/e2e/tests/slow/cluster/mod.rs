@@ -4,6 +4,7 @@
 //!   tutorial ── the published pages, typed; three kinds of clients from the creation to the last removal
 //!   mixed ───── real peers' nodes give way to ours
 //!   failover ── a primary dies, a replica moves, slots are lost
+//!   restart ─── a node returns with less data
 //!   slots ───── slots move under load
 //!      │
 //!   scene ── nodes and the manager      checker, load ── who writes, and what may fail when
@@ -16,6 +17,7 @@ mod load;
 mod manager;
 mod mixed;
 mod moves;
+mod restart;
 pub mod scene;
 mod slots;
 mod tutorial;

@@ -89,8 +89,13 @@ pub(super) fn flushslot(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
+/// Refuses to list keys while a replica may have more of them: a resharding tool would take the slot for empty.
+fn require_current_keys(call: &Call<'_, '_>) -> Done {
+    if node(call)?.view().is_recovering() { Err(error::cluster::DOWN) } else { Ok(()) }
+}
+
 pub(super) fn countkeysinslot(call: &mut Call<'_, '_>) -> Done {
-    node(call)?;
+    require_current_keys(call)?;
     let slot = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT)?;
     let map = call.executor.server.engine.map;
@@ -102,7 +107,7 @@ pub(super) fn countkeysinslot(call: &mut Call<'_, '_>) -> Done {
 }
 
 pub(super) fn getkeysinslot(call: &mut Call<'_, '_>) -> Done {
-    node(call)?;
+    require_current_keys(call)?;
     let slot = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let most = number::parse_i64(call.args.at(3)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT_OR_COUNT)?;

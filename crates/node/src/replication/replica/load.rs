@@ -125,6 +125,7 @@ impl Applier<'_> {
         self.server.journal.restart(History::new(load.id), load.offset, Some(db));
         self.server.replication.hollow.store(false, Ordering::Relaxed);
         self.server.replication.has_local_writes.store(false, Ordering::Relaxed);
+        self.server.replication.keepalive_bytes.store(0, Ordering::Relaxed);
         self.server.replication.missed.lock().clear();
         origin::inherit(&mut self.executor, told.writer);
         let base = if self.server.persistence.aof.is_on() { self.restart_log(base) } else { None };

@@ -1,0 +1,98 @@
+//! Nodes that restart with less data than the rest of their shard, beside Redis and Valkey too.
+
+use std::time::Duration;
+
+use e2e::cluster::node;
+use e2e::{Program, Server, wait};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+fn wait_until_ok(node: &Server) {
+    wait::until("the cluster to be up", || node.run("CLUSTER INFO").text().contains("cluster_state:ok"));
+}
+
+/// A cluster of one shard with one key.
+fn shard(primary: &Program, replica: &Program) -> (Server, Server) {
+    let (primary, replica) = (node(primary, None, TIMEOUT), node(replica, None, TIMEOUT));
+    primary.run("CONFIG SET repl-diskless-sync-delay 0");
+    primary.run("CLUSTER ADDSLOTSRANGE 0 16383");
+    replica.run(&format!("CLUSTER MEET 127.0.0.1 {}", primary.port()));
+    let id = primary.run("CLUSTER MYID").text();
+    wait::until("the replica to know its primary", || replica.run("CLUSTER NODES").text().contains(&id));
+    assert_eq!(replica.run(&format!("CLUSTER REPLICATE {id}")).text(), "OK");
+    replica.wait_for_info("master_link_status", "up");
+    wait::until("the primary to know its replica", || primary.run("CLUSTER NODES").text().contains("slave"));
+    wait_until_ok(&primary);
+    primary.run("CLUSTER SAVECONFIG");
+    write(&primary, &replica, "first");
+    (primary, replica)
+}
+
+fn write(primary: &Server, replica: &Server, key: &str) {
+    let before = replica.run("DBSIZE").integer();
+    assert_eq!(primary.run(&format!("SET {key} 1")).text(), "OK");
+    wait::until("the replica to have the key", || replica.run("DBSIZE").integer() > before);
+}
+
+#[test]
+fn a_primary_that_returns_empty_gets_its_data_from_its_replica() {
+    let ours = Program::ours;
+    let mut pairs = vec![(ours(), ours())];
+    pairs.extend(Program::peers().into_iter().map(|peer| (peer, ours())));
+    pairs.extend(Program::peers().into_iter().map(|peer| (ours(), peer)));
+    for (primary, replica) in pairs {
+        let (mut primary, replica) = shard(&primary, &replica);
+        primary.kill();
+        let _ = std::fs::remove_file(primary.file("dump.rdb"));
+        primary.boot();
+        replica.wait_for_info("role", "master");
+        wait::until("the old primary to follow", || primary.info("role") == "slave");
+        primary.wait_for_info("master_link_status", "up");
+        assert_eq!((primary.run("DBSIZE").integer(), replica.run("DBSIZE").integer()), (1, 1));
+    }
+}
+
+#[test]
+fn a_backup_is_restored_with_bumpepoch() {
+    let (mut primary, replica) = shard(&Program::ours(), &Program::ours());
+    primary.run("SAVE");
+    write(&primary, &replica, "unwanted");
+    replica.run("CONFIG SET cluster-replica-no-failover yes");
+    primary.kill_and_restart();
+    primary.wait_for_log("restarted with less data");
+    assert_eq!(replica.run("DBSIZE").integer(), 2);
+    assert!(primary.run("CLUSTER BUMPEPOCH").text().starts_with("BUMPED"));
+    replica.wait_for_info("master_link_status", "up");
+    assert_eq!((replica.run("DBSIZE").integer(), replica.info("role").as_str()), (1, "slave"));
+}
+
+#[test]
+fn pings_after_the_last_snapshot_cause_no_failover() {
+    let (mut primary, replica) = shard(&Program::ours(), &Program::ours());
+    primary.run("SAVE");
+    let saved = primary.info("master_repl_offset");
+    primary.run("CONFIG SET repl-ping-replica-period 1");
+    wait::until("a ping to arrive", || replica.info("master_repl_offset").parse::<u64>().ok() > saved.parse().ok());
+    primary.kill_and_restart();
+    wait_until_ok(&primary);
+    replica.wait_for_info("master_link_status", "up");
+    assert_eq!(primary.info("role"), "master");
+}
+
+#[test]
+fn a_replication_user_needs_no_further_permissions() {
+    let (primary, replica) = shard(&Program::ours(), &Program::ours());
+    primary.run("ACL SETUSER sync on >secret +psync +replconf +ping");
+    replica.run("CONFIG SET masteruser sync masterauth secret");
+    primary.run("CLIENT KILL TYPE replica");
+    write(&primary, &replica, "second");
+    assert!(primary.run("CLIENT LIST TYPE replica").text().contains("user=sync"));
+}
+
+#[test]
+fn a_replica_of_another_cluster_is_sent_no_data() {
+    let (primary, _replica) = shard(&Program::ours(), &Program::ours());
+    let mut stranger = primary.connect();
+    stranger.run(&format!("REPLCONF set-cluster-node-id {}", "a".repeat(40)));
+    assert!(format!("{:?}", stranger.run("PSYNC ? -1")).contains("NOMASTERLINK"));
+}
