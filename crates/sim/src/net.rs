@@ -170,7 +170,18 @@ impl Net {
 
     /// Opens a connection.
     pub fn connect(&mut self, now: Micros, agenda: &mut Agenda, from: Pid, to: Pid, port: u16) -> ConnId {
-        let (id, to) = (ConnId(self.conns.len() as u32), self.reached(to));
+        self.connect_direct(now, agenda, from, self.reached(to), port)
+    }
+
+    /// The address that a process's connections come from: its own, unless it was given another one instead.
+    pub fn source(&self, pid: Pid) -> Pid {
+        let other = self.routes.iter().position(|to| *to == pid).filter(|_| self.reached(pid) != pid);
+        other.map_or(pid, |owner| Pid(owner as u16))
+    }
+
+    /// Opens a connection to a process, whichever process has its address.
+    pub fn connect_direct(&mut self, now: Micros, agenda: &mut Agenda, from: Pid, to: Pid, port: u16) -> ConnId {
+        let id = ConnId(self.conns.len() as u32);
         let end = |pid, open| End { pid, open, arrives: 0, lost: VecDeque::new(), patience: RETRY };
         self.conns.push(Conn { ends: [end(from, true), end(to, false)], port, life: 0 });
         self.send(now, agenda, id, CALLER, Packet::Syn);

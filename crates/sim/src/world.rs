@@ -232,6 +232,11 @@ impl Universe {
         self.net.connect(self.now, &mut self.agenda, from, to, port)
     }
 
+    /// The same for a tool that knows where each process is, so that rerouted addresses do not affect it.
+    pub fn connect_direct(&mut self, from: Pid, to: Pid, port: u16) -> ConnId {
+        self.net.connect_direct(self.now, &mut self.agenda, from, to, port)
+    }
+
     /// Sends bytes on a connection.
     pub fn send(&mut self, conn: ConnId, from: usize, bytes: impl Into<Bytes>) {
         let bytes = bytes.into();

@@ -29,6 +29,7 @@ scenarios! {
     cluster: "cluster.txt",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
+    cluster_restart: "cluster-restart.txt",
     durable: "durable.txt",
     files: "files.txt",
     planned: "planned.txt",

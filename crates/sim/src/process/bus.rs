@@ -73,9 +73,14 @@ impl<'s> BusSide<'s> {
     }
 
     /// Somebody has connected.
-    pub fn accepted(&mut self, conn: ConnId, from: Pid) {
+    pub fn accepted(&mut self, conn: ConnId, from: Pid, u: &Universe) {
         bus::note_standing(self.server);
-        self.links.accepted(self.server, token(conn, CALLED), address(from), address(self.pid));
+        self.links.accepted(
+            self.server,
+            token(conn, CALLED),
+            address(u.net.source(from)),
+            address(u.net.source(self.pid)),
+        );
     }
 
     /// A connection that this process wanted stands.

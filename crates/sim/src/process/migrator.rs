@@ -73,7 +73,7 @@ impl Migrator {
         let Some((to, port)) = to.zip(port) else {
             return done(delivery.failed(error::keys::MIGRATE_CONNECT));
         };
-        let conn = u.connect(pid, to, port);
+        let conn = u.connect_direct(pid, to, port);
         self.under_way.push(UnderWay { conn, connecting: true, delivery, done, input, decoder, until });
     }
 

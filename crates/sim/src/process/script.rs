@@ -181,7 +181,7 @@ impl ScriptProgram {
         let Some(request) = &mut self.request else { return };
         let to = request.to;
         let line = self.lines.entry(to).or_insert_with(|| Line {
-            conn: u.connect(self.pid, to, PORT),
+            conn: u.connect_direct(self.pid, to, PORT),
             stands: false,
             input: Vec::new(),
             decoder: Decoder::new(Limits::default()),

@@ -189,7 +189,7 @@ impl<'s> ServerProgram<'s> {
     pub fn accepted(&mut self, conn: ConnId, from: Pid, u: &mut Universe) {
         if u.net.port(conn) == BUS_PORT {
             match &mut self.bus {
-                Some(bus) => bus.accepted(conn, from),
+                Some(bus) => bus.accepted(conn, from, u),
                 None => u.close(conn, CALLED),
             }
             return self.settle(u);

@@ -8,11 +8,12 @@
 //!
 //! A slot's *owner*, for who sees everything, is whoever has claimed it under the highest epoch. A promise counts when the
 //! owner has made it, or a node that imports the slot to a client who was sent there. It is excused when another node of the
-//! shard is elected and lacks it, or when its node comes back with nothing on its disk; and in both cases only if no other
+//! shard is elected and lacks it, or when its node comes back without it and no replica can save it
+//! (`cluster_restart.rs`); and in both cases only if no other
 //! shard has the key, because then it is on its way.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,6 +21,7 @@ use std::sync::atomic::Ordering;
 use ::cluster::{NodeId, ShardId, Slot, View};
 
 use super::World;
+use super::cluster_restart::AtRisk;
 use crate::process::operator::{Bench, Operator};
 use crate::process::roamer::{Board, Kept, Roamer};
 use crate::process::script::ScriptProgram;
@@ -54,6 +56,8 @@ struct Promise {
     /// All replicas that its node knew of in its shard had it.
     everywhere: bool,
     in_force: bool,
+    /// Its primary has restarted without it, and no node that has it leads yet.
+    risk: Option<AtRisk>,
 }
 
 /// See the head of this file.
@@ -68,6 +72,12 @@ pub(super) struct Watch {
     seen: Vec<Seen>,
     /// In which life and which shard each node was last in sync with a primary, if it has not lost the data since.
     synced: Vec<Option<(u32, ShardId)>>,
+    /// When each node last heard a primary, in any life.
+    heard: Vec<Micros>,
+    /// When a primary of each shard last restarted.
+    restarted: BTreeMap<ShardId, Micros>,
+    /// Nodes whose data files were deleted since their last start.
+    wiped: BTreeSet<Pid>,
     owners: Vec<Option<Owner>>,
     /// When each slot was last open, or went to another shard.
     moved_at: Vec<Micros>,
@@ -107,6 +117,9 @@ impl Watch {
             validity: (factor > 0).then_some((timeout * factor + ping + timeout) * 1000 + SLACK),
             seen: vec![Seen::default(); servers],
             synced: vec![None; servers],
+            heard: vec![0; servers],
+            restarted: BTreeMap::new(),
+            wiped: BTreeSet::new(),
             votes: BTreeMap::new(),
             leaders: BTreeMap::new(),
             both: BTreeMap::new(),
@@ -122,6 +135,11 @@ impl Watch {
         (self.promises.len(), self.promises.iter().filter(|promise| promise.kept.replicas > 0).count())
     }
 
+    /// Whether a node has been in sync with a primary of a shard in this life, and still has the data.
+    pub fn was_in_sync(&self, pid: Pid, life: u32, shard: ShardId) -> bool {
+        self.synced[pid.index()] == Some((life, shard))
+    }
+
     fn owner(&self, tag: usize) -> Option<Pid> {
         self.owners[tag].map(|owner| owner.pid)
     }
@@ -133,7 +151,7 @@ impl Watch {
 }
 
 /// The view by which a server decides.
-fn view_of(server: &ServerProgram<'_>) -> Option<Arc<View>> {
+pub(super) fn view_of(server: &ServerProgram<'_>) -> Option<Arc<View>> {
     server.server.control.load().cluster.clone()
 }
 
@@ -186,6 +204,9 @@ impl World<'_> {
     /// Something has happened to a process.
     pub(super) fn watch_node(&mut self, pid: Pid) -> Result<(), String> {
         self.hear_promises();
+        if pid.index() >= self.servers {
+            return self.watch_second_cluster();
+        }
         let Some(watch) = &mut self.cluster else { return Ok(()) };
         let process = &self.processes[pid.index()];
         let Some(server) = process.server() else { return Ok(()) };
@@ -198,6 +219,7 @@ impl World<'_> {
         }
         let Some(view) = view_of(server) else { return Ok(()) };
         if !server.is_primary() {
+            watch.heard[pid.index()] = watch.heard[pid.index()].max(server.heard_primary());
             let synced = &mut watch.synced[pid.index()];
             if server.is_in_sync() {
                 *synced = Some((process.life, view.me().shard));
@@ -258,8 +280,10 @@ impl World<'_> {
             return Err(format!("nodes {} and {} were both elected in epoch {epoch}", other.0, pid.0));
         }
         let forced = watch.bench.borrow().forced.get(&pid).is_some_and(|at| now - at < FORCED);
-        let heard = self.processes[pid.index()].server().map_or(0, ServerProgram::heard_primary);
-        if let Some(validity) = watch.validity.filter(|_| !forced)
+        let heard = watch.heard[pid.index()];
+        // Old data are better than those of a primary that has lost its own.
+        let outlived = watch.restarted.get(&me.shard).is_some_and(|at| *at >= heard);
+        if let Some(validity) = watch.validity.filter(|_| !forced && !outlived)
             && now - heard > validity
         {
             return Err(format!(
@@ -268,8 +292,9 @@ impl World<'_> {
                 (now - heard) / 1000
             ));
         }
-        // Force makes a primary of a replica that has nothing yet, too.
-        let has_synced = !forced || watch.synced[pid.index()] == Some((self.processes[pid.index()].life, me.shard));
+        // Force promotes a replica that has nothing yet, and a restarted one has only what its files held.
+        let has_synced = watch.was_in_sync(pid, self.processes[pid.index()].life, me.shard);
+        watch.synced[pid.index()] = None;
         for promise in watch.promises.iter_mut().filter(|promise| promise.in_force) {
             let (key, tag) = (&promise.kept.key, promise.kept.tag);
             let slot = watch.tags[tag].1;
@@ -283,6 +308,7 @@ impl World<'_> {
             }
             let has = self.processes[pid.index()].server_mut().is_some_and(|server| server.glance(key.as_bytes()));
             if has || elsewhere(&mut self.processes, me.shard, key) {
+                promise.risk = None;
                 continue;
             }
             if has_synced && promise.everywhere && promise.kept.at > watch.moved_at[tag] {
@@ -302,6 +328,13 @@ impl World<'_> {
         Ok(())
     }
 
+    /// The data files of a node are gone.
+    pub(super) fn node_wiped(&mut self, pid: Pid) {
+        if let Some(watch) = &mut self.cluster {
+            watch.wiped.insert(pid);
+        }
+    }
+
     /// A node has started: what it was when it ended, it may have forgotten.
     pub(super) fn node_reborn(&mut self, pid: Pid) {
         let process = &self.processes[pid.index()];
@@ -310,6 +343,7 @@ impl World<'_> {
         let is_durable = server.is_durable();
         let Some(watch) = &mut self.cluster else { return };
         watch.seen[pid.index()] = Seen { life, view: Some(view.clone()) };
+        let was_wiped = watch.wiped.remove(&pid);
         if life == 1 || !view.me().is_primary {
             return;
         }
@@ -317,17 +351,25 @@ impl World<'_> {
         for owner in watch.owners.iter_mut().flatten().filter(|owner| owner.pid == pid) {
             owner.life = life;
         }
-        if is_durable {
+        watch.restarted.insert(shard, self.u.now);
+        if is_durable && !was_wiped {
             return;
         }
-        for promise in watch.promises.iter_mut().filter(|promise| promise.in_force) {
-            let tag = promise.kept.tag;
-            let was_here = watch.owners[tag].is_some_and(|owner| owner.pid == pid)
-                || view.importing_from(watch.tags[tag].1).is_some();
-            if was_here && !elsewhere(&mut self.processes, shard, &promise.kept.key) {
-                promise.in_force = false;
-                watch.excused += 1;
+        let was_here = |tag: usize| watch.owner(tag) == Some(pid) || view.importing_from(watch.tags[tag].1).is_some();
+        let exposed: Vec<(usize, String, Slot)> = (watch.promises.iter().enumerate())
+            .filter(|(_, promise)| promise.in_force && was_here(promise.kept.tag))
+            .map(|(at, promise)| (at, promise.kept.key.clone(), watch.tags[promise.kept.tag].1))
+            .collect();
+        for (at, key, slot) in exposed {
+            let has = self.processes[pid.index()].server_mut().is_some_and(|server| server.glance(key.as_bytes()));
+            if has || elsewhere(&mut self.processes, shard, &key) {
+                continue;
             }
+            let holders = self.holders(pid, &key, slot);
+            let Some(watch) = &mut self.cluster else { return };
+            watch.excused += usize::from(holders.is_empty());
+            watch.promises[at].in_force = !holders.is_empty();
+            watch.promises[at].risk = Some(AtRisk { primary: pid, since: self.u.now, holders });
         }
     }
 
@@ -350,7 +392,7 @@ impl World<'_> {
                 view.nodes().iter().filter(|node| !node.is_primary && node.shard == view.me().shard).count()
             });
             let everywhere = replicas > 0 && kept.replicas >= replicas as i64;
-            watch.promises.push(Promise { kept, everywhere, in_force: true });
+            watch.promises.push(Promise { kept, everywhere, in_force: true, risk: None });
         }
     }
 
@@ -488,7 +530,7 @@ impl World<'_> {
             let owner = views.iter().position(|view| view.as_ref().is_some_and(|view| view.is_mine(slot)));
             let Some(owner) = owner else { return Err(format!("slot {slot} has no owner")) };
             let has = self.processes[owner].server_mut().is_some_and(|server| server.glance(key.as_bytes()));
-            if !has {
+            if !has && !promise.risk.as_ref().is_some_and(|risk| self.is_excused(risk)) {
                 let holders: Vec<usize> = (0..self.servers)
                     .filter(|n| self.processes[*n].server_mut().is_some_and(|s| s.glance(key.as_bytes())))
                     .collect();

@@ -39,7 +39,8 @@ impl World<'_> {
             Name::Crash | Name::CrashPrimary | Name::Power => self.revive(who),
             Name::RestartEmpty if begins => {
                 self.processes[who.index()].stop(true, &mut self.u);
-                self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf"]);
+                self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf", "nodes.conf.previous"]);
+                self.node_wiped(who);
             }
             Name::RestartEmpty => self.revive(who),
             Name::SwapAddresses => {
@@ -134,7 +135,8 @@ impl World<'_> {
 
     /// The process that takes over the address of `who`.
     fn stranger_for(&self, who: Pid, draw: u64) -> Pid {
-        self.neighbor_like(who, draw).unwrap_or_else(|| self.peer_of(who, draw))
+        let other_cluster = self.second_cluster().filter(|_| draw >> 32 & 1 == 0);
+        other_cluster.or_else(|| self.neighbor_like(who, draw)).unwrap_or_else(|| self.peer_of(who, draw))
     }
 
     /// Whom faults of the primary hit.

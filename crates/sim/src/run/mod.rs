@@ -5,6 +5,7 @@
 //! ```
 
 mod cluster;
+mod cluster_restart;
 mod files;
 mod happen;
 mod neighbor;
@@ -315,6 +316,7 @@ impl<'s> World<'s> {
             self.pass(self.u.now + SLICE)?;
         }
         self.begin_roaming();
+        self.begin_second_cluster();
         Ok(())
     }
 
