@@ -94,5 +94,5 @@ fn a_replica_of_another_cluster_is_sent_no_data() {
     let (primary, _replica) = shard(&Program::ours(), &Program::ours());
     let mut stranger = primary.connect();
     stranger.run(&format!("REPLCONF set-cluster-node-id {}", "a".repeat(40)));
-    assert!(format!("{:?}", stranger.run("PSYNC ? -1")).contains("NOMASTERLINK"));
+    assert!(stranger.run("PSYNC ? -1").to_string().contains("NOMASTERLINK"));
 }
