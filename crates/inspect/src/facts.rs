@@ -1,7 +1,9 @@
 //! What servers tell of their work, taken apart: how often commands ran and how long that took, the slow log, the clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
+use command::Flags;
 use resp::Value;
 
 use crate::fields::Fields;
@@ -30,6 +32,15 @@ pub fn commands(info: &Fields) -> BTreeMap<String, Calls> {
         Some(Calls { calls: u64::try_from(calls).ok()?, micros: u64::try_from(micros).ok()?, failed })
     };
     info.family("cmdstat_").filter_map(|(name, stats)| Some((name.to_owned(), calls(&stats)?))).collect()
+}
+
+/// Whether the calls that a server counts for this command come from replication rather than from clients. A replica counts the
+/// replication stream like any other command, so only its reads are client traffic.
+pub fn is_replication(name: &str, on_replica: bool) -> bool {
+    static READS: LazyLock<BTreeSet<&str>> = LazyLock::new(|| {
+        command::table::rows().filter(|row| row.has(Flags::READONLY)).map(|row| row.fullname).collect()
+    });
+    matches!(name, "replconf" | "psync" | "sync") || on_replica && !READS.contains(name)
 }
 
 /// Powers of two that a latency may reach in microseconds: the last is above a minute.

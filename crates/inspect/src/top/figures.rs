@@ -49,11 +49,15 @@ impl<'a> Span<'a> {
 
     /// Adds what happened to each command.
     pub fn commands(&self, all: &mut BTreeMap<String, Command>) {
+        let is_replica = matches!(self.server.info.text("role"), "slave" | "replica");
         let Some(before) = self.before else { return };
         let past = facts::commands(before);
         let latencies: BTreeMap<&str, Fields> = self.server.info.family("latency_percentiles_usec_").collect();
         let rate = |now: u64, before: u64| now.checked_sub(before).map(|more| more as f64 / self.seconds);
         for (name, now) in facts::commands(&self.server.info) {
+            if facts::is_replication(&name, is_replica) {
+                continue;
+            }
             let before = past.get(&name).copied().unwrap_or_default();
             let Some(calls) = rate(now.calls, before.calls).filter(|_| self.seconds > 0.0) else { continue };
             let failed = rate(now.failed, before.failed).unwrap_or(0.0);
@@ -88,6 +92,17 @@ mod tests {
         };
         let (now, before) = (sample(now, begin + Duration::from_secs(2)), sample(before, begin));
         Seat { address, now, before, away: None }
+    }
+
+    #[test]
+    fn replicated_writes_are_counted_once_and_reads_on_replicas_count() {
+        let stats = "cmdstat_get:calls=20,usec=1\ncmdstat_hincrby:calls=40,usec=1\ncmdstat_replconf:calls=2,usec=1";
+        let mut all = BTreeMap::new();
+        for role in ["master", "slave"] {
+            Span::of(&seat("", &format!("role:{role}\n{stats}"))).unwrap().commands(&mut all);
+        }
+        let rates: Vec<_> = all.iter().map(|(name, command)| (name.as_str(), command.calls)).collect();
+        assert_eq!(rates, [("get", 20.0), ("hincrby", 20.0)]);
     }
 
     #[test]
