@@ -1,11 +1,12 @@
 //! Questions of the page to a server: each on a connection of its own, which ends with the answer.
 
-use client::{Client, Value};
+use client::Value;
 use cluster_admin::Slot;
+use command::Flags;
 use resp::{OwnedArgs, inline};
 
 use crate::json::{Json, legible, object};
-use crate::link::{away, refusal};
+use crate::link::{Link, away, refusal};
 use crate::node::{Node, Role};
 use crate::permit::Permit;
 use crate::watch::Watch;
@@ -14,12 +15,12 @@ use crate::watch::Watch;
 const LONGEST: usize = 256 * 1024;
 
 /// Connects to the server at `place`, which must be one of those that are watched. What is looked at there does not count as used.
-pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Client, String> {
+pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, String> {
     let known = |node: &Node| (node.address.clone(), matches!(node.role, Role::Replica(_)), !node.cluster.is_empty());
     let Some((address, is_replica, is_cluster)) = watch.board().nodes.get(place).map(known) else {
-        return Err(format!("{place} is none of the servers that are watched"));
+        return Err(format!("{place} is not a monitored node"));
     };
-    let wrong = |why: String| format!("{place} cannot be asked: {why}");
+    let wrong = |why: String| format!("{place} is unreachable: {why}");
     let mut client = watch.access.connect(&address).map_err(|why| wrong(why.to_string()))?;
     let mut words = vec![vec!["CLIENT".to_owned(), "NO-TOUCH".to_owned(), "ON".to_owned()]];
     if is_cluster && is_replica {
@@ -36,7 +37,7 @@ pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Client, Stri
 }
 
 /// Sends one command. What the server refuses is an answer, too.
-pub fn call<S: AsRef<[u8]>>(client: &mut Client, words: &[S]) -> Result<Value, String> {
+pub fn call<S: AsRef<[u8]>>(client: &mut Link, words: &[S]) -> Result<Value, String> {
     client.call(words).map_err(|why| away(why).to_string())
 }
 
@@ -49,22 +50,37 @@ pub fn primaries(watch: &Watch) -> Vec<String> {
     board.nodes.values().filter(has_data).map(|node| node.place.clone()).collect()
 }
 
+/// A command line from the prompt.
+pub struct Line<'a> {
+    pub text: &'a [u8],
+    /// Empty to route the command by its keys.
+    pub place: &'a str,
+    pub database: i64,
+    /// Whether to describe a destructive command instead of running it.
+    pub wants_confirmation: bool,
+}
+
 /// Runs a line from the prompt and answers with its reply as text.
-pub fn run(watch: &Watch, permit: &Permit, line: &[u8], place: &str, database: i64) -> Result<Json, String> {
-    let words = inline::split_owned(line).map_err(|_| "A quote in this line has no partner.".to_owned())?;
+pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, String> {
+    let words = inline::split_owned(line.text).map_err(|_| "Unbalanced quotes in the command.".to_owned())?;
     if words.is_empty() {
-        return Err("Type a command, INFO for instance.".to_owned());
+        return Err("Enter a command, such as INFO.".to_owned());
     }
     permit.judge(&words)?;
-    let mut place = route(watch, permit, &words, place)?;
-    let mut reply = call(&mut connect(watch, &place, database)?, &words)?;
-    // The slot may have moved since we have looked last.
+    let mut place = route(watch, permit, &words, line.place)?;
+    if let Some(effect) = permit.warning(&words).filter(|_| line.wants_confirmation) {
+        let name = permit.row(&words).map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
+        return Ok(object! { "confirm": object! { "command": name.to_uppercase(), "effect": effect }, "node": place });
+    }
+    let send = |mut link: Link| link.client.call(&words).map_err(|why| away(why).to_string());
+    let mut reply = send(connect(watch, &place, line.database)?)?;
+    // The slot may have moved since the last poll.
     if let Some(other) = moved(&reply) {
-        let mut client = connect(watch, &other, database)?;
+        let mut link = connect(watch, &other, line.database)?;
         if reply.as_error().is_some_and(|text| text.starts_with(b"ASK ")) {
-            call(&mut client, &["ASKING"])?;
+            call(&mut link, &["ASKING"])?;
         }
-        reply = call(&mut client, &words)?;
+        reply = send(link)?;
         place = other;
     }
     let mut text = String::new();
@@ -80,7 +96,7 @@ pub fn run(watch: &Watch, permit: &Permit, line: &[u8], place: &str, database: i
 pub fn promote(watch: &Watch, place: &str) -> Result<Json, String> {
     let (at, words) = {
         let board = watch.board();
-        let node = board.nodes.get(place).ok_or_else(|| format!("{place} is none of the servers that are watched"))?;
+        let node = board.nodes.get(place).ok_or_else(|| format!("{place} is not a monitored node"))?;
         if node.myself().is_some() {
             (place.to_owned(), vec!["CLUSTER".to_owned(), "FAILOVER".to_owned()])
         } else {
@@ -90,28 +106,45 @@ pub fn promote(watch: &Watch, place: &str) -> Result<Json, String> {
                 Some((node.place.clone(), vec!["SENTINEL".to_owned(), "FAILOVER".to_owned(), own.group.clone()]))
             };
             let told = board.nodes.values().filter(|node| node.is_up()).find_map(group);
-            told.ok_or("Only a cluster and Sentinels can do that: here nobody would tell the clients.")?
+            told.ok_or("A failover needs Cluster or Sentinel, so that clients find the new primary.")?
         }
     };
     let reply = call(&mut connect(watch, &at, 0)?, &words)?;
     reply.as_error().map_or(Ok(Json::Null), |text| Err(refusal(text)))
 }
 
-/// Where a command belongs: at the server that was chosen, or at the one that has its keys.
+/// The node for a command: the chosen one, a Sentinel for `SENTINEL`, or the owner of its keys.
 fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Result<String, String> {
     if !chosen.is_empty() {
         return Ok(chosen.to_owned());
     }
+    let row = permit.row(words);
+    if row.is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
+        let (board, first) = (watch.board(), watch.access.first());
+        let sentinels = board.nodes.values().filter(|node| node.is_up() && node.role == Role::Sentinel);
+        if let Some(sentinel) = sentinels.min_by_key(|node| node.address != first) {
+            return Ok(sentinel.place.clone());
+        }
+    }
     let args = OwnedArgs::from_slices(words);
-    let keys = permit.row(words).and_then(|row| row.routed_by(&args.as_args()).ok());
-    let key = keys.and_then(|keys| keys.first().map(|key| words[key.index as usize].clone()));
+    let keys = row.and_then(|row| row.routed_by(&args.as_args()).ok());
+    owner(watch, keys.and_then(|keys| keys.first().map(|key| words[key.index as usize].as_slice())))
+}
+
+/// The primary that owns a key. Without a key or a cluster, that is the node the console was started with, or its primary.
+pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, String> {
     let board = watch.board();
-    if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(&key))) {
+    if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(key))) {
         return Ok(owner.to_owned());
     }
-    let first = board.nodes.values().find(|node| node.is_up() && node.is_primary());
-    let first = first.or_else(|| board.nodes.values().find(|node| node.is_up()));
-    first.map(|node| node.place.clone()).ok_or_else(|| "No server answers at the moment.".to_owned())
+    let first = watch.access.first().to_string();
+    let preferred = match board.nodes.get(&first).map(|node| &node.role) {
+        Some(Role::Replica(primary)) => primary,
+        _ => &first,
+    };
+    let reachable = board.nodes.values().filter(|node| node.is_up());
+    let best = reachable.min_by_key(|node| (!node.is_primary(), node.place != *preferred));
+    best.map(|node| node.place.clone()).ok_or_else(|| "No node is reachable.".to_owned())
 }
 
 /// Where `MOVED 1 host:port` or `ASK …` leads.
@@ -130,7 +163,7 @@ fn format(out: &mut String, reply: &Value, indent: usize) {
         Value::Error(text) | Value::BulkError(text) => out.push_str(&legible(text).0),
         Value::Integer(number) => out.push_str(&number.to_string()),
         Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
-        Value::Null | Value::NullArray => out.push_str("(nothing)"),
+        Value::Null | Value::NullArray => out.push_str("(nil)"),
         Value::Simple(text) | Value::Verbatim { text, .. } | Value::Double(text) | Value::BigNumber(text) => {
             out.push_str(&legible(text).0);
         }
@@ -151,7 +184,7 @@ fn format(out: &mut String, reply: &Value, indent: usize) {
         Value::Attributed(_, value) => format(out, value, indent),
         Value::Array(items) | Value::Set(items) | Value::Push(items) => {
             if items.is_empty() {
-                out.push_str("(empty)");
+                out.push_str("(empty array)");
             }
             let width = items.len().to_string().len();
             for (at, item) in items.iter().enumerate() {
@@ -196,8 +229,8 @@ mod tests {
         check(bulk("# Server\r\na:1"), "# Server\na:1");
         check(Value::Bulk(b"\x00\xff".to_vec()), r"\x00\xff");
         let inner = Value::Array(vec![bulk("a\nb"), Value::Null]);
-        check(Value::Array(vec![inner, Value::Integer(7)]), "1) 1) \"a\\nb\"\n   2) (nothing)\n2) 7");
-        check(Value::Array(vec![]), "(empty)");
+        check(Value::Array(vec![inner, Value::Integer(7)]), "1) 1) \"a\\nb\"\n   2) (nil)\n2) 7");
+        check(Value::Array(vec![]), "(empty array)");
         check(Value::Error(b"ERR no".to_vec()), "ERR no");
     }
 

@@ -13,10 +13,11 @@ use std::collections::BTreeMap;
 use client::{Address, Value};
 use inspect::{Fields, facts};
 
+use crate::colours::Colours;
 use crate::link::{self, Trouble};
 use crate::node::{Node, Role, State, Watched};
 use crate::slots::Slots;
-use crate::timeline::{Belief, TakeOver, Timeline, Weight, seconds};
+use crate::timeline::{self, Belief, TakeOver, Timeline, Weight, seconds};
 
 /// Servers that are followed at most.
 pub const MOST: usize = 250;
@@ -50,11 +51,11 @@ impl Subject {
             // Whoever may read settings may read passwords, so most consoles may not.
             Subject::Patience => "",
             Subject::Nodes => "CLUSTER NODES: slots and the other nodes are not shown",
-            Subject::Commands => "INFO COMMANDSTATS: what takes the time is not shown",
-            Subject::Histograms => "LATENCY HISTOGRAM: instead of percentiles there are means",
-            Subject::Slow => "SLOWLOG GET: slow commands are not shown",
+            Subject::Commands => "INFO COMMANDSTATS: command statistics are not shown",
+            Subject::Histograms => "LATENCY HISTOGRAM: mean latency is shown instead of p99",
+            Subject::Slow => "SLOWLOG GET: the slow log is not shown",
             Subject::Clients => "CLIENT LIST: clients are not shown",
-            Subject::Masters | Subject::Around => "SENTINEL: groups are not shown",
+            Subject::Masters | Subject::Around => "SENTINEL: monitored primaries are not shown",
         }
     }
 }
@@ -83,6 +84,7 @@ pub struct Board {
     aliases: BTreeMap<String, String>,
     pub slots: Slots,
     slots_at: u64,
+    pub colours: Colours,
     /// When a server became primary last.
     promoted: BTreeMap<String, u64>,
     pub timeline: Timeline,
@@ -182,6 +184,7 @@ impl Board {
         if let Some(calls) = calls {
             node.take_commands(now, calls, histograms.as_ref());
         }
+        self.note_lag(place);
         self.note_beliefs(now, place);
         if let Some(it) = take_over {
             self.timeline
@@ -237,7 +240,7 @@ impl Board {
         let since = if let State::Down { since, .. } = &was { *since } else { now };
         node.state = State::Down { since, why: why.clone() };
         if was == State::Up {
-            let (before, title) = (describe(node, &self.slots), format!("{place} does not answer"));
+            let (before, title) = (describe(node, &self.slots), format!("{place} is unreachable"));
             self.timeline.add(now, Weight::Bad, place, title, before, why.to_string());
         }
     }
@@ -250,8 +253,8 @@ impl Board {
         if is_gone && is_known {
             let before = describe(node, &self.slots);
             self.nodes.remove(place);
-            let after = "no server knows it any more".to_owned();
-            self.timeline.add(now, Weight::Note, place, format!("{place} has left"), before, after);
+            let after = "no other node lists it".to_owned();
+            self.timeline.add(now, Weight::Note, place, format!("{place} was removed"), before, after);
         }
         is_gone && is_known
     }
@@ -265,22 +268,22 @@ impl Board {
             self.timeline.add(now, weight, place, title, before.to_owned(), after.to_owned());
         };
         if info.text("run_id") != node.info.text("run_id") {
-            let after = format!("runs for {}", seconds(info.number("uptime_in_seconds").saturating_mul(1000)));
-            add(Weight::Warning, format!("{place} was started anew"), &before, &after);
+            let after = format!("uptime {}", seconds(info.number("uptime_in_seconds").saturating_mul(1000)));
+            add(Weight::Warning, format!("{place} restarted"), &before, &after);
         } else if let State::Down { since, .. } = node.state {
             let after = format!("after {}", seconds(now.saturating_sub(since)));
-            add(Weight::Good, format!("{place} answers again"), "silent", &after);
+            add(Weight::Good, format!("{place} is reachable again"), "unreachable", &after);
         }
         for (field, what) in [
-            ("rdb_last_bgsave_status", "saving a snapshot"),
-            ("aof_last_write_status", "writing the append-only file"),
-            ("aof_last_bgrewrite_status", "rewriting the append-only file"),
+            ("rdb_last_bgsave_status", "RDB save"),
+            ("aof_last_write_status", "AOF write"),
+            ("aof_last_bgrewrite_status", "AOF rewrite"),
         ] {
             match (node.info.text(field), info.text(field)) {
                 (old, "err") if old != "err" => {
-                    add(Weight::Bad, format!("{place}: {what} fails"), "it worked", "the server's log says why");
+                    add(Weight::Bad, format!("{place}: {what} failed"), "ok", "error; see the server log");
                 }
-                ("err", "ok") => add(Weight::Good, format!("{place}: {what} works again"), "it failed", "it works"),
+                ("err", "ok") => add(Weight::Good, format!("{place}: {what} recovered"), "error", "ok"),
                 _ => (),
             }
         }
@@ -288,10 +291,15 @@ impl Board {
             let (old, new) = (node.info.text("master_link_status"), info.text("master_link_status"));
             match (old, new) {
                 ("up", "down") => {
-                    add(Weight::Warning, format!("{place} has lost its primary"), &before, &format!("no link to {of}"));
+                    add(
+                        Weight::Warning,
+                        format!("{place} lost its replication link"),
+                        &before,
+                        &format!("link to {of} down"),
+                    );
                 }
                 ("down", "up") => {
-                    add(Weight::Good, format!("{place} follows {of}"), "no link to its primary", "linked");
+                    add(Weight::Good, format!("{place} is replicating from {of}"), "link down", "link up");
                 }
                 _ => (),
             }
@@ -304,17 +312,26 @@ impl Board {
                 return Some(TakeOver { new: place.to_owned(), old, seen, before, ..TakeOver::default() });
             }
             (Role::Primary, Role::Replica(of)) => {
-                add(Weight::Note, format!("{place} is a replica now"), &before, &format!("replica of {of}"));
+                add(Weight::Note, format!("{place} became a replica"), &before, &format!("replica of {of}"));
             }
             (Role::Replica(old), Role::Replica(of)) if old != of => {
-                add(Weight::Note, format!("{place} follows another primary"), &before, &format!("replica of {of}"));
+                add(Weight::Note, format!("{place} switched to another primary"), &before, &format!("replica of {of}"));
             }
             _ => (),
         }
         None
     }
 
-    /// Whom the server at `place` holds for dead.
+    /// Adds a replica's lag, which only its primary reports, to its latest sample.
+    fn note_lag(&mut self, place: &str) {
+        let linked = self.nodes.get(place).filter(|node| node.info.is("master_link_status", "up"));
+        let Some((bytes, _)) = linked.and_then(|node| self.lag(node)) else { return };
+        if let Some(sample) = self.nodes.get_mut(place).and_then(|node| node.samples.back_mut()) {
+            sample.lag = Some(bytes);
+        }
+    }
+
+    /// Records which nodes the server at `place` suspects or has marked as failed.
     fn note_beliefs(&mut self, now: u64, place: &str) {
         let Some(node) = self.nodes.get(place) else { return };
         let others = node.cluster.iter().filter(|other| !other.has_flag("myself"));
@@ -342,6 +359,7 @@ impl Board {
                 self.timeline.move_slots(now, moved);
             }
         }
+        self.colours.update(&self.nodes, &slots);
         self.slots = slots;
     }
 
@@ -396,7 +414,7 @@ fn describe(node: &Node, slots: &Slots) -> String {
         Role::Primary => match slots.count(&node.place) {
             0 if slots.is_cluster() => "primary without slots".to_owned(),
             0 => "primary".to_owned(),
-            count => format!("primary of {count} slots"),
+            count => format!("primary with {}", timeline::slots(count)),
         },
         Role::Replica(of) => format!("replica of {of}"),
         Role::Sentinel => "Sentinel".to_owned(),
@@ -435,7 +453,7 @@ mod tests {
         board.take(9000, "h:1", said("run_id:c\nrole:slave\nmaster_host:h\nmaster_port:2"));
         assert_eq!(
             titles(&board),
-            ["h:1 does not answer", "Failover: h:2 has replaced h:1", "h:1 was started anew", "h:1 is a replica now"]
+            ["h:1 is unreachable", "Failover: h:2 replaced h:1", "h:1 restarted", "h:1 became a replica"]
         );
         assert_eq!(board.timeline.events[1].before, "replica of h:1");
     }
@@ -464,7 +482,7 @@ mod tests {
         assert!(!board.take(1000, "h:2", gone()).is_over);
         assert!(!board.take(FORGET, "h:2", gone()).is_over);
         assert!(board.take(FORGET + 1, "h:2", gone()).is_over);
-        assert_eq!(titles(&board), ["h:2 does not answer", "h:2 has left"]);
+        assert_eq!(titles(&board), ["h:2 is unreachable", "h:2 was removed"]);
         board.take(2 * FORGET, "h:1", gone());
         assert!(!board.take(9 * FORGET, "h:1", gone()).is_over, "the last one stays");
     }
@@ -487,6 +505,6 @@ mod tests {
         let mut board = board();
         board.take(1000, "h:1", said("run_id:a\nrole:master\nrdb_last_bgsave_status:err"));
         board.take(2000, "h:1", said("run_id:a\nrole:master\nrdb_last_bgsave_status:ok"));
-        assert_eq!(titles(&board), ["h:1: saving a snapshot fails", "h:1: saving a snapshot works again"]);
+        assert_eq!(titles(&board), ["h:1: RDB save failed", "h:1: RDB save recovered"]);
     }
 }

@@ -73,15 +73,15 @@ impl Door {
             return self.open(ticket, &request.method);
         }
         let Some(path) = self.inside(&request.path).filter(|_| self.has_cookie(request)) else {
-            return refuse("Open the address that the console has printed in its terminal. It is good for one visit.");
+            return refuse("Open the latest URL that the console printed in its terminal. Each URL works once.");
         };
         if path.starts_with("/api/") {
             let is_foreign = request.header("sec-fetch-site").is_some_and(|site| site != "same-origin");
             if is_foreign || request.header(ASKS).is_none() {
-                return refuse("Only the console's own page may ask this.");
+                return refuse("API requests are accepted only from the console's own page.");
             }
         } else if request.method == "POST" {
-            return refuse("Nothing is sent to a page.");
+            return refuse("POST is allowed only for API requests.");
         }
         Entry::Inside(path)
     }
@@ -89,7 +89,7 @@ impl Door {
     fn open(&self, ticket: &str, method: &str) -> Entry<'static> {
         let mut own = self.ticket.lock().unwrap_or_else(PoisonError::into_inner);
         if method != "GET" || !is_same(ticket, &own) {
-            return refuse("This address was good for one visit. The terminal of the console shows the next one.");
+            return refuse("This URL is invalid or was already used. The console's terminal shows a new one.");
         }
         *own = secret();
         Entry::Opened(self.let_in())
@@ -99,8 +99,8 @@ impl Door {
     pub fn let_in(&self) -> Response {
         // The page itself goes on to the next: a cookie that is strict does not follow somebody who came from another site.
         let page = format!(
-            "<!doctype html><html lang=en><meta charset=utf-8><title>Console</title>\
-             <link rel=icon href=\"/{0}/icon.svg\"><meta http-equiv=refresh content=\"0;url=/{0}/\"><p><a href=\"/{0}/\">Go on to the console</a>",
+            "<!doctype html><html lang=en><meta charset=utf-8><title>Rubellite console</title>\
+             <link rel=icon href=\"/{0}/icon.svg\"><meta http-equiv=refresh content=\"0;url=/{0}/\"><p><a href=\"/{0}/\">Continue to the console</a>",
             self.room
         );
         let cookie = format!("console={}; Path=/{}/; HttpOnly; SameSite=Strict", self.secret, self.room);
@@ -116,7 +116,7 @@ impl Door {
 /// The answer to a request that is none of ours, whoever sends it.
 pub fn turn_away(request: &Request) -> Option<Response> {
     if !request.header("host").is_some_and(is_ours) {
-        let why = "This address has a name that is not ours. Open the console as 127.0.0.1 or localhost.";
+        let why = "Host names are not accepted. Open the console by IP address or as localhost.";
         return Some(refusal(why));
     }
     let is_known = matches!(request.method.as_str(), "GET" | "HEAD" | "POST");
@@ -129,7 +129,7 @@ fn refuse(why: &str) -> Entry<'static> {
 
 fn refusal(why: &str) -> Response {
     let page = format!(
-        "<!doctype html><html lang=en><meta charset=utf-8><title>Console: no entry</title><h1>No entry</h1><p>{why}"
+        "<!doctype html><html lang=en><meta charset=utf-8><title>Rubellite console</title><h1>Access denied</h1><p>{why}"
     );
     Response::new(403, PAGE, page)
 }

@@ -8,7 +8,7 @@ use inspect::Fields;
 use crate::board::Board;
 use crate::growth;
 use crate::node::{Node, Role, State};
-use crate::timeline::Weight;
+use crate::timeline::{self, Weight};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -65,8 +65,8 @@ fn cluster(board: &Board, found: &mut Vec<Finding>) {
     };
     let uncovered = board.slots.uncovered();
     if uncovered > 0 {
-        let help = "redis-cli --cluster fix gives them to somebody.";
-        add(Weight::Bad, "", format!("{uncovered} slots belong to nobody: their keys cannot be reached."), help);
+        let help = "Assign them with redis-cli --cluster fix.";
+        add(Weight::Bad, "", format!("{} unassigned: those keys are unavailable.", timeline::slots(uncovered)), help);
     }
     for node in board.nodes.values() {
         let slots = board.slots.count(&node.place);
@@ -74,23 +74,23 @@ fn cluster(board: &Board, found: &mut Vec<Finding>) {
         let (up, all) = followers.fold((0, 0), |(up, all), other| (up + usize::from(other.is_up()), all + 1));
         if slots > 0 && matches!(node.state, State::Down { .. }) {
             let help = match up {
-                0 => "It has no replica that could take over: bring it back.",
-                _ => "A replica takes over soon, unless too few primaries are left to vote.",
+                0 => "It has no replica to fail over to. Restart it.",
+                _ => "Failover is pending; it needs votes from a majority of primaries.",
             };
             add(
                 Weight::Bad,
                 &node.place,
-                format!("{slots} slots cannot be reached while {} is silent.", node.place),
+                format!("{} unavailable while {} is unreachable.", timeline::slots(slots), node.place),
                 help,
             );
         } else if slots > 0 && up == 0 && node.is_up() {
-            let text = if all > 0 { "its replicas do not answer" } else { "it has no replica" };
-            let text = format!("If {} fails, {slots} slots are lost with it: {text}.", node.place);
+            let text = if all > 0 { "its replicas are unreachable" } else { "it has no replica" };
+            let text = format!("No automatic failover for {} ({}): {text}.", node.place, timeline::slots(slots));
             add(
                 Weight::Warning,
                 &node.place,
                 text,
-                "Bring one back, or add one (redis-cli --cluster add-node … --cluster-slave).",
+                "Restart a failed node, or add a replica with redis-cli --cluster add-node.",
             );
         }
     }
@@ -99,28 +99,28 @@ fn cluster(board: &Board, found: &mut Vec<Finding>) {
 fn silence(node: &Node, add: &mut Add<'_>) {
     if let State::Down { why, .. } = &node.state {
         let weight = if node.role == Role::Sentinel { Weight::Warning } else { Weight::Bad };
-        add(weight, format!("{} cannot be asked: {why}.", node.place), "");
+        add(weight, format!("{} is unreachable: {why}.", node.place), "");
     }
 }
 
 fn durability(node: &Node, add: &mut Add<'_>) {
     let info = &node.info;
     for (field, what) in [
-        ("rdb_last_bgsave_status", "The last snapshot could not be saved"),
-        ("aof_last_write_status", "The append-only file cannot be written"),
-        ("aof_last_bgrewrite_status", "The append-only file could not be rewritten"),
+        ("rdb_last_bgsave_status", "The last RDB save failed"),
+        ("aof_last_write_status", "The last AOF write failed"),
+        ("aof_last_bgrewrite_status", "The last AOF rewrite failed"),
     ] {
         if info.text(field) == "err" {
             add(
                 Weight::Bad,
-                format!("{what}: what is written now may be lost."),
-                "Look for room and rights in its folder; its log names the reason.",
+                format!("{what}: recent writes may not be on disk."),
+                "Check free space and permissions in the data directory, and the server log.",
             );
         }
     }
     if info.number("loading") == 1 || info.number("async_loading") == 1 {
         let percent = info.real("loading_loaded_perc");
-        add(Weight::Warning, format!("It loads its data ({percent:.0} %), and answers nobody until then."), "");
+        add(Weight::Warning, format!("Loading the dataset ({percent:.0}%)."), "");
     }
 }
 
@@ -129,16 +129,16 @@ fn replication(board: &Board, node: &Node, add: &mut Add<'_>) {
     if node.info.text("master_link_status") == "down" {
         let text = match node.info.number("master_sync_in_progress") {
             1 => {
-                format!("It gets a whole copy of {of}: {} are missing.", size(node.info.real("master_sync_left_bytes")))
+                format!("Full sync from {of} in progress, {} left.", size(node.info.real("master_sync_left_bytes")))
             }
-            _ => format!("It has no link to {of}, and its data grow old."),
+            _ => format!("The replication link to {of} is down; reads may be stale."),
         };
         add(Weight::Warning, text, "");
         return;
     }
     if let Some((bytes, lag)) = board.lag(node).filter(|(bytes, lag)| *lag > 5 || *bytes > 16 << 20) {
-        let text = format!("It is {} behind {of}, and was heard of {lag} s ago.", size(bytes as f64));
-        add(Weight::Warning, text, "It, or the network between them, is too slow for what is written.");
+        let text = format!("Replication lag is {} behind {of}; last acknowledgement {lag} s ago.", size(bytes as f64));
+        add(Weight::Warning, text, "The replica or the network cannot keep up with the write rate.");
     }
 }
 
@@ -146,17 +146,14 @@ fn memory(node: &Node, add: &mut Add<'_>) {
     let (now, limit) = (node.latest(), node.info.real("maxmemory"));
     let policy = node.info.text("maxmemory_policy");
     if now.evicted > 0.0 {
-        let text = format!(
-            "Memory is full ({}), so {:.0} keys a second are thrown away ({policy}).",
-            size(limit),
-            now.evicted
-        );
-        add(Weight::Warning, text, "More memory (maxmemory), or shorter times to live.");
+        let text =
+            format!("maxmemory ({}) is reached: evicting {:.0} keys per second ({policy}).", size(limit), now.evicted);
+        add(Weight::Warning, text, "Raise maxmemory or shorten TTLs.");
     } else if limit > 0.0 && now.memory > limit * 0.9 {
         let then =
-            if policy == "noeviction" { "writes are refused when it is full" } else { "then keys are thrown away" };
-        let text = format!("Memory is {:.0} % full; {then}.", now.memory / limit * 100.0);
-        add(Weight::Warning, text, "More memory (maxmemory), or shorter times to live.");
+            if policy == "noeviction" { "writes are rejected at the limit" } else { "keys are evicted at the limit" };
+        let text = format!("Memory is at {:.0}% of maxmemory; {then}.", now.memory / limit * 100.0);
+        add(Weight::Warning, text, "Raise maxmemory or shorten TTLs.");
     }
 }
 
@@ -171,19 +168,18 @@ fn time(node: &Node, add: &mut Add<'_>) {
         // Its time is counted by the clock, so it may be one in which the server did not run.
         if share > 0.3 && used < share / 2.0 {
             let text = format!(
-                "{name} takes {} on average, and most of that is waiting: the server has used {:.0} % of a processor.",
+                "{name} takes {} on average, mostly waiting: CPU usage is only {:.0}%.",
                 time_text(mean),
                 used * 100.0
             );
-            add(Weight::Note, text, "It waits for its disk, or other programs keep the processors busy.");
+            add(Weight::Note, text, "Check disk latency and CPU contention from other processes.");
         } else if share > 0.3 {
             let (text, help) = if mean > 1000.0 {
-                ("each call takes long", "The slow commands (Load) show what was asked for.")
+                ("slow calls", "See the slow log in the Load view.")
             } else {
-                ("there are many of them", "Spread the keys over more servers, or ask for several at once.")
+                ("high call rate", "Add shards, or use multi-key commands.")
             };
-            let text =
-                format!("{name} takes {:.0} % of a processor: {text} ({} on average).", share * 100.0, time_text(mean));
+            let text = format!("{name} uses {:.0}% of a CPU: {text} ({} on average).", share * 100.0, time_text(mean));
             add(if share > 0.7 { Weight::Warning } else { Weight::Note }, text, help);
         }
     }
@@ -191,35 +187,38 @@ fn time(node: &Node, add: &mut Add<'_>) {
     if slow.count() >= 3 {
         let info = &node.info;
         let why = if info.number("rdb_bgsave_in_progress") == 1 {
-            "while a snapshot is saved"
+            "during an RDB save"
         } else if info.number("aof_rewrite_in_progress") == 1 {
-            "while the append-only file is rewritten"
+            "during an AOF rewrite"
         } else if info.real("used_memory") > info.real("used_memory_rss") * 1.2 {
-            "and part of its memory is not in the machine's: it swaps"
+            "and RSS is below used_memory: the server may be swapping"
         } else {
-            "so it is the machine, or one that holds up all others"
+            "so the host is overloaded or one command blocks the others"
         };
-        add(Weight::Warning, format!("Commands of several kinds take more than 5 ms, {why}."), "");
+        add(Weight::Warning, format!("Several commands average more than 5 ms, {why}."), "");
     }
     let now = node.latest();
     let lookups = now.hits + now.misses;
     if lookups > 50.0 && now.hits < lookups * 0.5 {
-        let text = format!("Only {:.0} % of the keys that are asked for are there.", now.hits / lookups * 100.0);
-        add(Weight::Note, text, "For a cache: longer times to live, or more memory.");
+        let text = format!("The hit rate is only {:.0}%.", now.hits / lookups * 100.0);
+        add(Weight::Note, text, "For a cache, use longer TTLs or more memory.");
     }
 }
 
 fn clients(node: &Node, add: &mut Add<'_>) {
     let (now, limit) = (node.latest().clients, node.info.real("maxclients"));
     if limit > 0.0 && now > limit * 0.9 {
-        let text = format!("{now:.0} of {limit:.0} possible clients are connected; more are sent away.");
-        add(Weight::Warning, text, "Clients that do not close their connections, or a higher maxclients.");
+        let text = format!("{now:.0} of {limit:.0} client connections (maxclients) are in use.");
+        add(Weight::Warning, text, "Check for connection leaks, or raise maxclients.");
     }
     let unread = |client: &&Fields| client.number("omem");
     if let Some(worst) = node.clients.0.iter().max_by_key(unread).filter(|worst| unread(worst) > 16 << 20) {
-        let text =
-            format!("The client {} does not read: {} wait for it.", worst.text("addr"), size(unread(&worst) as f64));
-        add(Weight::Warning, text, "client-output-buffer-limit and maxmemory-clients close such clients.");
+        let text = format!(
+            "Client {} reads too slowly: its output buffer is {}.",
+            worst.text("addr"),
+            size(unread(&worst) as f64)
+        );
+        add(Weight::Warning, text, "client-output-buffer-limit and maxmemory-clients disconnect such clients.");
     }
 }
 
@@ -274,15 +273,15 @@ mod tests {
         node.take_commands(0, stats(1, 1), None);
         node.take_commands(1000, stats(11, 800_001), None);
         let found = findings(&board);
-        assert_eq!(found[0].text, "KEYS takes 80 % of a processor: each call takes long (80.0 ms on average).");
+        assert_eq!(found[0].text, "KEYS uses 80% of a CPU: slow calls (80.0 ms on average).");
         board.nodes.get_mut("h:1").unwrap().take_info(2000, Fields::of_lines("run_id:a\nused_cpu_user:1.0"));
-        assert!(findings(&board)[0].text.contains("most of that is waiting"));
+        assert!(findings(&board)[0].text.contains("mostly waiting"));
     }
 
     #[test]
     fn failures_come_first() {
-        check(&["rdb_last_bgsave_status:err"], "could not be saved");
-        check(&["maxmemory:100\nused_memory:95\nmaxmemory_policy:noeviction"], "95 % full; writes are refused");
+        check(&["rdb_last_bgsave_status:err"], "RDB save failed");
+        check(&["maxmemory:100\nused_memory:95\nmaxmemory_policy:noeviction"], "95% of maxmemory; writes are rejected");
         check(&["maxclients:100\nconnected_clients:95"], "95 of 100");
         assert_eq!(
             (size(0.0), size(1536.0), size(20.0 * 1024.0 * 1024.0)),

@@ -91,18 +91,17 @@ fn growth(board: &Board, node: &Node) -> Option<(Cause, Growth)> {
 
 fn tell(cause: Cause, growth: Growth) -> Finding {
     let why = match cause {
-        Cause::Keys => format!("data: there are {:.0} more keys", growth.keys),
-        Cause::Values => "data: there are no more keys than before, so values grow".to_owned(),
-        Cause::Clients => "clients' buffers, since they read more slowly than they ask".to_owned(),
-        Cause::Replicas => "what replicas have still to get".to_owned(),
-        Cause::Backlog => {
-            "the backlog, with which replicas go on that were away; it ends at repl-backlog-size".to_owned()
-        }
+        Cause::Keys => format!("data: {:.0} new keys", growth.keys),
+        Cause::Values => "data: existing values are growing".to_owned(),
+        Cause::Clients => "client buffers".to_owned(),
+        Cause::Replicas => "replica output buffers".to_owned(),
+        Cause::Backlog => "the replication backlog, which is limited by repl-backlog-size".to_owned(),
     };
     let who = growth.who.map(|who| format!("; {who}")).unwrap_or_default();
-    let until = growth.rest.map(|rest| format!(" At this pace it is full in {}.", seconds((rest * 1000.0) as u64)));
+    let until =
+        growth.rest.map(|rest| format!(" At this rate maxmemory is reached in {}.", seconds((rest * 1000.0) as u64)));
     let text = format!(
-        "Memory has grown by {} in {}, mostly {why}{who}.{}",
+        "Memory grew by {} in {}, mostly {why}{who}.{}",
         size(growth.bytes),
         seconds(growth.millis),
         until.unwrap_or_default()
@@ -135,19 +134,16 @@ mod tests {
 
     #[test]
     fn it_has_a_reason_which_is_told_once() {
-        check(
-            "used_memory:150000000\nused_memory_dataset:140000000\ndb0:keys=70",
-            "mostly data: there are 140 more keys",
-        );
+        check("used_memory:150000000\nused_memory_dataset:140000000\ndb0:keys=70", "mostly data: 140 new keys");
         check(
             "used_memory:150000000\nused_memory_dataset:140000000",
-            "by 95 MB in 30.0 s, mostly data: there are no more",
+            "by 95 MB in 30.0 s, mostly data: existing values",
         );
-        check("used_memory:150000000\nused_memory_dataset:90000000\nmem_clients_normal:50000000", "clients' buffers");
-        check("used_memory:150000000\nmem_replication_backlog:50000000", "the backlog");
+        check("used_memory:150000000\nused_memory_dataset:90000000\nmem_clients_normal:50000000", "client buffers");
+        check("used_memory:150000000\nmem_replication_backlog:50000000", "the replication backlog");
         check(
             "used_memory:150000000\nmem_clients_slaves:50000000\nmaxmemory:250000000",
-            "replicas have still to get. At this pace it is full in 60.0 s",
+            "replica output buffers. At this rate maxmemory is reached in 60.0 s",
         );
         check("used_memory:100000000\nused_memory_dataset:90000000", "");
     }

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::Duration;
 
-use client::{Client, Value};
+use client::Value;
 
 use crate::ask::{call, connect, primaries};
 use crate::json::{self, Json, object};
 use crate::keys::{Search, details, walk};
-use crate::link::{away, refusal};
+use crate::link::{Link, away, refusal};
 use crate::watch::Watch;
 
 /// Keys that are told.
@@ -70,7 +70,7 @@ fn by_place(ranked: Vec<Ranked>) -> BTreeMap<String, Vec<Vec<u8>>> {
 /// The keys that cost most in the next seconds, at one server, or at all primaries where `place` is empty.
 pub fn busiest(watch: &Watch, place: &str) -> Result<Json, String> {
     let places = if place.is_empty() { primaries(watch) } else { vec![place.to_owned()] };
-    let mut counting: Vec<(String, Client, bool)> = Vec::new();
+    let mut counting: Vec<(String, Link, bool)> = Vec::new();
     for place in places {
         let mut client = connect(watch, &place, 0)?;
         let duration = SECONDS.to_string();
@@ -89,7 +89,7 @@ pub fn busiest(watch: &Watch, place: &str) -> Result<Json, String> {
         counting.push((place, client, refused.is_none()));
     }
     if counting.is_empty() {
-        return Err("No primary answers at the moment.".to_owned());
+        return Err("No primary is reachable.".to_owned());
     }
     thread::sleep(Duration::from_secs(SECONDS) + Duration::from_millis(50));
     let mut rows: Vec<(String, Vec<u8>, Cost)> = Vec::new();
@@ -172,8 +172,8 @@ fn pairs(value: &Value) -> Vec<(&Value, &Value)> {
 fn most_used(watch: &Watch) -> Result<Json, String> {
     let has_counters = watch.board().nodes.values().any(|node| node.info.text("maxmemory_policy").contains("lfu"));
     if !has_counters {
-        return Err("This server does not count what keys cost (HOTKEYS), nor how often they are used (an LFU \
-                    maxmemory-policy). The slow commands name some keys."
+        return Err("Finding hot keys needs the HOTKEYS command or an LFU maxmemory-policy, and this server has \
+                    neither. The slow log may name some."
             .to_owned());
     }
     let (used, after, looked) = ranked(watch, &Search::default(), &["OBJECT", "FREQ"])?;

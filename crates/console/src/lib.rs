@@ -8,7 +8,8 @@
 //!
 //! One thread polls each server once a second (`watch.rs`). The board derives events from changes between polls
 //! (`board.rs`, `timeline.rs`), and rules turn measurements into explanations (`explain.rs`). The page (`page/`) is plain
-//! HTML, CSS and JavaScript that fetches JSON; it needs no build step and loads nothing from other hosts.
+//! HTML, CSS and JavaScript that fetches JSON; it needs no build step and loads nothing from other hosts. Charts are
+//! drawn by uPlot (`vendor/uplot`).
 //!
 //! Invariants
 //! 1. Access needs the token printed in the terminal (`door.rs`), or an ACL login on a server's built-in console
@@ -25,7 +26,10 @@
 
 mod ask;
 mod board;
+mod colours;
+mod destructive;
 mod door;
+mod edit;
 mod explain;
 mod growth;
 mod heavy;
@@ -40,7 +44,10 @@ mod pages;
 mod permit;
 mod plans;
 mod slots;
+mod syntax;
 mod timeline;
+mod traffic;
+mod value;
 mod view;
 mod watch;
 mod words;
@@ -82,9 +89,11 @@ impl Default for Settings {
 pub fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, String> {
     let Settings { server, bind, port, may_write } = settings;
     let refused = |why: io::Error| match why.kind() {
-        io::ErrorKind::AddrInUse => format!("port {port} is taken: name another one with --port, or none"),
-        io::ErrorKind::PermissionDenied => format!("port {port} is only for root: name one above 1023 with --port"),
-        _ => format!("cannot serve a page on {}: {}", SocketAddr::new(bind, port), client::os_text(&why)),
+        io::ErrorKind::AddrInUse => {
+            format!("port {port} is already in use; choose another with --port, or omit it for a free one")
+        }
+        io::ErrorKind::PermissionDenied => format!("port {port} requires root; choose one above 1023 with --port"),
+        _ => format!("cannot listen on {}: {}", SocketAddr::new(bind, port), client::os_text(&why)),
     };
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
@@ -136,25 +145,24 @@ fn run(words: &[OsString]) -> Result<(), String> {
     };
     let place = settings.server.address();
     match Access::new(settings.server.clone()).connect(&place) {
-        Err(Trouble::Refused(why)) => return Err(format!("{place} does not let us in: {why}")),
+        Err(Trouble::Refused(why)) => return Err(format!("cannot log in to {place}: {why}")),
         Err(why) => {
-            let line = format!("rubellite: {place} does not answer ({why}); the page shows it as soon as it does");
+            let line = format!("rubellite: {place} is unreachable ({why}); the console keeps retrying");
             let _ = writeln!(io::stderr(), "{line}");
         }
         Ok(_) => (),
     }
     if !settings.bind.is_loopback() {
-        let line =
-            "rubellite: what the page shows goes over the network as it is, and who reads it can read the login, too";
+        let line = "rubellite: warning: console traffic, including the session cookie, is not encrypted";
         let _ = writeln!(io::stderr(), "{line}");
     }
-    let manner = if settings.may_write { "may change data" } else { "only reads; --write lets it change data" };
-    say(&format!("Console of {place} ({manner}). Ctrl-C ends it.\n"));
+    let manner = if settings.may_write { "read-write" } else { "read-only; --write allows changes" };
+    say(&format!("Console for {place} ({manner}). Press Ctrl-C to stop.\n"));
     let has_told = AtomicBool::new(false);
     start(settings, move |address| {
         let what = match has_told.swap(true, Ordering::Relaxed) {
-            false => "Open this in a browser; it is good for one visit:",
-            true => "A browser has come in. For another one:",
+            false => "Open this URL in a browser (it works once):",
+            true => "A browser has connected. URL for another one:",
         };
         say(&format!("\n{what}\n  {address}\n"));
     })?;

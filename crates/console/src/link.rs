@@ -1,6 +1,8 @@
 //! Connections to the servers, and what is said when there is none.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arguments::{Login, Server};
@@ -8,6 +10,7 @@ use client::{Address, Client, Error, Options, Value};
 use resp::value::Limits;
 
 use crate::json;
+use crate::traffic::Tally;
 
 /// How long a server may take to be reached, and to answer.
 pub const PATIENCE: Duration = Duration::from_secs(3);
@@ -22,6 +25,27 @@ const LIMITS: Limits = Limits { depth: 32, text: 64 << 20, elements: 4_000_000 }
 #[derive(Clone, Debug)]
 pub struct Access {
     server: Server,
+    /// By server address.
+    tallies: Arc<Mutex<BTreeMap<String, Tally>>>,
+}
+
+/// A connection that counts its commands as the console's own.
+pub struct Link {
+    /// For what the user sends, which is not counted.
+    pub client: Client,
+    tally: Tally,
+}
+
+impl Link {
+    pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Error> {
+        self.tally.add(words);
+        self.client.call(words)
+    }
+
+    pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>, Error> {
+        commands.iter().for_each(|words| self.tally.add(words));
+        self.client.pipeline(commands)
+    }
 }
 
 /// Why a server cannot be asked, in words for people.
@@ -47,7 +71,7 @@ impl fmt::Display for Trouble {
 impl Access {
     /// `server` has been prepared: its files for TLS are read.
     pub fn new(server: Server) -> Access {
-        Access { server }
+        Access { server, tallies: Arc::default() }
     }
 
     pub fn server(&self) -> &Server {
@@ -64,7 +88,12 @@ impl Access {
         self.server.db
     }
 
-    pub fn connect(&self, address: &Address) -> Result<Client, Trouble> {
+    /// The commands sent to a server.
+    pub fn tally(&self, address: &Address) -> Tally {
+        self.tallies.lock().unwrap_or_else(PoisonError::into_inner).entry(address.to_string()).or_default().clone()
+    }
+
+    pub fn connect(&self, address: &Address) -> Result<Link, Trouble> {
         let options = Options {
             connect_timeout: Some(PATIENCE),
             read_timeout: Some(PATIENCE),
@@ -73,15 +102,18 @@ impl Access {
             limits: LIMITS,
             ..Options::default()
         };
-        let mut client = Client::connect(address, &options).map_err(away)?;
-        if let Login::Refused(text) = self.server.log_in(&mut client).map_err(away)? {
+        let mut link = Link { client: Client::connect(address, &options).map_err(away)?, tally: self.tally(address) };
+        if self.server.password.is_some() {
+            link.tally.add(&["AUTH"]);
+        }
+        if let Login::Refused(text) = self.server.log_in(&mut link.client).map_err(away)? {
             return Err(refused(&text));
         }
-        let name = client.call(&["CLIENT", "SETNAME", NAME]).map_err(away)?;
+        let name = link.call(&["CLIENT", "SETNAME", NAME]).map_err(away)?;
         match name.as_error() {
             Some(text) if text.starts_with(b"NOAUTH") => Err(refused(&String::from_utf8_lossy(text))),
             // A user without this right, or a server that is too old, is watched without a name.
-            _ => Ok(client),
+            _ => Ok(link),
         }
     }
 }
@@ -90,8 +122,8 @@ impl Access {
 pub fn away(error: Error) -> Trouble {
     Trouble::Away(match error {
         lost if lost.is_lost() => return Trouble::Closed,
-        Error::TimedOut => format!("no answer within {} s", PATIENCE.as_secs()),
-        Error::Protocol(why) => format!("what answers there is no Redis or Valkey, or wants TLS ({why})"),
+        Error::TimedOut => format!("no reply within {} s", PATIENCE.as_secs()),
+        Error::Protocol(why) => format!("protocol error: not a Redis-compatible server, or it requires TLS ({why})"),
         other => {
             let text = other.to_string();
             let mut letters = text.chars();
@@ -102,9 +134,9 @@ pub fn away(error: Error) -> Trouble {
 
 fn refused(text: &str) -> Trouble {
     Trouble::Refused(match text.split(' ').next().unwrap_or_default() {
-        "NOAUTH" => "it wants a password: start the console with -a PASSWORD, or redis://USER:PASSWORD@HOST".to_owned(),
-        "WRONGPASS" => "it does not know this user with this password".to_owned(),
-        _ => format!("it refuses us: {text}"),
+        "NOAUTH" => "a password is required (REDISCLI_AUTH, -a PASSWORD or redis://USER:PASSWORD@HOST)".to_owned(),
+        "WRONGPASS" => "wrong username or password".to_owned(),
+        _ => format!("login rejected: {text}"),
     })
 }
 
@@ -112,7 +144,7 @@ fn refused(text: &str) -> Trouble {
 pub fn refusal(text: &[u8]) -> String {
     let text = json::legible(text).0;
     match text.strip_prefix("NOPERM ") {
-        Some(why) => format!("The user of this console may not do that: {why}."),
+        Some(why) => format!("Permission denied by ACL: {why}."),
         None => text,
     }
 }

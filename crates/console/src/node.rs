@@ -8,6 +8,7 @@ use inspect::Fields;
 use inspect::facts::{self, BUCKETS, Calls, Histogram, Slow};
 
 use crate::link::{self, Trouble};
+use crate::traffic::{Counts, Pending};
 
 /// Samples that are kept, one a second: ten minutes.
 const SAMPLES: usize = 600;
@@ -46,6 +47,8 @@ pub enum Role {
 pub struct Sample {
     /// Milliseconds since 1970, as all times here.
     pub at: u64,
+    pub is_replica: bool,
+    /// Without the console's own commands and the replicas' acknowledgements.
     pub ops: f64,
     pub memory: f64,
     pub clients: f64,
@@ -56,6 +59,10 @@ pub struct Sample {
     /// Processors that it kept busy.
     pub cpu: f64,
     pub evicted: f64,
+    pub expired: f64,
+    pub errors: f64,
+    /// Replication lag in bytes: of a replica, or of a primary's slowest replica.
+    pub lag: Option<u64>,
     pub keys: f64,
     /// Parts of the memory: values and keys, buffers of clients, what replicas have still to get, what is kept for those that come back.
     pub data: f64,
@@ -68,6 +75,8 @@ pub struct Sample {
 #[derive(Clone, Debug)]
 pub struct Work {
     pub name: String,
+    /// Whether the calls came from replication rather than from clients.
+    pub is_replication: bool,
     pub calls: u64,
     pub micros: u64,
     /// How long single calls took, where the server counts that.
@@ -109,6 +118,9 @@ pub struct Node {
     pub watched: Vec<Watched>,
     totals: BTreeMap<String, (Calls, Histogram)>,
     totals_at: u64,
+    /// The console's own calls, in total and by command.
+    own_total: Pending,
+    own: BTreeMap<String, Pending>,
 }
 
 /// A server in the eyes of a Sentinel.
@@ -143,6 +155,16 @@ impl Node {
             watched: Vec::new(),
             totals: BTreeMap::new(),
             totals_at: 0,
+            own_total: Pending::default(),
+            own: BTreeMap::new(),
+        }
+    }
+
+    /// Notes commands that the console has sent, so that they are not shown as load.
+    pub fn note_sent(&mut self, sent: Counts) {
+        for (name, calls) in sent {
+            self.own_total.add(calls);
+            self.own.entry(name).or_default().add(calls);
         }
     }
 
@@ -188,9 +210,17 @@ impl Node {
         if !is_same {
             self.totals.clear();
         }
+        let calls = self.own_total.subtract_from((rate("total_commands_processed") * seconds).round() as u64);
+        let replicas = || info.numbered("slave").map(|(_, line)| line).filter(|line| line.is("state", "online"));
+        let behind = |line: Fields| info.number("master_repl_offset").saturating_sub(line.number("offset"));
         let sample = Sample {
             at: now,
-            ops: rate("total_commands_processed"),
+            is_replica: matches!(info.text("role"), "slave" | "replica"),
+            // Each replica sends REPLCONF ACK once a second.
+            ops: (calls as f64 / seconds - replicas().count() as f64).max(0.0),
+            expired: rate("expired_keys"),
+            errors: rate("total_error_replies"),
+            lag: replicas().map(behind).max(),
             memory: info.real("used_memory"),
             clients: info.real("connected_clients"),
             hits: rate("keyspace_hits"),
@@ -226,13 +256,15 @@ impl Node {
         histograms: Option<&BTreeMap<String, Histogram>>,
     ) {
         let is_first = self.totals.is_empty();
+        let is_replica = self.latest().is_replica;
         let mut work = Vec::new();
         let mut totals = BTreeMap::new();
         for (name, calls) in calls {
             let histogram = histograms.and_then(|all| all.get(&name)).copied();
             let (old, old_histogram) = self.totals.get(&name).copied().unwrap_or_default();
-            let done = calls.calls.saturating_sub(old.calls);
-            if done > 0 && !is_first {
+            let all = if is_first { 0 } else { calls.calls.saturating_sub(old.calls) };
+            let done = self.own.get_mut(&name).map_or(all, |own| own.subtract_from(all));
+            if done > 0 {
                 let since = |new: Histogram| {
                     let mut difference = [0; BUCKETS];
                     for (place, count) in difference.iter_mut().enumerate() {
@@ -242,8 +274,9 @@ impl Node {
                 };
                 work.push(Work {
                     name: name.clone(),
+                    is_replication: facts::is_replication(&name, is_replica),
                     calls: done,
-                    micros: calls.micros.saturating_sub(old.micros),
+                    micros: (calls.micros.saturating_sub(old.micros) as f64 * (done as f64 / all as f64)) as u64,
                     histogram: histogram.map(since).filter(|counts| counts.iter().any(|count| *count > 0)),
                 });
             }

@@ -2,30 +2,46 @@
 
 use std::sync::Arc;
 
-use crate::ask;
+use crate::ask::{self, Line};
+use crate::edit::{self, Edit};
 use crate::heavy;
 use crate::http::{Request, Response};
 use crate::json::{self, Json, object};
 use crate::keys::{self, Search};
 use crate::permit::Permit;
 use crate::plans::{Plans, Wish};
+use crate::syntax;
+use crate::value::{self, Part};
 use crate::view;
 use crate::watch::{Watch, now};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The page's own files, as they are in the folder `page`.
+/// The files of the page, and of its chart library.
 const FILES: &[(&str, &str, &str)] = &[
     ("/", "text/html; charset=utf-8", include_str!("page/index.html")),
     ("/style.css", "text/css; charset=utf-8", include_str!("page/style.css")),
     ("/icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
-    ("/main.js", SCRIPT, include_str!("page/main.js")),
+    ("/api.js", SCRIPT, include_str!("page/api.js")),
+    ("/charts.js", SCRIPT, include_str!("page/charts.js")),
+    ("/commands.js", SCRIPT, include_str!("page/commands.js")),
+    ("/dialog.js", SCRIPT, include_str!("page/dialog.js")),
     ("/draw.js", SCRIPT, include_str!("page/draw.js")),
-    ("/topology.js", SCRIPT, include_str!("page/topology.js")),
-    ("/plans.js", SCRIPT, include_str!("page/plans.js")),
-    ("/now.js", SCRIPT, include_str!("page/now.js")),
+    ("/edit.js", SCRIPT, include_str!("page/edit.js")),
+    ("/format.js", SCRIPT, include_str!("page/format.js")),
     ("/keys.js", SCRIPT, include_str!("page/keys.js")),
+    ("/main.js", SCRIPT, include_str!("page/main.js")),
+    ("/now.js", SCRIPT, include_str!("page/now.js")),
+    ("/plans.js", SCRIPT, include_str!("page/plans.js")),
     ("/prompt.js", SCRIPT, include_str!("page/prompt.js")),
+    ("/slots.js", SCRIPT, include_str!("page/slots.js")),
+    ("/timeline.js", SCRIPT, include_str!("page/timeline.js")),
+    ("/topology.js", SCRIPT, include_str!("page/topology.js")),
+    ("/tree.js", SCRIPT, include_str!("page/tree.js")),
+    ("/value.js", SCRIPT, include_str!("page/value.js")),
+    ("/uplot.js", SCRIPT, include_str!("../vendor/uplot/uPlot.iife.min.js")),
+    ("/uplot.css", "text/css; charset=utf-8", include_str!("../vendor/uplot/uPlot.min.css")),
+    ("/uplot-license.txt", "text/plain; charset=utf-8", include_str!("../vendor/uplot/LICENSE")),
 ];
 
 /// What somebody who has been let in sees, and may do.
@@ -62,7 +78,7 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     let (status, json) = match question(room, path, request) {
         Some(Ok(json)) => (200, json),
         Some(Err(why)) => (400, object! { "error": why }),
-        None => (404, object! { "error": "there is nothing at this address" }),
+        None => (404, object! { "error": "not found" }),
     };
     let mut text = String::new();
     json.write(&mut text);
@@ -89,10 +105,8 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, S
                 database: database(),
             },
         ),
-        ("/api/key", "GET") => match json::unhex(request.parameter("key")) {
-            Some(key) => keys::show(watch, node, database(), &key, request.parameter("after")),
-            None => Err("this is no key".to_owned()),
-        },
+        ("/api/key", "GET") => read_key(watch, request, database()),
+        ("/api/edit", "POST") => permit.insist().and_then(|()| edit_key(watch, request)),
         ("/api/largest", "GET") => heavy::largest(watch, database(), request.parameter("after")),
         ("/api/busiest", "POST") => heavy::busiest(watch, node),
         ("/api/plan", "POST") => {
@@ -106,9 +120,50 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, S
             Ok(Json::Null)
         }
         ("/api/promote", "POST") => permit.insist().and_then(|()| ask::promote(watch, node)),
-        ("/api/run", "POST") => ask::run(watch, permit, &request.body, node, database()),
+        ("/api/run", "POST") => {
+            let wants_confirmation = request.parameter("confirm") == "ask";
+            ask::run(
+                watch,
+                permit,
+                &Line { text: &request.body, place: node, database: database(), wants_confirmation },
+            )
+        }
         _ => return None,
     })
+}
+
+fn unhex(name: &str, text: &str) -> Result<Vec<u8>, String> {
+    json::unhex(text).ok_or_else(|| format!("The parameter {name} must be hex-encoded."))
+}
+
+fn read_key(watch: &Watch, request: &Request, database: i64) -> Result<Json, String> {
+    let key = unhex("key", request.parameter("key"))?;
+    let place = match request.parameter("node") {
+        "" => ask::owner(watch, Some(&key))?,
+        place => place.to_owned(),
+    };
+    let part = Part { after: request.parameter("after"), view: request.parameter("view") };
+    value::show(watch, &place, database, &key, &part)
+}
+
+fn edit_key(watch: &Watch, request: &Request) -> Result<Json, String> {
+    let database = match request.parameter("db") {
+        "" => 0,
+        text => text.parse().map_err(|_| "The parameter db must be an integer.")?,
+    };
+    let form = request.form();
+    let field = |name: &str| form.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
+    let bytes = |name: &str| unhex(name, field(name).unwrap_or_default());
+    let edit = Edit {
+        action: request.parameter("action"),
+        kind: request.parameter("type"),
+        // The empty string is a valid key, so a missing one must not default to it.
+        key: unhex("key", field("key").ok_or("The parameter key is required.")?)?,
+        item: bytes("item")?,
+        value: bytes("value")?,
+        old: bytes("old")?,
+    };
+    edit::apply(watch, request.parameter("node"), database, &edit).map(|()| Json::Null)
 }
 
 /// What does not change while the console runs.
@@ -116,7 +171,7 @@ fn about(room: &Room) -> Json {
     let Room { watch, permit, entrance, .. } = room;
     let command = |(row, may_run): (&'static command::Row, bool)| {
         let name = row.fullname.replace('|', " ").to_uppercase();
-        object! { "name": name, "summary": row.summary, "may": may_run }
+        object! { "name": name, "syntax": syntax::of(row.args), "summary": row.summary, "may": may_run }
     };
     object! {
         "target": watch.access.first().to_string(),
@@ -124,5 +179,22 @@ fn about(room: &Room) -> Json {
         "write": permit.may_write(),
         "entrance": *entrance,
         "commands": Json::list(permit.all().map(command)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_imported_module_is_served_and_none_builds_markup() {
+        for (path, _, text) in FILES.iter().filter(|(_, kind, _)| *kind == SCRIPT) {
+            for import in text.split(" from '.").skip(1).filter_map(|rest| rest.split('\'').next()) {
+                assert!(file(import).is_some(), "{path} imports {import}");
+            }
+            for sink in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write"] {
+                assert!(!text.contains(sink), "{path} uses {sink}");
+            }
+        }
     }
 }

@@ -9,6 +9,8 @@ use command::row::Categories;
 use command::{Flags, Lookup, Mode, Registry, Row};
 use resp::OwnedArgs;
 
+use crate::destructive;
+
 /// Flags of commands that do more than read.
 const ACTS: Flags =
     Flags::of(&[Flags::WRITE, Flags::ADMIN, Flags::MAY_REPLICATE, Flags::PUBSUB, Flags::NOSCRIPT, Flags::BLOCKING]);
@@ -110,7 +112,7 @@ impl Permit {
 
     /// For what the page does without a command of the reader's.
     pub fn insist(&self) -> Result<(), String> {
-        let why = "This console only reads. Start it with --write, or log in to change things, to do this.";
+        let why = "The console is read-only. Start it with --write, or log in with write access.";
         if self.may_write { Ok(()) } else { Err(why.to_owned()) }
     }
 
@@ -131,28 +133,32 @@ impl Permit {
             return if self.may_write {
                 Ok(())
             } else {
-                Err(format!(
-                    "{name} is no command that is known to only read. Start the console with --write to run it."
-                ))
+                Err(format!("{name} is not a known read command, and the console is read-only. Start it with --write."))
             };
         };
         if LASTING.contains(&row.fullname) {
             return Err(format!(
-                "{name} needs a connection that lasts, which a page has not. Use rubellite cli for it."
+                "{name} needs a persistent connection, which the console does not keep. Use rubellite cli."
             ));
         }
         if self.may_write || reads(row) {
             return Ok(());
         }
         let why = if row.has(Flags::WRITE) {
-            "changes data"
+            "is a write command"
         } else if row.has(Flags::READONLY) {
-            "can hold up a server for long"
+            "can block the server"
         } else {
-            "may change something"
+            "can change server state"
         };
         let name = row.fullname.replace('|', " ").to_uppercase();
-        Err(format!("{name} {why}, and this console only reads. Start it with --write to run this."))
+        Err(format!("{name} {why}, and the console is read-only. Start it with --write."))
+    }
+
+    /// What a destructive command does; `None` for a command that needs no confirmation.
+    pub fn warning(&self, words: &[Vec<u8>]) -> Option<&'static str> {
+        let row = self.row(words);
+        if row.is_some_and(reads) { None } else { destructive::effect(row) }
     }
 
     /// Commands with what they do, for the page to propose: name, summary, and whether they may run.
@@ -240,6 +246,30 @@ mod tests {
         let known: Vec<&str> = command::table::rows().map(|row| row.fullname).collect();
         for name in TELL.iter().chain(LASTING) {
             assert!(known.contains(name) || ["sync", "client|tracking", "client|caching"].contains(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn destructive_commands_need_a_confirmation() {
+        let permit = Permit::new(true);
+        let warns = |line: &str| permit.warning(&line.split(' ').map(Vec::from).collect::<Vec<_>>()).is_some();
+        for line in [
+            "FlushAll async",
+            "flushdb",
+            "del k",
+            "shutdown nosave",
+            "config set a b",
+            "cluster forget x",
+            "acl deluser x",
+            "debug reload",
+            "function flush",
+            "sentinel remove m",
+            "ft.dropindex i",
+        ] {
+            assert!(warns(line), "{line}");
+        }
+        for line in ["get k", "set k v", "info", "client list", "config get *", "slowlog get", "sentinel masters"] {
+            assert!(!warns(line), "{line}");
         }
     }
 

@@ -134,7 +134,7 @@ fn refuse_two(last: &mut Option<Work>) -> Result<(), String> {
     if let Some(work) = last.as_mut() {
         work.look();
         if work.manager.is_some() {
-            return Err("The manager is at work: wait for its end, or stop it.".to_owned());
+            return Err("A cluster operation is already running. Wait for it to finish, or stop it.".to_owned());
         }
     }
     Ok(())
@@ -144,11 +144,11 @@ fn refuse_two(last: &mut Option<Work>) -> Result<(), String> {
 fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
     let is_member = |node: &&Node| node.is_up() && node.is_primary() && node.myself().is_some();
     let place = board.nodes.values().find(is_member).map(|node| address(&node.address));
-    let place = place.ok_or("No primary of a cluster answers at the moment.")?;
+    let place = place.ok_or("No cluster primary is reachable.")?;
     let id = |place: &str| {
         let node = board.nodes.get(place).filter(is_member).and_then(Node::myself);
         let id = node.map(|node| node.id.to_string());
-        id.ok_or_else(|| format!("{place:?} is no primary of the cluster that answers."))
+        id.ok_or_else(|| format!("{place:?} is not a reachable cluster primary."))
     };
     let words: Vec<String> = match wish.kind {
         "rebalance" => vec!["--cluster-use-empty-masters".to_owned()],
@@ -156,7 +156,7 @@ fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
         "fix" => Vec::new(),
         "reshard" => {
             let count = wish.slots.parse::<usize>().ok().filter(|count| (1..=Slot::COUNT).contains(count));
-            let count = count.ok_or_else(|| format!("How many slots? A number from 1 to {}.", Slot::COUNT))?;
+            let count = count.ok_or_else(|| format!("The number of slots must be from 1 to {}.", Slot::COUNT))?;
             let from = match wish.from {
                 "" => "all".to_owned(),
                 places => places.split(',').map(id).collect::<Result<Vec<_>, _>>()?.join(","),
@@ -164,7 +164,7 @@ fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
             let flags = ["--cluster-from", &from, "--cluster-to", &id(wish.to)?, "--cluster-slots", &count.to_string()];
             flags.map(str::to_owned).to_vec()
         }
-        other => return Err(format!("{other:?} is no kind of plan.")),
+        other => return Err(format!("Unknown plan kind {other:?}.")),
     };
     let command = if wish.kind == "empty" { "rebalance" } else { wish.kind };
     Ok([command.to_owned(), place].into_iter().chain(words).collect())
@@ -180,7 +180,7 @@ fn address(address: &Address) -> String {
 
 /// Starts the manager, which is this same program, and says who we are.
 fn manager(watch: &Watch, words: impl Iterator<Item = String>, input: &str) -> Result<(Child, File), String> {
-    let failed = |why: std::io::Error| format!("The manager cannot be started: {}", client::os_text(&why));
+    let failed = |why: std::io::Error| format!("Cannot start the cluster manager: {}", client::os_text(&why));
     let server = watch.access.server();
     let output = nameless().map_err(failed)?;
     // After an update the file of this program may be gone; the kernel has it still.
@@ -375,6 +375,6 @@ mod tests {
     fn what_nobody_can_plan_is_told() {
         let board = Board::default();
         let wish = |kind| Wish { kind, from: "", to: "", slots: "" };
-        assert!(words(&board, &wish("rebalance")).unwrap_err().contains("No primary"));
+        assert!(words(&board, &wish("rebalance")).unwrap_err().contains("No cluster primary"));
     }
 }

@@ -57,6 +57,8 @@ pub struct Event {
     pub steps: Vec<Step>,
     /// Of a failover: what each of the others knew of the old primary.
     pub witnesses: Vec<Witness>,
+    /// Whether a replica was promoted, at `until`.
+    pub is_failover: bool,
     /// Between whom slots have moved, and how many.
     moved: Option<Moved>,
 }
@@ -143,6 +145,7 @@ impl Timeline {
             after,
             steps: Vec::new(),
             witnesses: Vec::new(),
+            is_failover: false,
             moved: None,
         });
     }
@@ -175,15 +178,14 @@ impl Timeline {
             is_pair && at.saturating_sub(event.until) < PAUSE
         };
         let (title, weight) = match (moved.from.as_str(), moved.to.as_str()) {
-            ("", to) => (format!("{to} serves slots that nobody served"), Weight::Good),
-            (from, "") => (format!("Slots of {from} are served by nobody"), Weight::Bad),
-            (from, to) => (format!("Slots move from {from} to {to}"), Weight::Note),
+            ("", to) => (format!("Unassigned slots were assigned to {to}"), Weight::Good),
+            (from, "") => (format!("Slots of {from} are unassigned"), Weight::Bad),
+            (from, to) => (format!("Slots migrated from {from} to {to}"), Weight::Note),
         };
-        let told = |count: usize| format!("{count} {}", if count == 1 { "slot" } else { "slots" });
         if let Some(event) = self.events.iter_mut().rev().find(is_same) {
             let all = event.moved.as_ref().map_or(0, |old| old.count) + moved.count;
             event.until = at;
-            event.after = told(all);
+            event.after = slots(all);
             event.moved = Some(Moved { count: all, ..moved });
             return;
         }
@@ -196,33 +198,45 @@ impl Timeline {
             place,
             title,
             before: String::new(),
-            after: told(moved.count),
+            after: slots(moved.count),
             steps: Vec::new(),
             witnesses: Vec::new(),
+            is_failover: false,
             moved: Some(moved),
         });
+    }
+
+    /// The source and target of each migration that moved a slot in the last seconds. Between two slots of a reshard, and during an
+    /// atomic migration, `CLUSTER NODES` shows no migrating slot.
+    pub fn migrations(&self, now: u64) -> impl Iterator<Item = &Moved> {
+        let recent = self.events.iter().filter(move |event| now.saturating_sub(event.until) < 3000);
+        recent.filter_map(|event| event.moved.as_ref()).filter(|moved| !moved.from.is_empty() && !moved.to.is_empty())
     }
 
     /// A server has taken the place of another one.
     pub fn take_over(&mut self, at: u64, it: TakeOver) {
         let TakeOver { new, old, before, .. } = &it;
         let Some(seen) = it.seen else {
-            let title = format!("{new} has taken over from {old}");
-            return self.add(at, Weight::Note, new, title, before.clone(), format!("primary, while {old} was well"));
+            let title = format!("Failover: {new} replaced {old}");
+            self.add(at, Weight::Note, new, title, before.clone(), format!("primary, while {old} was reachable"));
+            if let Some(event) = self.events.back_mut() {
+                event.is_failover = true;
+            }
+            return;
         };
         let mut witnesses = self.witnesses(seen, old);
         let first = |time: fn(&Witness) -> Option<u64>| {
             witnesses.iter().filter_map(|witness| Some((time(witness)?, &witness.place))).min()
         };
         let (suspected, failed) = (first(|witness| witness.suspected), first(|witness| witness.failed));
-        let mut steps = vec![Step { at: seen, text: format!("{old} answered for the last time") }];
+        let mut steps = vec![Step { at: seen, text: format!("last reply from {old}") }];
         if let Some((at, who)) = suspected.filter(|(at, _)| failed.is_none_or(|(failed, _)| failed > *at)) {
-            steps.push(Step { at, text: format!("{who} suspected it") });
+            steps.push(Step { at, text: format!("{who} suspected it (PFAIL or SDOWN)") });
         }
         if let Some((at, who)) = failed {
-            steps.push(Step { at, text: format!("{who} knew that a majority held it for dead") });
+            steps.push(Step { at, text: format!("{who} marked it as failed (FAIL or ODOWN)") });
         }
-        steps.push(Step { at, text: format!("{new} was primary") });
+        steps.push(Step { at, text: format!("{new} was promoted") });
         steps.sort_by_key(|step| step.at);
         let where_to = account(seen, suspected.map(|(at, _)| at), failed.map(|(at, _)| at), at, &it);
         witnesses.retain(|witness| witness.place != *new);
@@ -232,11 +246,12 @@ impl Timeline {
             until: at,
             weight: Weight::Warning,
             place: new.clone(),
-            title: format!("Failover: {new} has replaced {old}"),
+            title: format!("Failover: {new} replaced {old}"),
             before: before.clone(),
             after: format!("primary after {}{where_to}", seconds(at.saturating_sub(seen))),
             steps,
             witnesses,
+            is_failover: true,
             moved: None,
         });
     }
@@ -267,19 +282,28 @@ fn account(seen: u64, suspected: Option<u64>, failed: Option<u64>, end: u64, it:
     // Epochs that were skipped prove nothing by themselves. An election is given up after twice the node timeout.
     let had_time = it.patience.is_some_and(|(_, time)| end.saturating_sub(failed) >= time.saturating_mul(2));
     let elections = if it.elections > 1 && had_time {
-        "for the election, which probably had to be repeated for want of a majority"
+        "for the election, which probably lacked a majority and was repeated"
     } else {
-        "for the election and the change of roles"
+        "for election and promotion"
     };
     let parts = [
-        (suspected.saturating_sub(seen), format!("until somebody suspected {}{patience}", it.old)),
-        (failed.saturating_sub(suspected), "until a majority agreed".to_owned()),
+        (suspected.saturating_sub(seen), format!("to detect the failure{patience}")),
+        (failed.saturating_sub(suspected), "to reach quorum".to_owned()),
         (end.saturating_sub(failed), elections.to_owned()),
     ];
     let told = parts.iter().filter(|(time, _)| *time >= 100).map(|(time, what)| format!("{} {what}", seconds(*time)));
     match told.collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => none,
         parts => format!(": {parts}"),
+    }
+}
+
+/// An exact number of slots: `1 slot`, `5,461 slots`.
+pub fn slots(count: usize) -> String {
+    match count {
+        1 => "1 slot".to_owned(),
+        0..1000 => format!("{count} slots"),
+        _ => format!("{},{:03} slots", count / 1000, count % 1000),
     }
 }
 
@@ -317,13 +341,14 @@ mod tests {
         assert_eq!((event.at, event.until, event.steps.len()), (2000, 8100, 4));
         assert_eq!(
             event.after,
-            "primary after 6.1 s: 5.0 s until somebody suspected a (cluster-node-timeout is 5.0 s), 0.5 s until a majority \
-             agreed, 0.6 s for the election and the change of roles"
+            "primary after 6.1 s: 5.0 s to detect the failure (cluster-node-timeout is 5.0 s), 0.5 s to reach \
+             quorum, 0.6 s for election and promotion"
         );
         let witness = |place: &str, suspected, failed| Witness { place: place.to_owned(), suspected, failed };
         assert_eq!(event.witnesses, [witness("c", Some(7000), None), witness("d", None, None)]);
         timeline.take_over(9000, TakeOver { seen: None, ..failover });
-        assert_eq!(timeline.events[1].after, "primary, while a was well");
+        assert_eq!(timeline.events[1].after, "primary, while a was reachable");
+        assert!(timeline.events.iter().all(|event| event.is_failover));
     }
 
     #[test]
@@ -336,6 +361,7 @@ mod tests {
         timeline.move_slots(90_000, moved("a", "b", 2));
         let told: Vec<_> = timeline.events.iter().map(|event| (event.until, event.after.as_str())).collect();
         assert_eq!(told, [(10_000, "5 slots"), (10_000, "1 slot"), (90_000, "2 slots")]);
+        assert_eq!([91_000, 99_000].map(|now| timeline.migrations(now).count()), [1, 0]);
     }
 
     #[test]

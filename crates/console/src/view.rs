@@ -46,6 +46,7 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
         "nodes": Json::list(board.nodes.values().map(|node| server(board, node, now / 1000))),
         "slots": Json::list(slots.stretches().into_iter().map(stretch)),
         "moving": Json::list(moving),
+        "migrations": Json::list(board.timeline.migrations(now).map(|it| object! { "from": &it.from, "to": &it.to })),
         "plan": plan,
         "events": Json::list(events.into_iter().map(event)),
         "findings": Json::list(explain::findings(board).into_iter().map(finding)),
@@ -72,6 +73,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
     object! {
         "place": &node.place,
         "role": role,
+        "colour": board.colours.of(&node.place),
         "of": of,
         "state": state,
         "since": since,
@@ -100,9 +102,9 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
 /// What a server does beside answering.
 fn busy(loading: u64, saving: u64, rewriting: u64) -> Option<&'static str> {
     match (loading, saving, rewriting) {
-        (1.., _, _) => Some("loads its data"),
-        (_, 1.., _) => Some("saves a snapshot"),
-        (_, _, 1..) => Some("rewrites its append-only file"),
+        (1.., _, _) => Some("loading"),
+        (_, 1.., _) => Some("saving RDB"),
+        (_, _, 1..) => Some("rewriting AOF"),
         _ => None,
     }
 }
@@ -118,6 +120,7 @@ fn event(event: &Event) -> Json {
         "until": event.until,
         "weight": event.weight.name(),
         "node": &event.place,
+        "failover": event.is_failover,
         "title": &event.title,
         "before": &event.before,
         "after": &event.after,
@@ -132,24 +135,33 @@ pub fn now(board: &Board, place: &str) -> Json {
         if place.is_empty() { node.role != Role::Sentinel } else { node.place == place }
     };
     let nodes: Vec<&Node> = board.nodes.values().filter(is_meant).collect();
+    // A sum would count each write again on every replica.
+    let with_replication = nodes.len() == 1 && matches!(nodes[0].role, Role::Replica(_));
     object! {
-        "series": series(&nodes),
-        "commands": commands(&nodes),
+        "series": series(&nodes, with_replication),
+        "commands": commands(&nodes, with_replication),
         "slow": slow(&nodes),
         "clients": clients(&nodes),
     }
 }
 
-/// A second of all servers together: sums, as everywhere on this page.
-fn series(nodes: &[&Node]) -> Json {
+/// One value per second: the sum over the servers, or the maximum for replication lag. Null where none was reachable.
+fn series(nodes: &[&Node], with_replication: bool) -> Json {
     let ends = nodes.iter().filter_map(|node| Some((node.samples.front()?.at / 1000, node.samples.back()?.at / 1000)));
     let (first, last) = ends.fold((u64::MAX, 0), |(first, last), (from, to)| (first.min(from), last.max(to)));
     let first = first.max(last.saturating_sub(SECONDS - 1));
-    let mut seconds = vec![Sample::default(); (last + 1).saturating_sub(first) as usize];
+    let mut seconds = vec![None::<Sample>; (last + 1).saturating_sub(first) as usize];
     for node in nodes {
         for (sum, sample) in seconds.iter_mut().zip(node.seconds(first, last)) {
             let Some(sample) = sample else { continue };
-            sum.ops += sample.ops;
+            let sum = sum.get_or_insert_default();
+            if with_replication || !sample.is_replica {
+                sum.ops += sample.ops;
+            }
+            sum.evicted += sample.evicted;
+            sum.expired += sample.expired;
+            sum.errors += sample.errors;
+            sum.lag = sum.lag.max(sample.lag);
             sum.memory += sample.memory;
             sum.clients += sample.clients;
             sum.hits += sample.hits;
@@ -159,7 +171,7 @@ fn series(nodes: &[&Node]) -> Json {
             sum.cpu += sample.cpu;
         }
     }
-    let line = |value: fn(&Sample) -> f64| Json::list(seconds.iter().map(value));
+    let line = |value: fn(&Sample) -> f64| Json::list(seconds.iter().map(|sum| sum.as_ref().map(value)));
     object! {
         "at": Json::list((first..=last).take(seconds.len())),
         "ops": line(|sample| sample.ops.round()),
@@ -169,6 +181,10 @@ fn series(nodes: &[&Node]) -> Json {
         "input": line(|sample| sample.input.round()),
         "output": line(|sample| sample.output.round()),
         "cpu": line(|sample| sample.cpu),
+        "evicted": line(|sample| sample.evicted),
+        "expired": line(|sample| sample.expired),
+        "errors": line(|sample| sample.errors),
+        "lag": Json::list(seconds.iter().map(|sum| sum.and_then(|sum| sum.lag))),
     }
 }
 
@@ -196,7 +212,7 @@ impl Sum {
 }
 
 /// The heat map: a row for each command, those that took most of the time first, and a column for five seconds.
-fn commands(nodes: &[&Node]) -> Json {
+fn commands(nodes: &[&Node], with_replication: bool) -> Json {
     const WIDTH: u64 = 5000;
     let mut all: BTreeMap<&str, (Sum, BTreeMap<u64, Sum>)> = BTreeMap::new();
     let columns = || nodes.iter().flat_map(|node| &node.columns);
@@ -205,7 +221,7 @@ fn commands(nodes: &[&Node]) -> Json {
     let first = first.max(last.saturating_sub(COLUMNS - 1));
     for column in columns().filter(|column| column.at / WIDTH >= first) {
         let at = column.at / WIDTH;
-        for work in &column.work {
+        for work in column.work.iter().filter(|work| with_replication || !work.is_replication) {
             let (sum, cells) = all.entry(&work.name).or_default();
             sum.add(work.calls, work.micros, work.histogram.as_ref());
             // What was asked for late belongs to all of the time since.
@@ -298,7 +314,7 @@ fn kind(flags: &str) -> &'static str {
     } else if has('P') {
         "subscriber"
     } else if has('b') {
-        "waits"
+        "blocked"
     } else if has('x') {
         "in MULTI"
     } else {
@@ -311,6 +327,54 @@ mod tests {
     use super::*;
     use crate::board::{Reading, Subject};
     use client::{Address, Value};
+
+    /// A primary and its replica, polled twice, five seconds apart. In between a client sent 100 GET and 100 HINCRBY, and the console
+    /// sent 5 of each server's 15 INFO.
+    fn polled() -> Board {
+        let mut board = Board::default();
+        let primary = "role:master\nmaster_repl_offset:900\nslave0:ip=h,port=2,state=online,offset=600";
+        let replica = "role:slave\nmaster_host:h\nmaster_port:1\nmaster_link_status:up";
+        for round in [0, 1] {
+            for (port, role, gets) in [(1, primary, 100), (2, replica, 0)] {
+                let place = format!("h:{port}");
+                board.follow(0, &Address::tcp("h", port));
+                let calls = [("get", gets), ("hincrby", 100), ("info", 15), ("replconf", 5), ("client|list", 1)];
+                let line = |(name, calls): (&str, u64)| format!("cmdstat_{name}:calls={},usec={0}\n", calls * round);
+                let answers = vec![(Subject::Commands, Value::Bulk(calls.map(line).concat().into_bytes()))];
+                let (total, own) = ((gets + 121) * round, gets / 10 * round);
+                let counters =
+                    format!("total_commands_processed:{total}\nevicted_keys:{own}\ntotal_error_replies:{own}");
+                let info = Fields::of_lines(&format!("run_id:{port}\n{role}\n{counters}"));
+                let sent = [("info".to_owned(), 5 * round), ("client|list".to_owned(), round)];
+                board.nodes.get_mut(&place).unwrap().note_sent(sent.into());
+                board.take(5000 + 5000 * round, &place, Ok(Reading { info, answers, groups: vec![] }));
+            }
+        }
+        board
+    }
+
+    #[test]
+    fn load_is_what_clients_send() {
+        let board = polled();
+        let [all, replica] = ["", "h:2"].map(|place| {
+            let mut text = String::new();
+            now(&board, place).write(&mut text);
+            text
+        });
+        for expect in [
+            r#""GET","rate":20,"#,
+            r#""HINCRBY","rate":20,"#,
+            r#""INFO","rate":2,"#,
+            r#""ops":[0,0,0,0,0,42]"#,
+            r#""evicted":[0,0,0,0,0,2]"#,
+            r#""errors":[0,0,0,0,0,2]"#,
+            r#""lag":[300,"#,
+        ] {
+            assert!(all.contains(expect), "{expect}: {all}");
+        }
+        assert!(!all.contains("CLIENT LIST") && !all.contains("REPLCONF"), "{all}");
+        assert!(replica.contains(r#""HINCRBY","rate":20,"#) && replica.contains(r#""lag":[300,"#), "{replica}");
+    }
 
     #[test]
     fn names_of_users_reach_the_page_as_text() {

@@ -9,19 +9,19 @@
 //! the quarter of one. Between its questions a probe listens, so that it knows at once when a server closes the connection. A server that
 //! hangs holds up its own probe and no other.
 //!
-//! And no server is held up by being watched: servers tell how long each command has taken them, and questions rest at least three thousand
-//! times as long ([`REST`]), so ten consoles take one percent at most of one thread, however many clients there are to list.
+//! Polling backs off: servers report how long each command took, and a probe waits at least [`REST`] times as long. Ten consoles use
+//! at most one percent of one server thread, however many clients there are to list.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Address, Client, Error, Value};
+use client::{Address, Error, Value};
 use inspect::{Fields, facts};
 
 use crate::board::{Board, Reading, Subject};
-use crate::link::{self, Access, PATIENCE, Trouble, away};
+use crate::link::{self, Access, Link, PATIENCE, Trouble, away};
 
 /// How many times longer than an answer takes the server it is left alone.
 const REST: f64 = 3000.0;
@@ -99,7 +99,11 @@ impl Watch {
                 let began = Instant::now();
                 let said = probe.ask(&watch.access);
                 let (news, is_uneasy) = {
+                    let sent = watch.access.tally(&probe.address).take();
                     let mut board = watch.board();
+                    if let Some(node) = board.nodes.get_mut(&place) {
+                        node.note_sent(sent);
+                    }
                     (board.take(now(), &place, said), board.is_uneasy(now()))
                 };
                 for other in news.found {
@@ -123,7 +127,7 @@ pub fn now() -> u64 {
 
 struct Probe {
     address: Address,
-    client: Option<Client>,
+    client: Option<Link>,
     costs: Costs,
     /// When the details are next asked for.
     details_at: Instant,
@@ -165,7 +169,7 @@ impl Costs {
 impl Probe {
     /// Leaves the server alone for a while, or until it closes the connection: then its end is known when it happens.
     fn rest(&mut self, time: Duration) {
-        let Some(client) = &mut self.client else { return thread::sleep(time) };
+        let Some(Link { client, .. }) = &mut self.client else { return thread::sleep(time) };
         let has_set = client.stream().set_timeouts(Some(time), Some(PATIENCE)).is_ok();
         let is_silent = has_set && matches!(client.fill(), Err(Error::TimedOut));
         if !is_silent || client.stream().set_timeouts(Some(PATIENCE), Some(PATIENCE)).is_err() {
@@ -193,13 +197,13 @@ impl Probe {
         Ok(reading)
     }
 
-    fn questions(&mut self, client: &mut Client) -> Result<Reading, Trouble> {
+    fn questions(&mut self, client: &mut Link) -> Result<Reading, Trouble> {
         let info = client.call(&["INFO"]).map_err(away)?;
         if let Some(text) = info.as_error() {
             let text = String::from_utf8_lossy(text);
             return Err(Trouble::Refused(match text.split(' ').next().unwrap_or_default() {
-                "NOPERM" => "this user may not run INFO, without which nothing can be shown".to_owned(),
-                _ => format!("it answers INFO with: {text}"),
+                "NOPERM" => "the ACL user lacks permission for INFO, which the console requires".to_owned(),
+                _ => format!("INFO failed: {text}"),
             }));
         }
         let info = Fields::of_lines(&String::from_utf8_lossy(info.as_bytes().unwrap_or_default()));
@@ -241,7 +245,7 @@ impl Probe {
 }
 
 /// Asks a Sentinel for the replicas and the other Sentinels of each group.
-fn around(client: &mut Client, reading: &mut Reading) -> Result<(), Trouble> {
+fn around(client: &mut Link, reading: &mut Reading) -> Result<(), Trouble> {
     let groups = reading.answers.first().and_then(|(_, masters)| masters.as_array()).unwrap_or_default();
     let groups = groups.iter().filter_map(|group| Some(Fields::of_reply(group).get("name")?.to_owned()));
     for group in groups.take(GROUPS).collect::<Vec<String>>() {

@@ -10,14 +10,14 @@ use arguments::Action::{Help, Switch, Value};
 const HEAD: &str = "\
 Usage: rubellite console [URL or HOST:PORT] [options]
 
-Shows a server, a cluster, or all that some Sentinels watch, in a browser on this machine: topology, load, slow
-commands, keys. Name any one of the servers (127.0.0.1:6379); the others are found by it. It only reads unless
---write is given, and works with Redis and Valkey, too.
+Serves a web console for a standalone server, a Sentinel deployment or a cluster: topology, load, slow log, keys and
+a command prompt. Give any one node (default: 127.0.0.1:6379); the others are discovered from it. The console is
+read-only unless --write is given. It also works with Redis and Valkey.
 
 ";
 
 const TAIL: &str = "
-The password may stand in the environment (REDISCLI_AUTH or VALKEYCLI_AUTH), where other users do not see it.
+Set the password in REDISCLI_AUTH or VALKEYCLI_AUTH to keep it out of the process list.
 ";
 
 #[derive(Default)]
@@ -36,7 +36,7 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--port"],
         Some("<port>"),
-        "Port of the page; without it, one that is free.",
+        "HTTP port of the console (default: a free port).",
         Value(|draft, value| {
             let port = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
             draft.settings.port = port.ok_or("--port needs a number up to 65535")?;
@@ -46,20 +46,20 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--bind"],
         Some("<address>"),
-        "Address of this machine on which the page is served (127.0.0.1). What goes over it is not encrypted.",
+        "IP address to listen on (default: 127.0.0.1). The traffic is not encrypted.",
         Value(|draft, value| {
             let address = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
-            draft.settings.bind = address.ok_or("--bind needs an address in numbers, 127.0.0.1 for instance")?;
+            draft.settings.bind = address.ok_or("--bind needs an IP address, such as 127.0.0.1")?;
             Ok(())
         }),
     ),
     Flag::new(
         &["--write"],
         None,
-        "Let the page run commands that change something.",
+        "Allow write commands, key editing, failovers and resharding.",
         Switch(|draft| draft.settings.may_write = true),
     ),
-    Flag::new(&["--help"], None, "Show this.", Help),
+    Flag::new(&["--help"], None, "Show this help.", Help),
 ];
 
 const SERVER: &[Flag<Draft>] = &Server::flags();
@@ -143,7 +143,7 @@ mod tests {
     fn what_is_wrong_is_one_line() {
         for (line, expect) in [
             ("--port x", "--port needs a number up to 65535"),
-            ("--bind everywhere", "--bind needs an address in numbers, 127.0.0.1 for instance"),
+            ("--bind everywhere", "--bind needs an IP address, such as 127.0.0.1"),
             ("a b", "unknown or incomplete argument b; try rubellite console --help"),
             ("ftp://x", "Invalid URI scheme"),
             ("--what", "unknown or incomplete argument --what; try rubellite console --help"),

@@ -1,7 +1,9 @@
-// Elements, numbers and lines.
+// DOM helpers and the components that several views share.
 //
-// Texts of users only ever become text nodes: no function here takes markup. Styles are classes and attributes of SVG, since the
-// page's policy forbids all others.
+// User data only ever becomes text nodes: no function here takes markup. Styles are classes and SVG attributes, because the
+// Content-Security-Policy forbids style attributes.
+
+import { size } from './format.js'
 
 const SVG = 'http://www.w3.org/2000/svg'
 const DRAWN = new Set(['svg', 'g', 'rect', 'path', 'line', 'text', 'title', 'circle'])
@@ -39,7 +41,7 @@ function patch(old, fresh) {
     if (old.data !== fresh.data) old.data = fresh.data
     return
   }
-  // Whether a reader has opened something is the reader's.
+  // The user decides whether a <details> is open.
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name) && name !== 'open') old.removeAttribute(name)
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value)
   patchChildren(old, [...fresh.childNodes])
@@ -47,78 +49,18 @@ function patch(old, fresh) {
 
 export const $ = id => document.getElementById(id)
 
-/** 1234567 as 1.23 M. */
-export function count(number) {
-  if (number === null || number === undefined) return '–'
-  const units = ['', ' k', ' M', ' G', ' T']
-  let unit = 0
-  while (Math.abs(number) >= 999.5 && unit < units.length - 1) { number /= 1000; unit += 1 }
-  return (unit === 0 ? String(Math.round(number)) : number.toPrecision(3)) + units[unit]
-}
-
-export function size(bytes) {
-  if (bytes === null || bytes === undefined) return '–'
-  const units = ['B', 'KB', 'MB', 'GB', 'TB']
-  let unit = 0
-  while (Math.abs(bytes) >= 1023.5 && unit < units.length - 1) { bytes /= 1024; unit += 1 }
-  return (unit === 0 || bytes >= 100 ? Math.round(bytes) : bytes.toPrecision(bytes >= 10 ? 3 : 2)) + ' ' + units[unit]
-}
-
-export function micros(time) {
-  if (time < 1000) return `${time < 10 ? time.toPrecision(2).replace(/\.0$/, '') : Math.round(time)} µs`
-  if (time < 1e6) return `${(time / 1000).toPrecision(time < 1e5 ? 2 : 3)} ms`
-  return `${(time / 1e6).toPrecision(2)} s`
-}
-
-export function percent(share) {
-  if (share === null || share === undefined) return '–'
-  const value = share * 100
-  return (value >= 10 || value === 0 ? Math.round(value) : value >= 0.1 ? value.toFixed(1) : '< 0.1') + ' %'
-}
-
-/** A length of time from seconds. */
-export function lasting(seconds) {
-  if (seconds < 60) return `${Math.round(seconds)} s`
-  if (seconds < 5400) return `${Math.round(seconds / 60)} min`
-  if (seconds < 129600) return `${Math.round(seconds / 3600)} h`
-  return `${Math.round(seconds / 86400)} days`
-}
-
-export function clock(millis) {
-  return new Date(millis).toLocaleTimeString('en-GB')
-}
-
-/** Bytes as the program shows them; what is no text is marked as such. */
+/** User data from the backend, tagged if it is binary or truncated. */
 export function bytes(value) {
-  if (value === null || value === undefined) return h('span', { class: 'faint' }, 'nothing')
+  if (value === null || value === undefined) return h('span', { class: 'faint' }, '(nil)')
   if (typeof value !== 'object') return String(value)
   return [
-    value.text === '' ? h('span', { class: 'faint' }, 'empty') : value.text,
+    value.text === '' ? h('span', { class: 'faint' }, '(empty)') : value.text,
     value.whole ? h('span', { class: 'tag' }, `… ${size(value.whole)}`) : null,
-    value.escaped ? h('span', { class: 'tag', title: 'bytes that are no letters stand as \\x00' }, 'binary') : null
+    value.escaped ? h('span', { class: 'tag', title: 'Non-printable bytes are shown as \\x00' }, 'binary') : null
   ]
 }
 
-/** A line through values, over a surface; gaps where a value is null. */
-export function curve(values, width, height, top) {
-  const step = width / Math.max(values.length - 1, 1)
-  const y = value => (height - 1 - (value / top) * (height - 3)).toFixed(1)
-  let line = ''
-  let area = ''
-  let start = null
-  const close = at => { if (start !== null) area += `L${(at * step).toFixed(1)} ${height}L${(start * step).toFixed(1)} ${height}Z` }
-  values.forEach((value, at) => {
-    if (value === null) { close(at - 1); start = null; return }
-    const point = `${(at * step).toFixed(1)} ${y(value)}`
-    line += (start === null ? 'M' : 'L') + point
-    area += (start === null ? 'M' : 'L') + point
-    if (start === null) start = at
-  })
-  close(values.length - 1)
-  return [h('path', { class: 'area', d: area }), h('path', { class: 'line', d: line })]
-}
-
-/** How servers are called in sentences: by their ports alone, where all are on one host. */
+/** Matches the host of a node address if all nodes share it; they are then named by port alone. */
 let called = null
 
 export function learnNames(places) {
@@ -130,11 +72,39 @@ export function learnNames(places) {
 
 export const short = text => called ? text.replace(called, '') : text
 
-/** Findings as a list; each says in a word how bad it is. */
-export function findings(list) {
-  const words = { bad: 'Broken', warning: 'Look at this', note: 'Worth knowing', good: 'Good' }
-  return h('ul', { class: 'findings' }, list.map(one => h('li', { class: one.weight },
-    h('strong', {}, words[one.weight]), ' ',
-    one.nodes.some(node => !one.text.includes(node)) ? [short(one.nodes.join(', ')), ': '] : null,
-    short(one.text), ' ', h('span', { class: 'faint' }, one.help))))
+/** A status icon, which differs in shape as well as in colour. */
+export const status = kind => h('span', { class: `dot ${kind}`, 'aria-hidden': 'true' }, { bad: '✕', warning: '!', note: '·', good: '✓' }[kind])
+
+/** The first `limit` findings, each with its severity. */
+export function findings(list, limit) {
+  if (list.length === 0) return h('p', { class: 'faint' }, 'No problems found.')
+  const severities = { bad: 'Critical', warning: 'Warning', note: 'Notice', good: 'OK' }
+  return [
+    h('ul', { class: 'findings' }, list.slice(0, limit).map(one => h('li', { class: one.weight },
+      h('strong', {}, severities[one.weight]), ' ',
+      one.nodes.some(node => !one.text.includes(node)) ? [short(one.nodes.join(', ')), ': '] : null,
+      short(one.text), ' ', h('span', { class: 'faint' }, one.help)))),
+    list.length > limit ? h('p', { class: 'faint' }, `and ${list.length - limit} more`) : null
+  ]
+}
+
+/** `head` has `[heading, class]` for each column; `none` is shown instead of an empty table. */
+export function table(head, rows, none) {
+  if (rows.length === 0) return h('p', { class: 'faint' }, none)
+  return h('table', {},
+    h('thead', {}, h('tr', {}, head.map(([text, kind]) => h('th', { scope: 'col', class: kind?.replace('code', '') }, text)))),
+    h('tbody', {}, rows.map(row => h('tr', {}, row.map((cell, at) => h('td', { class: head[at][1] }, cell))))))
+}
+
+/** Pairs of name and value. */
+export function facts(pairs) {
+  return h('dl', { class: 'facts' }, pairs.map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value ?? '–'))))
+}
+
+/** Fills a select with nodes, after an option `none` with an empty value if given. The selection is kept while its node is listed. */
+export function nodeOptions(select, nodes, none) {
+  const old = select.value
+  show(select, none ? h('option', { value: '' }, none) : null, nodes.map(node => h('option', { value: node.place }, `${short(node.place)} (${node.role})`)))
+  const wanted = nodes.some(node => node.place === old) ? old : select.options[0]?.value ?? ''
+  if (select.value !== wanted) select.value = wanted
 }

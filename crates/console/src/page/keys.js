@@ -1,190 +1,130 @@
-// Keys and their values, a page at a time.
+// The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
 
-import { $, bytes, count, h, lasting, show, size } from './draw.js'
-import { ask, known } from './main.js'
+import { known, request } from './api.js'
+import { $, bytes, h, show } from './draw.js'
+import { count, several, size, ttl } from './format.js'
+import { prefixPattern, rows as treeRows } from './tree.js'
+import * as value from './value.js'
 
-const search = { after: null, seen: new Set(), looked: 0, turn: 0 }
-
-/** Keys of the list by their ids. */
-const listed = new Map()
-
-/** Rows of the list of the largest. */
+/** Keys loaded before the scan pauses, and rows in the list of largest keys. */
+const BATCH = 1000
 const LARGEST = 100
 
-const sleep = time => new Promise(resolve => setTimeout(resolve, time))
+/** The current scan. A new search replaces the object, which ends the old scan. */
+let scan = null
 
-const allKeys = () => known.state.nodes.filter(node => node.role === 'primary').reduce((sum, node) => sum + node.keys, 0)
-let open = null
+const sleep = millis => new Promise(resolve => setTimeout(resolve, millis))
 
-const lives = ttl => ttl === null ? '∞' : lasting(ttl / 1000)
-
-function row(key) {
-  const button = h('button', { type: 'button', class: 'key', 'aria-current': open === key.id ? 'true' : null }, bytes(key.key))
-  listed.set(key.id, key)
+function row({ key, label, depth = 0 }) {
   return h('tr', { 'data-id': key.id },
-    h('td', {}, button), h('td', {}, key.type), h('td', { class: 'number', title: key.ttl === null ? 'for ever' : null }, lives(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
+    h('td', {}, h('div', { class: 'entry' }, indent(depth),
+      h('button', { type: 'button', class: 'key', 'data-key': key.id, title: key.key.text, 'aria-current': value.openId() === key.id ? 'true' : null },
+        bytes({ ...key.key, text: label ?? key.key.text })))),
+    h('td', {}, key.type), h('td', { class: key.ttl === null ? 'number faint' : 'number' }, ttl(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
 }
 
-/** Goes on with the search until a page is full, all was looked at, or another search has begun. */
-async function page() {
-  const turn = search.turn
-  const body = $('list').tBodies[0]
-  const wanted = search.seen.size + 100
+const indent = depth => Array.from({ length: Math.min(depth, 8) }, () => h('span', { class: 'indent' }))
+
+function groupRow({ group, label, depth, isOpen }) {
+  return h('tr', { 'data-id': `prefix ${group.id}` },
+    h('td', { colspan: 3 }, h('div', { class: 'entry' }, indent(depth),
+      h('button', { type: 'button', class: 'prefix', 'data-toggle': group.id, 'aria-expanded': String(isOpen) }, label),
+      h('span', { class: 'faint number' }, `${count(group.count)}${scan.after ? '+' : ''}`),
+      isOpen && scan.after ? h('button', { type: 'button', class: 'small', 'data-pattern': prefixPattern(group) }, 'Scan this prefix') : null)),
+    h('td', { class: 'number faint' }, size(group.memory)))
+}
+
+function moreRow({ hidden, id, depth }) {
+  return h('tr', { 'data-id': `more ${id}` }, h('td', { colspan: 4 }, h('div', { class: 'entry' }, indent(depth),
+    h('button', { type: 'button', class: 'small', 'data-extend': id }, `Show more (${count(hidden)} hidden)`))))
+}
+
+function drawList() {
+  if (!scan) return
+  const keys = [...scan.keys.values()]
+  const rows = scan.isLargest ? keys.map(key => ({ key })) : treeRows(keys, scan, $('layout').value === 'tree')
+  show($('list').tBodies[0], rows.map(one => one.key ? row(one) : one.group ? groupRow(one) : moreRow(one)))
+  const all = known.state.nodes.filter(node => node.role === 'primary').reduce((sum, node) => sum + node.keys, 0)
+  const isFiltered = scan.isLargest || scan.query.pattern !== '' || scan.query.type !== ''
+  const scanned = isFiltered ? `; scanned about ${count(Math.min(scan.looked, all))} of ${count(all)}` : ' loaded so far'
+  const found = scan.isLargest ? `${several(keys.length, 'key')}, largest first` : several(keys.length, 'key')
+  show($('found'), scan.error ?? `${found}${scan.after === null ? '; scan complete' : scanned}`)
+  $('more').hidden = scan.isRunning || !scan.after
+}
+
+/** Scans until a batch of keys is loaded. A search for the largest keys runs to the end, at a quarter of full speed. */
+async function proceed() {
+  const own = scan
+  const wanted = own.isLargest ? Infinity : own.keys.size + BATCH
+  Object.assign(own, { isRunning: true, error: null })
   $('more').hidden = true
-  for (;;) {
-    let found
-    try {
-      found = await ask('keys', { pattern: $('pattern').value, type: $('type').value, db: $('db').value || 0, after: search.after ?? '' })
-    } catch (error) {
-      if (turn === search.turn) show($('found'), error.message)
-      return
-    }
-    if (turn !== search.turn) return
-    for (const key of found.keys) {
-      if (search.seen.has(key.id)) continue
-      search.seen.add(key.id)
-      body.append(row(key))
-    }
-    search.after = found.after
-    search.looked += found.looked
-    const all = allKeys()
-    const progress = search.after ? `, about ${count(Math.min(search.looked, all))} of ${count(all)} looked at` : ': that is all'
-    show($('found'), `${search.seen.size} ${search.seen.size === 1 ? 'key' : 'keys'}${progress}`)
-    if (!search.after || search.seen.size >= wanted) break
-  }
-  $('more').hidden = !search.after
-}
-
-function begins(next = page) {
-  Object.assign(search, { after: null, seen: new Set(), looked: 0, turn: search.turn + 1 })
-  $('list').tBodies[0].replaceChildren()
-  $('more').hidden = true
-  listed.clear()
-  next()
-}
-
-/** Weighs all keys, and shows the largest so far. Between its questions it rests three times as long as they take the servers. */
-async function weigh() {
-  const turn = search.turn
-  const body = $('list').tBodies[0]
-  let largest = []
-  do {
+  while (own === scan && own.isRunning) {
     const began = Date.now()
-    let found
     try {
-      found = await ask('largest', { db: $('db').value || 0, after: search.after ?? '' })
+      const page = await request(own.isLargest ? 'largest' : 'keys', { ...own.query, after: own.after })
+      for (const key of page.keys) own.keys.set(key.id, key)
+      if (own.isLargest) own.keys = new Map([...own.keys].sort(([, one], [, other]) => other.memory - one.memory).slice(0, LARGEST))
+      Object.assign(own, { after: page.after, looked: own.looked + page.looked, isRunning: page.after !== null && own.keys.size < wanted })
     } catch (error) {
-      if (turn === search.turn) show($('found'), error.message)
-      return
+      Object.assign(own, { error: error.message, isRunning: false })
     }
-    if (turn !== search.turn) return
-    const ids = new Set(found.keys.map(key => key.id))
-    largest = [...largest.filter(key => !ids.has(key.id)), ...found.keys].sort((one, other) => other.memory - one.memory).slice(0, LARGEST)
-    const focused = document.activeElement.closest?.('#list tr')?.dataset.id
-    show(body, largest.map(row))
-    if (focused) body.querySelector(`tr[data-id="${focused}"] button`)?.focus()
-    search.after = found.after
-    search.looked += found.looked
-    const all = allKeys()
-    show($('found'), search.after ? `the largest of ${count(Math.min(search.looked, all))} keys; there are ${count(all)}` : `the largest of all ${count(all)} keys`)
-    if (search.after) await sleep(3 * (Date.now() - began))
-    while (turn === search.turn && $('view-keys').hidden) await sleep(500)
-  } while (search.after && turn === search.turn)
-}
-
-/** Text that is JSON, laid out; anything else as it is. */
-function laidOut(text) {
-  if (!/^\s*[[{]/.test(text)) return text
-  try { return JSON.stringify(JSON.parse(text), null, 2) } catch { return text }
-}
-
-const TIMES = 'time to live'
-
-function table(columns, rows) {
-  const cell = (value, at) => {
-    if (columns[at] === TIMES) return h('td', { class: 'number' }, lives(value))
-    return h('td', { class: columns[at] === 'place' ? 'number' : 'code' }, bytes(value))
+    drawList()
+    if (own.isLargest) await sleep(3 * (Date.now() - began))
+    while (own === scan && own.isRunning && $('view-keys').hidden) await sleep(500)
+    if (!own.isRunning) return
   }
-  return rows.map(row => h('tr', {}, row.map(cell)))
 }
 
-function content(answer) {
-  const { value } = answer
-  if (value.columns === undefined) {
-    return h('pre', { tabindex: 0 }, value.text.escaped || value.from > 0 || value.after ? value.text.text : laidOut(value.text.text))
+function search(isLargest = false) {
+  const query = { pattern: $('pattern').value, type: $('type').value, db: $('db').value || 0 }
+  scan = { query, isLargest, keys: new Map(), after: '', looked: 0, opened: new Set(), extended: new Map() }
+  show($('list').tBodies[0])
+  show($('found'), 'Scanning…')
+  proceed()
+}
+
+/** Keeps the list in line with what the value panel has read: `about` is null for a deleted key. */
+function update(id, database, about) {
+  if (scan?.keys.has(id) && String(database) === String(scan.query.db)) {
+    if (about) scan.keys.set(id, about)
+    else scan.keys.delete(id)
   }
-  return h('table', {},
-    h('thead', {}, h('tr', {}, value.columns.map(name => h('th', { scope: 'col', class: ['place', TIMES].includes(name) ? 'number' : null }, name)))),
-    h('tbody', {}, table(value.columns, value.rows)))
+  drawList()
 }
 
-async function value(key) {
-  open = key.id
-  for (const one of document.querySelectorAll('#list [aria-current]')) one.removeAttribute('aria-current')
-  document.querySelector(`#list tr[data-id="${key.id}"] button`)?.setAttribute('aria-current', 'true')
-  const question = { node: key.node, db: $('db').value || 0, key: key.id }
-  let answer
-  try {
-    answer = await ask('key', question)
-  } catch (error) {
-    if (open === key.id) $('value').replaceChildren(h('h2', {}, bytes(key.key)), h('p', { class: 'warning' }, error.message))
-    return
-  }
-  if (open !== key.id) return
-  const { about } = answer
-  const unit = about.type === 'string' ? 'bytes' : 'elements'
-  const facts = [['type', about.type], ['encoding', about.encoding], ['lives', about.ttl === null ? 'for ever' : lasting(about.ttl / 1000)],
-    ['memory', size(about.memory)], [unit, count(answer.value.count)], ['server', about.node]]
-  const body = content(answer)
-  const more = h('button', { type: 'button' }, 'Go on')
-  let { after } = answer.value
-  more.hidden = !after
-  more.addEventListener('click', async () => {
-    more.disabled = true
-    try {
-      const next = await ask('key', { ...question, after })
-      if (next.value.columns === undefined) body.append(next.value.text.text)
-      else body.tBodies[0].append(...table(next.value.columns, next.value.rows))
-      after = next.value.after
-      more.hidden = !after
-    } catch (error) {
-      more.before(h('p', { class: 'warning' }, error.message))
-    }
-    more.disabled = false
-  })
-  $('value').replaceChildren(
-    h('h2', {}, bytes(about.key)),
-    h('dl', { class: 'facts' }, facts.map(([name, text]) => h('div', {}, h('dt', {}, name), h('dd', {}, text ?? '–')))),
-    body, more)
-}
-
-/** Shows a key that was met elsewhere. */
+/** Opens a key that another view has found. */
 export function reveal(key) {
   location.hash = 'keys'
-  value(key)
+  value.open(key, $('db').value || 0, update)
 }
 
-let hasBegun = false
+function click(event) {
+  const { key, toggle, extend, pattern } = event.target.closest('button')?.dataset ?? {}
+  if (key !== undefined) value.open(scan.keys.get(key), scan.query.db, update)
+  if (toggle !== undefined && !scan.opened.delete(toggle)) scan.opened.add(toggle)
+  if (extend !== undefined) scan.extended.set(extend, (scan.extended.get(extend) ?? 0) + 1)
+  if (pattern === undefined) return drawList()
+  const { opened } = scan
+  $('pattern').value = pattern
+  search()
+  scan.opened = opened
+}
 
 export function draw(state) {
   $('db-label').hidden = state.cluster
-  // The first page comes by itself, as soon as there is somebody to ask.
-  if (hasBegun) return
-  if (!state.nodes.some(node => node.role === 'primary' && node.state === 'up')) {
-    show($('found'), 'No primary answers at the moment.')
-    return
-  }
-  hasBegun = true
-  begins()
+  if (scan) return
+  // The first scan starts once every node has been polled, so that it covers all primaries.
+  if (state.nodes.some(node => node.state === 'new')) show($('found'), 'Connecting…')
+  else if (state.nodes.some(node => node.role === 'primary' && node.state === 'up')) search()
+  else show($('found'), 'No primary is reachable.')
 }
 
 export function begin() {
   $('db').value = known.about?.database ?? 0
-  $('largest').addEventListener('click', () => { hasBegun = true; begins(weigh) })
-  $('list').addEventListener('click', event => {
-    const id = event.target.closest('button.key')?.closest('tr').dataset.id
-    if (id !== undefined) value(listed.get(id))
-  })
-  $('search').addEventListener('submit', event => { event.preventDefault(); hasBegun = true; begins() })
-  $('more').addEventListener('click', page)
+  $('largest').addEventListener('click', () => search(true))
+  $('layout').addEventListener('change', drawList)
+  $('list').addEventListener('click', click)
+  $('search').addEventListener('submit', event => { event.preventDefault(); search() })
+  $('more').addEventListener('click', proceed)
+  value.close()
 }

@@ -1,51 +1,38 @@
-// Plans for the slots: asked for, looked at as a picture, carried out, and followed.
+// Rebalance, reshard and fix: previews a plan, applies it, and shows its progress.
 
-import { $, clock, count, h, lasting, short, show } from './draw.js'
-import { ask, known, refresh, told } from './main.js'
-import { bar, colour } from './topology.js'
+import { known, refresh, request } from './api.js'
+import { $, h, nodeOptions, short, show } from './draw.js'
+import { clock, count, duration, several } from './format.js'
+import { bar, swatch } from './slots.js'
 
-/** Which fields a wish needs. */
+/** The form fields that each operation needs. */
 const FIELDS = { rebalance: [], reshard: ['slots', 'from', 'to'], empty: ['from'], fix: [] }
 
 function fields() {
   const wanted = FIELDS[$('wish-kind').value]
   for (const name of ['slots', 'from', 'to']) $(`wish-${name}-label`).hidden = !wanted.includes(name)
-  $('wish-from').options[0].hidden = $('wish-kind').value === 'empty'
+  if (known.state) draw(known.state)
 }
 
-/** The servers that can give and take slots; a choice stays as long as its server is there. */
-function choices(state) {
-  const places = state.nodes.filter(node => node.role === 'primary' && node.state === 'up').map(node => node.place)
-  for (const [name, first] of [['from', 'all others'], ['to', null]]) {
-    const select = $(`wish-${name}`)
-    if (select.dataset.names === places.join()) continue
-    const old = select.value
-    select.dataset.names = places.join()
-    select.replaceChildren(...(first ? [h('option', { value: '' }, first)] : []), ...places.map(one => h('option', { value: one }, short(one))))
-    if (places.includes(old)) select.value = old
-  }
-}
+const slots = number => several(number, 'slot')
 
-const slots = number => `${count(number)} ${number === 1 ? 'slot' : 'slots'}`
-
-/** What stands above the picture, in a few words. */
 function title(plan) {
-  const done = plan.slots - plan.left
+  const remaining = `${count(plan.left)} of ${slots(plan.slots)} left`
   switch (plan.phase) {
-    case 'planning': return 'The manager looks at the cluster…'
-    case 'ready': return plan.slots + plan.others === 0 ? 'There is nothing to do' : `A plan: ${slots(plan.left)} would change hands`
-    case 'running': return `${done} of ${slots(plan.slots)} are where they belong`
-    case 'done': return `Done: ${slots(plan.slots)} in ${lasting((plan.ended - plan.began) / 1000)}`
-    case 'stopped': return `Stopped: ${plan.left} of ${slots(plan.slots)} are left`
-    default: return plan.has_plan ? `The manager has given up: ${plan.left} of ${slots(plan.slots)} are left` : 'The manager has made no plan'
+    case 'planning': return 'Checking the cluster…'
+    case 'ready': return plan.slots + plan.others === 0 ? 'Nothing to do' : `Plan: migrate ${slots(plan.left)}`
+    case 'running': return `Migrated ${count(plan.slots - plan.left)} of ${slots(plan.slots)}`
+    case 'done': return `Done: ${slots(plan.slots)} in ${duration((plan.ended - plan.began) / 1000)}`
+    case 'stopped': return `Stopped: ${remaining}`
+    default: return plan.has_plan ? `Failed: ${remaining}` : 'Planning failed'
   }
 }
 
-/** How long the rest takes, if it goes on like this. */
+/** The remaining time at the current rate. */
 function rest(plan, now) {
   const done = plan.slots - plan.left
   const time = now - plan.began
-  return plan.phase === 'running' && done > 0 && plan.left > 0 && time > 3000 ? `, about ${lasting(time / done * plan.left / 1000)} to go` : ''
+  return plan.phase === 'running' && done > 0 && plan.left > 0 && time > 3000 ? `, about ${duration(time / done * plan.left / 1000)} left` : ''
 }
 
 function buttons(plan) {
@@ -53,41 +40,42 @@ function buttons(plan) {
   const isLeft = plan.has_plan && plan.left + plan.others > 0
   const may = known.about?.write
   switch (plan.phase) {
-    case 'planning': return [button('stop', 'Leave it')]
+    case 'planning': return [button('stop', 'Cancel')]
     case 'running': return [button('stop', 'Stop')]
-    case 'ready': return [isLeft && may ? button('apply', 'Do it') : null, button('stop', isLeft ? 'Leave it' : 'Good')]
-    case 'done': return [button('stop', 'Good')]
-    default: return [isLeft && may ? button('apply', 'Go on with it') : null, button('stop', 'Forget it')]
+    case 'ready': return [isLeft && may ? button('apply', 'Apply') : null, button('stop', isLeft ? 'Cancel' : 'Dismiss')]
+    case 'done': return [button('stop', 'Dismiss')]
+    default: return [isLeft && may ? button('apply', 'Resume') : null, button('stop', 'Dismiss')]
   }
 }
 
 function panel(plan, now) {
   const isLeft = plan.left > 0 && !['planning', 'done'].includes(plan.phase)
   const kind = { failed: 'warning', stopped: 'warning', done: 'good' }[plan.phase] ?? ''
-  const swatch = one => h('svg', { width: 10, height: 10, 'aria-hidden': 'true' }, h('rect', { class: one ? `c${colour(one)}` : 'nobody', width: 10, height: 10, rx: 2 }))
   return h('section', { class: `plan ${kind}`, 'aria-labelledby': 'plan-title', 'data-id': plan.line },
-    // Who hears the page is told of each stage, not of each slot.
+    // Screen readers announce each phase, not each slot.
     h('h3', { id: 'plan-title' }, h('span', { role: plan.phase === 'running' ? null : 'status' }, title(plan), rest(plan, now))),
     plan.phase === 'running' ? h('progress', { max: plan.slots || 1, value: plan.slots - plan.left, 'aria-labelledby': 'plan-title' }) : null,
-    isLeft ? [h('p', { class: 'faint' }, plan.phase === 'ready' ? 'Afterwards:' : 'At the end:'), bar(plan.afterwards, [], 'the slots when the plan is done', $('plan').clientWidth - 30)] : null,
+    isLeft ? [h('p', { class: 'faint' }, 'Resulting slot layout:'), bar(plan.afterwards, [], 'Resulting slot layout', $('plan').clientWidth - 30)] : null,
     isLeft ? h('ul', { class: 'ways' }, plan.ways.map(way => h('li', { 'data-id': `${way.from} ${way.to}` },
-      way.from ? [swatch(way.from), ' ', short(way.from)] : 'nobody', ' → ', swatch(way.to), ' ', short(way.to), ' ', h('b', {}, slots(way.slots))))) : null,
+      way.from ? [swatch(way.from), ' ', short(way.from)] : 'unassigned', ' → ', swatch(way.to), ' ', short(way.to), ' ', h('b', {}, slots(way.slots))))) : null,
     plan.others > 0 && plan.phase !== 'done' ? h('ul', { class: 'ways' }, plan.steps.map(step => h('li', { class: 'code' }, short(step))),
       plan.others > plan.steps.length ? h('li', {}, `and ${plan.others - plan.steps.length} more`) : null) : null,
     h('p', { class: 'choice' }, buttons(plan)),
-    plan.phase === 'ready' && isLeft && !known.about?.write ? h('p', { class: 'faint' }, 'This console only reads. By hand: ', h('code', {}, plan.line)) : null,
-    plan.phase === 'running' ? h('p', { class: 'faint' }, `Since ${clock(plan.began)}. It goes on to its end, even without this page.`) : null,
-    plan.said.length > 0 ? h('details', { open: plan.phase === 'failed' }, h('summary', {}, 'What the manager says'), h('pre', { tabindex: 0 }, plan.said.join('\n'))) : null)
+    plan.phase === 'ready' && isLeft && !known.about?.write ? h('p', { class: 'faint' }, 'The console is read-only. Equivalent command: ', h('code', {}, plan.line)) : null,
+    plan.phase === 'running' ? h('p', { class: 'faint' }, `Started at ${clock(plan.began)}. The operation continues if you close this page.`) : null,
+    plan.said.length > 0 ? h('details', { open: plan.phase === 'failed' }, h('summary', {}, 'Cluster manager output'), h('pre', { tabindex: 0 }, plan.said.join('\n'))) : null)
 }
 
 export function draw(state) {
   $('wish').hidden = !state.cluster || ['planning', 'running'].includes(state.plan?.phase)
-  if (state.cluster) choices(state)
+  const primaries = state.nodes.filter(node => node.role === 'primary' && node.state === 'up')
+  nodeOptions($('wish-from'), primaries, $('wish-kind').value === 'empty' ? null : 'all others')
+  nodeOptions($('wish-to'), primaries, null)
   show($('plan'), state.plan ? panel(state.plan, state.now) : null)
 }
 
 async function send(path, parameters) {
-  await told($('wish-trouble'), () => ask(path, parameters, ''))
+  show($('wish-trouble'), await request(path, parameters, '').then(() => '', error => error.message))
   refresh()
 }
 

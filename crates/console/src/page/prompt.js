@@ -1,19 +1,36 @@
-// Runs commands, one at a time.
+// The Prompt view: runs one command at a time, and asks before a destructive one.
 
-import { $, h, show } from './draw.js'
-import { ask, known } from './main.js'
-import { choices } from './now.js'
+import { known, request } from './api.js'
+import { dialog, target } from './dialog.js'
+import { $, h, nodeOptions, show } from './draw.js'
 
 const past = []
 let at = 0
 
 function hint() {
-  const typed = $('command').value.trim().toUpperCase()
-  const all = known.about?.commands ?? []
-  const fits = all.filter(one => typed === one.name || typed.startsWith(`${one.name} `))
-  const one = fits.sort((a, b) => b.name.length - a.name.length)[0]
-  show($('hint'), one ? `${one.name}: ${one.summary}.${one.may ? '' : ' Needs a console that was started with --write.'}`
-    : known.about?.write ? 'Commands go to the server that has their keys.' : 'This console only reads. Commands go to the server that has their keys.')
+  const typed = `${$('command').value.trim().toUpperCase().replace(/\s+/g, ' ')} `
+  const command = known.about?.commands.find(one => typed.startsWith(`${one.name} `))
+  const general = `${known.about?.write ? '' : 'The console is read-only. '}A command runs on the node that owns its keys, unless you select one.`
+  show($('hint'),
+    command ? h('p', { class: 'code' }, h('b', {}, command.name), ' ', command.syntax) : null,
+    h('p', { class: 'faint' }, command ? `${command.summary}.${command.may ? '' : ' Requires --write.'}` : general))
+}
+
+/** Resolves to the reply, or to null if the user cancels. */
+async function send(line) {
+  const db = $('run-db').value || 0
+  const reply = await request('run', { node: $('run-node').value, db, confirm: 'ask' }, line)
+  if (!reply.confirm) return reply
+  const { command, effect } = reply.confirm
+  const isConfirmed = await dialog({
+    title: `Run ${command} on ${reply.node}?`, action: 'Run', destructive: true,
+    content: [
+      h('pre', {}, line), h('p', {}, `${command} ${effect}.`), target(reply.node, db),
+      known.state?.cluster ? h('p', { class: 'faint' }, 'The command is sent to this node only, not to the other shards.') : null
+    ]
+  })
+  // The node is fixed now: the command must run where the dialog said.
+  return isConfirmed ? request('run', { node: reply.node, db }, line) : null
 }
 
 async function run(event) {
@@ -24,22 +41,23 @@ async function run(event) {
   at = past.length
   $('command').value = ''
   hint()
-  const entry = h('article', {}, h('p', { class: 'asked' }, line), h('p', { class: 'faint' }, '…'))
-  $('log').append(entry)
+  const result = h('div', {}, h('p', { class: 'faint' }, '…'))
+  $('log').append(h('article', {}, h('p', { class: 'asked' }, line), result))
   while ($('log').childElementCount > 200) $('log').firstElementChild.remove()
   try {
-    const reply = await ask('run', { node: $('run-node').value, db: $('run-db').value || 0 }, line)
-    entry.lastChild.replaceWith(
-      h('pre', { class: reply.error ? 'warning' : null }, reply.text || '(an empty text)'),
-      h('p', { class: 'faint' }, `${reply.node}${reply.cut ? ', the beginning of a longer reply' : ''}`))
+    const reply = await send(line)
+    show(result, reply === null ? h('p', { class: 'faint' }, 'Cancelled.') : [
+      h('pre', { class: reply.error ? 'warning' : null }, reply.text || '""'),
+      h('p', { class: 'faint' }, `${reply.node}${reply.cut ? ', reply truncated' : ''}`)
+    ])
   } catch (error) {
-    entry.lastChild.replaceWith(h('p', { class: 'warning' }, error.message))
+    show(result, h('p', { class: 'warning' }, error.message))
   }
-  entry.scrollIntoView({ block: 'end' })
+  $('log').scrollTop = $('log').scrollHeight
 }
 
 export function draw(state) {
-  choices($('run-node'), state, 'the one with the key')
+  nodeOptions($('run-node'), state.nodes, 'automatic')
   $('run-db-label').hidden = state.cluster
 }
 
@@ -49,12 +67,12 @@ export function enter() {
 
 export function begin() {
   $('run-db').value = known.about?.database ?? 0
-  $('commands').replaceChildren(...(known.about?.commands ?? []).filter(one => one.may).map(one => h('option', { value: one.name }, one.summary)))
+  show($('commands'), (known.about?.commands ?? []).filter(one => one.may).map(one => h('option', { value: one.name }, one.summary)))
   $('line').addEventListener('submit', run)
   $('command').addEventListener('input', hint)
   $('command').addEventListener('keydown', event => {
     if (event.key !== 'ArrowUp' && event.key !== 'ArrowDown') return
-    // The list of proposals uses the same keys while something is typed.
+    // The list of suggestions uses the same keys while something is typed.
     if ($('command').value !== '' && $('command').value !== past[at]) return
     event.preventDefault()
     at = Math.min(Math.max(at + (event.key === 'ArrowUp' ? -1 : 1), 0), past.length)

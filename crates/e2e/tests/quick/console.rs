@@ -30,7 +30,7 @@ fn a_browser_with_the_address_sees_servers_and_keys_and_changes_nothing() {
     assert!(keys.contains(r#""text":"\u003cb>name"#) && keys.contains(r#""type":"string""#), "{keys}");
     let hash = console.get(&format!("api/key?node=127.0.0.1:{}&key=68617368", server.port()));
     assert!(hash.contains(r#""columns":["field","value"]"#) && hash.contains(r#"\u003cscript>"#), "{hash}");
-    assert!(console.get("api/key?node=127.0.0.1:1&key=68617368").contains("none of the servers that are watched"));
+    assert!(console.get("api/key?node=127.0.0.1:1&key=68617368").contains("is not a monitored node"));
     assert!(console.send("POST", "api/run", "HGET hash field").contains(r#""text":"\u003cscript>""#));
     for line in ["SET a 1", "FLUSHALL", "CONFIG SET port 1", "EVAL x 0", "KEYS *", "NONSENSE"] {
         assert!(console.send("POST", "api/run", line).starts_with("HTTP/1.1 400 "), "{line}");
@@ -60,8 +60,91 @@ fn who_may_write_says_so_at_the_start() {
     let console = Console::start(&[&server.port().to_string(), "--write"]);
     wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));
     assert!(console.send("POST", "api/run", "SET a 1").contains(r#""text":"OK""#));
-    assert!(console.send("POST", "api/run", "MULTI").contains("needs a connection that lasts"));
+    assert!(console.send("POST", "api/run", "MULTI").contains("needs a persistent connection"));
     assert_eq!(server.run("GET a").text(), "1");
+}
+
+/// A console of one server, once it has polled it.
+fn console_of(server: &Server, flags: &[&str]) -> Console {
+    let console = Console::start(&[&[server.port().to_string().as_str()], flags].concat());
+    wait::until("the server on the page", || console.get("api/state").contains("\"state\":\"up\""));
+    console
+}
+
+#[test]
+fn a_destructive_command_is_described_instead_of_run_on_request() {
+    let server = Server::start(&[]);
+    let console = console_of(&server, &["--write"]);
+    assert!(console.send("POST", "api/run?confirm=ask", "SET a 1").contains(r#""text":"OK""#));
+    let question = console.send("POST", "api/run?confirm=ask", "flushall");
+    assert!(question.contains(r#""command":"FLUSHALL""#) && question.contains(&server.address().to_string()));
+    assert_eq!(server.run("DBSIZE").integer(), 1);
+    assert!(console.send("POST", "api/run", "flushall").contains(r#""text":"OK""#));
+    assert_eq!(server.run("DBSIZE").integer(), 0);
+}
+
+#[test]
+fn an_edit_changes_only_what_the_user_saw() {
+    let server = Server::start(&[]);
+    let (reader, writer) = (console_of(&server, &[]), console_of(&server, &["--write"]));
+    let edit = |console: &Console, query: &str, form: &str| {
+        console.send("POST", &format!("api/edit?node={}&{query}", server.address()), form)
+    };
+    server.run("SET k a EX 9000");
+    server.run("SET \"\" empty");
+    // In hex, k is 6b, a is 61, b is 62 and 0 is 30.
+    for (console, query, form, error) in [
+        (&reader, "action=delete", "key=6b", "read-only"),
+        (&writer, "action=delete", "", "key is required"),
+        (&writer, "action=delete&db=one", "key=6b", "must be an integer"),
+        (&writer, "action=delete", "key=6", "hex-encoded"),
+        (&writer, "action=expire", "key=6b&value=30", "positive number"),
+        (&writer, "action=set&type=string", "key=6b&old=62&value=62", "Another client has changed"),
+        (&writer, "action=add&type=hash", "key=62&item=61&value=61", "no longer exists"),
+        (&writer, "action=remove&type=string", "key=6b", "not supported"),
+    ] {
+        let answer = edit(console, query, form);
+        assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains(error), "{query}: {answer}");
+    }
+    assert_eq!((server.run("DBSIZE").integer(), server.run("GET k").text().as_str()), (2, "a"));
+    edit(&writer, "action=set&type=string", "key=6b&old=61&value=62");
+    assert!(server.run("GET k").text() == "b" && server.run("TTL k").integer() > 0);
+    for (create, query, form, read, expect) in [
+        ("SADD k a", "action=add&type=set", "item=62", "SCARD k", 2),
+        ("SADD k a b", "action=remove&type=set", "item=62", "SCARD k", 1),
+        ("HSET k a 1 b 2", "action=remove&type=hash", "item=62", "HLEN k", 1),
+        ("ZADD k 1 a", "action=add&type=zset", "item=62&value=30", "ZRANK k b", 0),
+        ("RPUSH k a", "action=set&type=list", "item=30&old=61&value=62", "LPOS k b", 0),
+        ("RPUSH k b a", "action=remove&type=list", "item=30&old=61", "LLEN k", 2),
+        ("XADD k 1-1 a a", "action=add&type=stream", "item=61&value=62", "XLEN k", 2),
+        ("XADD k 1-1 a a", "action=remove&type=stream", "item=312d31", "XLEN k", 0),
+        ("ARSET k 0 a b", "action=remove&type=array", "item=30", "ARCOUNT k", 1),
+        ("VADD k VALUES 2 1 1 a", "action=remove&type=vectorset", "item=61", "VCARD k", 0),
+    ] {
+        server.run("DEL k");
+        server.run(create);
+        let answer = edit(&writer, query, &format!("key=6b&{form}"));
+        assert_eq!(server.run(read).integer(), expect, "{query}: {answer}");
+    }
+}
+
+#[test]
+fn a_value_is_read_as_stored_unless_a_view_is_requested() {
+    let server = Server::start(&[]);
+    let console = console_of(&server, &[]);
+    for line in ["XADD a 1-1 f v", "XADD a 2-1 f v", "GEOADD b 13.5 38.5 m", "ZADD c 1700000000000 m"] {
+        server.run(line);
+    }
+    for (query, expect) in [
+        ("key=61", r#""rows":[["1-1""#),
+        ("key=61&view=auto", r#""rows":[["2-1""#),
+        ("key=62", r#"["place","score","member"]"#),
+        ("key=62&view=auto", r#"["member","longitude","latitude","score"]"#),
+        ("key=63&view=auto", r#"["place","score","member"]"#),
+    ] {
+        let answer = console.get(&format!("api/key?{query}"));
+        assert!(answer.contains(expect), "{query}: {answer}");
+    }
 }
 
 #[test]
@@ -73,13 +156,13 @@ fn what_is_wrong_is_told_in_words() {
     let port = claim();
     let console = Console::start(&[&port.to_string()]);
     wait::until("the reason", || console.get("api/state").contains("connection refused"));
-    assert!(console.get("api/keys").contains("No primary answers at the moment."));
+    assert!(console.get("api/keys").contains("No primary is reachable."));
     let server = Server::start(&["--requirepass", "right"]);
     let place = format!("127.0.0.1:{}", server.port());
     for (words, expect) in [
-        (vec![place.as_str()], "it wants a password"),
-        (vec![place.as_str(), "-a", "wrong"], "does not know this user with this password"),
-        (vec![place.as_str(), "-a", "right", "--port", &console.port.to_string()], "is taken"),
+        (vec![place.as_str()], "a password is required"),
+        (vec![place.as_str(), "-a", "wrong"], "wrong username or password"),
+        (vec![place.as_str(), "-a", "right", "--port", &console.port.to_string()], "is already in use"),
     ] {
         let output = program().args(&words).output().expect("the console ends");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -101,7 +184,7 @@ fn a_plan_is_a_picture_until_somebody_who_may_write_wants_it_done() {
         let says = |text: &str| console.get("api/state").contains(text);
         let are_up = || console.get("api/state").matches("\"state\":\"up\",").count() == 3;
         wait::until("all nodes on the page", || are_up() && says("\"slots\":5462"));
-        assert!(console.send("POST", "api/plan?kind=reshard&slots=0", "").contains("A number from 1 to 16384"));
+        assert!(console.send("POST", "api/plan?kind=reshard&slots=0", "").contains("must be from 1 to 16384"));
         let before = slots();
         let wish = format!("api/plan?kind=reshard&slots=20&from={}&to={}", place(0), place(2));
         let answer = console.send("POST", &wish, "");
@@ -110,11 +193,11 @@ fn a_plan_is_a_picture_until_somebody_who_may_write_wants_it_done() {
         assert_eq!(slots(), before, "a plan alone changes nothing");
         let applied = console.send("POST", "api/apply", "");
         if words.len() == 1 {
-            assert!(applied.contains("This console only reads"), "{applied}");
+            assert!(applied.contains("The console is read-only"), "{applied}");
             continue;
         }
         wait::until("its end", || says("\"phase\":\"done\"") && says("\"left\":0"));
-        assert!(says(&format!("Slots move from {} to {}", place(0), place(2))));
+        assert!(says(&format!("Slots migrated from {} to {}", place(0), place(2))));
         console.send("POST", "api/stop", "");
         assert!(says("\"plan\":null"));
     }
@@ -159,7 +242,7 @@ fn a_server_shows_itself_to_whom_it_knows() {
     };
     let page = exchange(port, &format!("GET / HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n\r\n"));
     assert!(page.contains("<form method=post action=\"/login\">"), "{page}");
-    assert!(log_in("user=reader&password=wrong").contains("Not let in: it does not know this user with this password"));
+    assert!(log_in("user=reader&password=wrong").contains("Not let in: wrong username or password"));
     let inside = |answer: String| {
         let part = |name: &str| answer.split(name).nth(1).and_then(|rest| rest.split(';').next()).map(str::to_owned);
         (part("Path=").expect("a path"), part("Set-Cookie: ").expect("a cookie"))

@@ -1,0 +1,43 @@
+// The modal dialog for confirmations and edits.
+
+import { known } from './api.js'
+import { h, show } from './draw.js'
+import { several } from './format.js'
+
+/** Names the node, and the database if given, that an action affects. */
+export function target(place, database) {
+  const node = known.state?.nodes.find(one => one.place === place)
+  const facts = node?.state === 'up' && node.role !== 'sentinel' ? ` (${node.role}, ${several(node.keys, 'key')})` : ''
+  return h('p', { class: 'target' }, 'Node: ', h('b', {}, place), facts, database === undefined || known.state?.cluster ? '' : `, database ${database}`)
+}
+
+/**
+ * Opens a dialog, and resolves to whether its action succeeded. `run` receives the form's values; if it throws, the dialog stays open
+ * and shows the error. A destructive dialog starts with the focus on Cancel, so that a repeated Enter does not confirm it.
+ */
+export function dialog({ title, content, action, destructive = false, run = () => {} }) {
+  const cancel = h('button', { type: 'button', autofocus: destructive }, 'Cancel')
+  const submit = h('button', { class: destructive ? 'danger' : 'primary' }, action)
+  const problem = h('p', { class: 'warning', role: 'alert' })
+  const form = h('form', {}, h('h2', { id: 'dialog-title' }, title), content, problem, h('p', { class: 'choice' }, cancel, submit))
+  const element = h('dialog', { 'aria-labelledby': 'dialog-title' }, form)
+  cancel.addEventListener('click', () => element.close())
+  element.addEventListener('cancel', event => { if (submit.disabled) event.preventDefault() })
+  form.addEventListener('submit', async event => {
+    event.preventDefault()
+    submit.disabled = cancel.disabled = true
+    try {
+      await run(Object.fromEntries([...form.elements].map(field => [field.name, field.value])))
+      element.close('done')
+    } catch (error) {
+      show(problem, error.message)
+    }
+    submit.disabled = cancel.disabled = false
+  })
+  document.body.append(element)
+  element.showModal()
+  return new Promise(resolve => element.addEventListener('close', () => {
+    element.remove()
+    resolve(element.returnValue === 'done')
+  }))
+}

@@ -1,0 +1,87 @@
+// The dialogs that change a key. `shown` is the state of the value panel.
+//
+// `string`, `addition`, `element` and `removal` return a function that opens the dialog, or null where the change is not possible.
+
+import { request } from './api.js'
+import { dialog, target } from './dialog.js'
+import { bytes, h } from './draw.js'
+import { hex, toBytes } from './format.js'
+
+/** For each type, the columns that identify an element and hold its editable value, and the fields of a new element. */
+const TYPES = {
+  hash: { noun: 'field', item: 'field', value: 'value', add: { item: 'Field', value: 'Value' } },
+  list: { noun: 'element', item: 'place', value: 'value', add: { value: 'Value to append' } },
+  set: { noun: 'member', item: 'member', add: { item: 'Member' } },
+  zset: { noun: 'member', item: 'member', value: 'score', add: { item: 'Member', value: 'Score' } },
+  stream: { noun: 'entry', item: 'id', add: { item: 'Field', value: 'Value' } },
+  vectorset: { noun: 'member', item: 'some members' },
+  array: { noun: 'element', item: 'index', value: 'value' }
+}
+
+const asCell = value => typeof value === 'object' ? value : { text: String(value) }
+
+/** A truncated cell cannot be sent back. */
+const isComplete = cell => !asCell(cell).whole
+
+function send({ about, database }, action, cells = {}) {
+  const encoded = Object.entries(cells).map(([name, cell]) => [name, hex(toBytes(asCell(cell)))])
+  return request('edit', { action, type: about.type, node: about.node, db: database }, new URLSearchParams([['key', about.id], ...encoded]))
+}
+
+function open({ about, database }, options) {
+  const key = h('p', {}, 'Key: ', h('span', { class: 'code' }, bytes(about.key)))
+  return dialog({ ...options, content: [key, target(about.node, database), options.content] })
+}
+
+const textField = (name, label, rows, text = '') => h('label', {}, label, h('textarea', { name, rows, spellcheck: 'false', autocapitalize: 'off' }, text))
+
+function replace(shown, title, old, { item = '', rows, before = null }) {
+  const hint = old.escaped ? h('p', { class: 'faint' }, 'Binary value: write bytes as \\x00 and a backslash as \\\\.') : null
+  return open(shown, {
+    title, action: 'Save', content: [before, textField('value', 'Value', rows, old.text), hint],
+    run: ({ value }) => send(shown, 'set', { item, old, value: { text: value, escaped: old.escaped } })
+  })
+}
+
+export function string(shown) {
+  const [{ text, after }] = shown.pages
+  return shown.about.type === 'string' && !after ? () => replace(shown, 'Edit value', text, { rows: 10 }) : null
+}
+
+export function addition(shown) {
+  const { noun, add } = TYPES[shown.about.type] ?? {}
+  if (!add) return null
+  return () => open(shown, {
+    title: `Add ${noun}`, action: 'Add', content: Object.entries(add).map(([name, label]) => textField(name, label, 2)),
+    run: ({ item = '', value = '' }) => send(shown, 'add', { item, value })
+  })
+}
+
+const naming = (type, row) => h('p', {}, `${type.noun[0].toUpperCase()}${type.noun.slice(1)}: `, h('span', { class: 'code' }, bytes(row[type.item])))
+
+export function element(shown, row) {
+  const type = TYPES[shown.about.type]
+  if (!type.value || 'longitude' in row || !isComplete(row[type.item]) || !isComplete(row[type.value])) return null
+  return () => replace(shown, `Edit ${type.value}`, row[type.value], { item: row[type.item], rows: type.value === 'score' ? 1 : 6, before: naming(type, row) })
+}
+
+export function removal(shown, row) {
+  const type = TYPES[shown.about.type]
+  // An index alone does not identify a list element: other clients may have shifted the list.
+  const cells = { item: row[type.item], old: shown.about.type === 'list' ? row.value : '' }
+  if (!Object.values(cells).every(isComplete)) return null
+  return () => open(shown, { title: `Remove this ${type.noun}?`, action: 'Remove', destructive: true, content: naming(type, row), run: () => send(shown, 'remove', cells) })
+}
+
+export function expiry(shown) {
+  const seconds = shown.about.ttl === null ? null : Math.ceil(shown.about.ttl / 1000)
+  return open(shown, {
+    title: 'Set TTL', action: 'Save',
+    content: h('label', {}, 'TTL in seconds (empty for no expiry)', h('input', { name: 'value', type: 'number', min: 1, step: 1, value: seconds })),
+    run: ({ value }) => value === '' ? send(shown, 'persist') : send(shown, 'expire', { value })
+  })
+}
+
+export function deleteKey(shown) {
+  return open(shown, { title: 'Delete this key?', action: 'Delete', destructive: true, content: h('p', {}, 'This cannot be undone.'), run: () => send(shown, 'delete') })
+}
