@@ -39,6 +39,14 @@ pub fn ioredis() -> Command {
     tool("node")
 }
 
+/// Node, with playwright-core and ioredis on `NODE_PATH`.
+pub fn playwright() -> Command {
+    if !succeeds(tool("node").args(["-e", "require.resolve('playwright-core')"])) {
+        missing("playwright-core on NODE_PATH");
+    }
+    ioredis()
+}
+
 /// A file or directory of Valkey's source tree, which is expected in `$RUBELLITE_PEERS/suite`.
 pub fn valkey_source(path: &str) -> PathBuf {
     let file = std::env::var_os("RUBELLITE_PEERS").map(|peers| PathBuf::from(peers).join("suite").join(path));

@@ -1,4 +1,5 @@
 //! The web console.
 
+mod browser;
 mod peers;
 mod protected_mode;

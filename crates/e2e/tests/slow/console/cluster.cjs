@@ -1,0 +1,94 @@
+// A cluster of three shards with --write. The servers are the three primaries, then the replica of the second.
+
+const assert = require('node:assert/strict')
+const Redis = require('ioredis')
+const { MARKUP, eventually, run, screenshots } = require('./harness.cjs')
+
+run(async ({ page, servers, ports, click, sees, view, start, type }) => {
+  const [first, second, third] = servers
+  const cluster = new Redis.Cluster([{ host: '127.0.0.1', port: Number(ports[0]) }])
+  await Promise.all(Array.from({ length: 300 }, (_, id) => cluster.set(`item:${id}`, id))).finally(() => cluster.disconnect())
+  await first.client('SETNAME', MARKUP)
+  await start()
+  await sees('#summary', '3 primaries, 3 replicas')
+
+  // Commands are counted once, and the console's own are left out.
+  await view('Load')
+  const [[slot]] = (await first.cluster('SLOTS')).filter(([, , [, port]]) => String(port) === ports[0])
+  let key = 0
+  while (Math.abs(await first.cluster('KEYSLOT', key) - slot - 2500) > 2500) key += 1
+  const rows = () => page.locator('.heat tbody tr').evaluateAll(all => Object.fromEntries(all.map(row => [row.dataset.id, Number(row.cells[2].textContent)])))
+  await eventually(async () => {
+    await first.multi().hget(key, 'n').hincrby(key, 'n', 1).exec()
+    return (await rows()).HGET > 0
+  }, true)
+  await eventually(async () => { const { HGET, HINCRBY } = await rows(); return HGET === HINCRBY }, true)
+  assert.deepEqual(Object.keys(await rows()).filter(name => /REPLCONF|LATENCY|SLOWLOG|CLIENT LIST/.test(name)), [])
+  await sees('#clients', MARKUP)
+
+  // A reshard and a reload keep the colours.
+  await view('Topology')
+  const colour = port => page.locator('.shard', { hasText: port }).locator('.swatch rect').getAttribute('class')
+  const colours = () => Promise.all(ports.slice(0, 3).map(colour))
+  const before = await colours()
+  assert.equal(new Set(before).size, 3)
+  await sees('.shard h3', '5,461 slots')
+  await page.selectOption('#wish-kind', 'reshard')
+  await page.fill('#wish-slots', '20')
+  await page.selectOption('#wish-to', `127.0.0.1:${ports[0]}`)
+  await click('Preview')
+  await sees('#plan', 'Plan: migrate 20 slots')
+  await screenshots(page, 'plan')
+  await click('Apply')
+  await sees('#plan', 'Done: 20 slots')
+  await click('Dismiss')
+  await page.reload()
+  assert.deepEqual(await colours(), before)
+
+  // FLUSHALL asks first, names the node in the header, and runs only there.
+  await view('Prompt')
+  await page.fill('#command', 'expire k')
+  await sees('#hint', 'EXPIRE key seconds [NX | XX | GT | LT]')
+  await type(`ECHO ${MARKUP}`)
+  await sees('#log pre', MARKUP)
+  await type('flushall')
+  await sees('dialog h2', `Run FLUSHALL on 127.0.0.1:${ports[0]}?`)
+  await screenshots(page, 'confirm')
+  await page.keyboard.press('Enter')
+  await sees('#log', 'Cancelled.')
+  assert.ok(await first.dbsize() > 0)
+  await type('flushall')
+  await click('Run', page.locator('dialog'))
+  await sees('#log pre', 'OK')
+  assert.deepEqual([await first.dbsize() > 0, await third.dbsize() > 0], [false, true])
+  await page.fill('#command', 'set k')
+  await screenshots(page, 'prompt')
+
+  // A replica without its primary is not shown as healthy, and its shard keeps its colour after the failover.
+  await view('Topology')
+  await servers[3].config('SET', 'cluster-replica-no-failover', 'yes')
+  await assert.rejects(second.shutdown('NOSAVE'))
+  await page.locator(`.server[data-id$=":${ports[3]}"] .dot.warning`).waitFor()
+  await sees('#summary', '1 node unreachable')
+  await screenshots(page, 'down')
+  await servers[3].config('SET', 'cluster-replica-no-failover', 'no')
+  await sees('#timeline', `Failover: ${ports[3]} replaced ${ports[1]}`)
+  assert.equal(await colour(ports[3]), before[1])
+  await screenshots(page, 'topology')
+
+  // The charts mark the failover, and show the values under the cursor.
+  await view('Load')
+  await sees('#markers', `Failover: ${ports[3]} replaced ${ports[1]}`)
+  for (const name of ['evicted', 'errors', 'lag']) {
+    const chart = page.locator(`figure[data-id=${name}]`)
+    const hasMarker = () => chart.locator('canvas').evaluate(canvas => {
+      const { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
+      return data.some((red, at) => at % 4 === 0 && red > 150 && data[at + 1] < 50 && data[at + 3] === 255)
+    })
+    await eventually(hasMarker, true)
+    const plot = chart.locator('.u-over')
+    await plot.hover({ position: { x: (await plot.boundingBox()).width * 0.9, y: 20 } })
+    assert.match(await chart.locator('figcaption').textContent(), /\d\d:\d\d:\d\d\D*\d/)
+  }
+  await screenshots(page, 'load')
+})
