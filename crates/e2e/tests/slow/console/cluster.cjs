@@ -18,10 +18,11 @@ run(async ({ page, servers, ports, click, sees, view, start, type }) => {
   let key = 0
   while (Math.abs(await first.cluster('KEYSLOT', key) - slot - 2500) > 2500) key += 1
   const rows = () => page.locator('.heat tbody tr').evaluateAll(all => Object.fromEntries(all.map(row => [row.dataset.id, Number(row.cells[2].textContent)])))
+  // The console polls the command statistics of a slow server as rarely as every ten minutes.
   await eventually(async () => {
     await first.multi().hget(key, 'n').hincrby(key, 'n', 1).exec()
     return (await rows()).HGET > 0
-  }, true)
+  }, true, 720_000)
   await eventually(async () => { const { HGET, HINCRBY } = await rows(); return HGET === HINCRBY }, true)
   assert.deepEqual(Object.keys(await rows()).filter(name => /REPLCONF|LATENCY|SLOWLOG|CLIENT LIST/.test(name)), [])
   await sees('#clients', MARKUP)

@@ -17,8 +17,8 @@ const WIDE = { width: 1440, height: 900 }
 const MARKUP = '<img/src=x/onerror=window.injected=1>'
 
 /** Waits until `read` returns `expected`. */
-async function eventually(read, expected) {
-  const deadline = Date.now() + PATIENCE
+async function eventually(read, expected, patience = PATIENCE) {
+  const deadline = Date.now() + patience
   for (;;) {
     const actual = await read()
     try {
