@@ -86,7 +86,7 @@ impl Lobby {
             ("/login", "POST") => self.log_in(request),
             ("/style.css" | "/icon.svg", "GET") => pages::file(&request.path).unwrap_or_else(|| self.form("", 404)),
             ("/", _) => self.form("", 200),
-            _ => self.form("You are outside: log in.", 403),
+            _ => self.form("Log in to continue.", 403),
         }
     }
 
@@ -96,7 +96,7 @@ impl Lobby {
 
     fn log_in(&self, request: &Request) -> Response {
         if request.header("sec-fetch-site").is_some_and(|site| site != "same-origin") {
-            return self.form("Another page has sent this. Type it here.", 403);
+            return self.form("Cross-site login requests are not accepted. Log in here.", 403);
         }
         let form = request.form();
         let field = |name: &str| form.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value.as_str());
@@ -110,7 +110,7 @@ impl Lobby {
         };
         let access = Access::new(server);
         if let Err(why) = access.connect(&access.first()) {
-            return self.form(&format!("Not let in: {why}."), 403);
+            return self.form(&format!("Login failed: {why}."), 403);
         }
         let may_write = !field("write").is_empty();
         let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
@@ -142,12 +142,12 @@ impl Lobby {
         let alert = if why.is_empty() { String::new() } else { format!("<p role=alert>{}</p>", escaped(why)) };
         let page = format!(
             "<!doctype html><html lang=en><head><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
-             <title>Console: log in</title><link rel=icon href=\"/icon.svg\"><link rel=stylesheet href=\"/style.css\"></head>\
-             <body><main class=login><h1>Console of {place}</h1>{alert}<form method=post action=\"/login\">\
+             <title>Log in · Rubellite console</title><link rel=icon href=\"/icon.svg\"><link rel=stylesheet href=\"/style.css\"></head>\
+             <body><main class=login><h1>Rubellite console: {place}</h1>{alert}<form method=post action=\"/login\">\
              <label>User <input name=user placeholder=default autocomplete=username spellcheck=false></label>\
              <label>Password <input name=password type=password autocomplete=current-password autofocus></label>\
-             <label><input name=write type=checkbox> Let me change things, too</label><button>Log in</button></form>\
-             <p class=faint>Users are those of the server (ACL); what yours may not do is refused.</p></main></body></html>"
+             <label><input name=write type=checkbox> Allow changes</label><button>Log in</button></form>\
+             <p class=faint>Log in as an ACL user of this server. Its permissions apply.</p></main></body></html>"
         );
         Response::new(status, PAGE, page)
     }
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!((ask("GET /main.js", "", "").0, ask("GET /api/state", "\r\nX-Console: 1", "").0), (403, 403));
         assert_eq!(ask("POST /login", "\r\nSec-Fetch-Site: cross-site", "user=a").0, 403);
         let (status, page) = ask("POST /login", "", "user=a&password=b");
-        assert!(status == 403 && page.contains("Not let in: the server has closed the connection"), "{page}");
+        assert!(status == 403 && page.contains("Login failed: the server has closed the connection"), "{page}");
         assert_eq!(escaped("<a href=\"&"), "&lt;a href=&quot;&amp;");
     }
 }

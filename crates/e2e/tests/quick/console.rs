@@ -242,7 +242,7 @@ fn a_server_shows_itself_to_whom_it_knows() {
     };
     let page = exchange(port, &format!("GET / HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n\r\n"));
     assert!(page.contains("<form method=post action=\"/login\">"), "{page}");
-    assert!(log_in("user=reader&password=wrong").contains("Not let in: wrong username or password"));
+    assert!(log_in("user=reader&password=wrong").contains("Login failed: wrong username or password"));
     let inside = |answer: String| {
         let part = |name: &str| answer.split(name).nth(1).and_then(|rest| rest.split(';').next()).map(str::to_owned);
         (part("Path=").expect("a path"), part("Set-Cookie: ").expect("a cookie"))
