@@ -108,11 +108,12 @@ impl Sentinel {
             return;
         }
         let (now, instance) = (self.now, self.instance(primary));
-        let (runid, data) = (instance.runid.clone(), instance.data.clone());
+        let (runid, role, data) = (instance.runid.clone(), instance.role_reported, instance.data.clone());
         let group = self.group_mut(id);
         group.succession.verdict = verdict;
         match verdict.serves() {
-            true => group.extend_chain(&data.history),
+            true if role == Role::Primary => group.extend_chain(&data.history),
+            true => {}
             false => group.chain = group.succession.chain.clone(),
         }
         if verdict == Verdict::Verified {
@@ -149,7 +150,10 @@ impl Sentinel {
                           counts as down. If this is intended, run SENTINEL RESET";
             return (Verdict::Stranger, reason.into());
         }
-        if it.seen.is_some() && primary.role_reported == Role::Replica {
+        // The primary itself, restarted as a replica, has the usual time to be given its role back.
+        let has_moved_here =
+            it.seen.is_some_and(|seen| primary.data.is_older_than(primary.info_refresh.unwrap_or(seen) - seen));
+        if has_moved_here && primary.role_reported == Role::Replica {
             return (
                 Verdict::Stranger,
                 "is not the primary: a replica answers at its address. It counts as down".into(),
