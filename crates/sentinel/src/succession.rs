@@ -87,7 +87,11 @@ impl Sentinel {
         } else if is_new {
             match it.verdict {
                 Verdict::Verified => it.chain = group.chain.clone(),
-                _ => group.chain = it.chain.clone(),
+                // Copies of a provisional primary are the group's data too, but rank below those from before it.
+                _ => {
+                    group.chain.sort_by_key(|id| it.chain.contains(id));
+                    it.chain = group.chain.clone();
+                }
             }
             (it.verdict, it.since) = (Verdict::Checking, now);
             self.ask_candidates(id, out);
