@@ -1,4 +1,4 @@
-# What somebody should be told of. `rubellite doctor HOST:PORT` looks closer.
+# Alerting rules. Run `rubellite doctor HOST:PORT` to investigate an alert.
 groups:
   - name: rubellite
     rules:
@@ -7,31 +7,31 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: The end of its log says why. If it runs, look at metrics-port and metrics-bind.
+          summary: "{{ $labels.instance }} is unreachable"
+          description: Check its log. If it is running, check metrics-port and metrics-bind.
 
       - alert: RubelliteClusterDown
         expr: min by (group) (redis_cluster_state{job="rubellite"}) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Nodes of the cluster {{ $labels.group }} refuse commands"
-          description: Slots have no primary, or a node does not reach the majority. redis-cli --cluster check names them.
+          summary: "Cluster {{ $labels.group }} is down on some nodes"
+          description: Slots are not covered, or a node cannot reach a majority of primaries. Run redis-cli --cluster check.
 
       - alert: RubelliteClusterNodeFailed
         expr: max by (group) (redis_cluster_nodes_fail{job="rubellite"}) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The cluster {{ $labels.group }} misses {{ $value }} of its nodes"
-          description: The next failure may find no replica. Start the node, or remove it with redis-cli --cluster del-node.
+          summary: "Cluster {{ $labels.group }} has {{ $value }} failed nodes"
+          description: Another failure may leave a shard without a replica to promote. Restart the node, or remove it with redis-cli --cluster del-node.
 
       - alert: RubelliteKeysSetAside
         expr: redis_cluster_keys_set_aside{job="rubellite"} > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has set {{ $value }} keys aside"
-          description: Their slots went to another node without them. CLUSTER ASIDE shows them, until cluster-set-aside-ttl is over.
+          description: Their slots moved to a node that lacks these keys. CLUSTER ASIDE lists them until cluster-set-aside-ttl expires.
 
       - alert: RubellitePrimaryDown
         expr: redis_sentinel_master_status{job="rubellite"} == 0
@@ -39,23 +39,23 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The Sentinel {{ $labels.instance }} has no working primary for {{ $labels.master_name }}"
-          description: No failover has succeeded. SENTINEL CKQUORUM and the log of the Sentinel say why.
+          description: No failover has succeeded. Check SENTINEL CKQUORUM and the Sentinel log.
 
       - alert: RubelliteReplicaCutOff
         expr: redis_master_link_up{job="rubellite"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not follow its primary"
-          description: Its data grow old. INFO replication shows whether a copy is under way, its log why there is none.
+          summary: "{{ $labels.instance }} has lost the link to its primary"
+          description: Its data is getting stale. Check INFO replication for a full sync in progress, and its log for errors.
 
       - alert: RubelliteReplicaLags
         expr: redis_connected_slave_lag_seconds{job="rubellite"} > 10
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A replica of {{ $labels.instance }} has confirmed nothing for {{ $value }} s"
-          description: A failover would lose the writes since then. Look at the replica and at the network.
+          summary: "A replica of {{ $labels.instance }} has sent no ACK for {{ $value }} s"
+          description: A failover would lose the writes since then. Check the replica and the network.
 
       - alert: RubelliteSaveFailed
         expr: >-
@@ -72,7 +72,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The last snapshot of {{ $labels.instance }} lacks {{ $value }} keys"
-          description: INFO persistence names them in unsaved_key_names.
+          description: See unsaved_key_names in INFO persistence.
 
       - alert: RubelliteMemoryNearlyFull
         expr: >-
@@ -90,7 +90,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of maxclients connected"
-          description: CLIENT LIST shows who they are. Raise maxclients, or close idle ones with timeout.
+          description: Check CLIENT LIST. Raise maxclients, or close idle connections with timeout.
 
       - alert: RubelliteClientsTurnedAway
         expr: >-
@@ -99,11 +99,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has refused or closed connections"
-          description: Look at maxclients, maxclients-per-address, protected-mode and maxmemory-clients.
+          description: Check maxclients, maxclients-per-address, protected-mode and maxmemory-clients.
 
       - alert: RubelliteCertificateExpires
         expr: redis_tls_certificate_expires_in_seconds{job="rubellite"} < 14 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: Replace the files and CONFIG SET their names again; no connection ends by it.
+          description: Replace the files and reload them with CONFIG SET. Existing connections stay open.

@@ -1,4 +1,4 @@
-# Prometheus reads the servers of targets.yml and judges them by alerts.yml. The rules and the dashboard expect this name of the job.
+# Scrapes the servers in targets.yml and evaluates alerts.yml. The rules and the dashboard depend on this job name.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

@@ -1,3 +1,3 @@
-# The metrics-port of each server and Sentinel. Those of one cluster, or of one primary, have the same group.
+# The metrics-port of each server and Sentinel. Give the nodes of one cluster or replication group the same group label.
 - targets: ["127.0.0.1:9121"]
   labels: { group: main }

@@ -21,6 +21,7 @@
 
 mod flag;
 mod help;
+mod invocation;
 pub mod number;
 mod server;
 pub mod uri;
@@ -29,6 +30,7 @@ use std::ffi::OsString;
 
 pub use flag::{Action, Ended, Flag, Table, path};
 pub use help::wrap;
+pub use invocation::invocation;
 pub use server::{Login, Server, tls};
 
 /// A word of a command line as bytes.

@@ -135,7 +135,7 @@ impl Server {
             Flag::new(
                 &["-h"],
                 Some("<host>"),
-                "Host name or address of the server (127.0.0.1).",
+                "Server hostname or address (default 127.0.0.1).",
                 Value(|draft, value| {
                     draft.as_mut().host = String::from_utf8_lossy(value).into_owned();
                     Ok(())
@@ -144,7 +144,7 @@ impl Server {
             Flag::new(
                 &["-p"],
                 Some("<port>"),
-                "Port of the server (6379).",
+                "Server port (default 6379).",
                 Value(|draft, value| {
                     let number = leading_int(value);
                     let is_number = number != 0 || value == b"0";
@@ -164,7 +164,7 @@ impl Server {
             Flag::new(
                 &["-a", "--pass"],
                 Some("<password>"),
-                "Password of the server or, with --user, of that user.",
+                "Password for the default user, or for the one given with --user.",
                 Value(|draft, value| {
                     draft.as_mut().password = Some(value.to_vec());
                     Ok(())
@@ -182,7 +182,7 @@ impl Server {
             Flag::new(
                 &["-u"],
                 Some("<uri>"),
-                "All of the above at once: {scheme}://user:password@host:port/db, where only the scheme is required.",
+                "Server URI: {scheme}://user:password@host:port/db. Only the scheme is required.",
                 Value(|draft, value| draft.as_mut().take_uri(value)),
             ),
             Flag::new(
@@ -261,25 +261,27 @@ pub const fn tls<D: AsMut<Server>>() -> [Flag<D>; 9] {
         Flag::new(
             &["--tls"],
             None,
-            "Speak TLS, as connection strings with {scheme}s:// do.",
+            "Connect with TLS, as a {scheme}s:// URI does.",
             Switch(|draft| draft.as_mut().is_secure = true),
         ),
-        value!("--cacert", "<file>", "Authorities to trust (PEM); without them those of the system.", ca_file, |v| {
-            Some(path(v))
-        }),
-        value!("--cacertdir", "<dir>", "The same, as a folder of files.", ca_folder, |v| Some(path(v))),
-        value!("--cert", "<file>", "Our own certificate (PEM), where the server asks for one.", cert_file, |v| Some(
-            path(v)
-        )),
-        value!("--key", "<file>", "Its private key (PEM).", key_file, |v| Some(path(v))),
-        value!("--sni", "<host>", "The name under which the server is called.", name, text),
+        value!(
+            "--cacert",
+            "<file>",
+            "CA certificates to trust (PEM). The default is the system trust store.",
+            ca_file,
+            |v| { Some(path(v)) }
+        ),
+        value!("--cacertdir", "<dir>", "Directory of CA certificates to trust.", ca_folder, |v| Some(path(v))),
+        value!("--cert", "<file>", "Client certificate (PEM).", cert_file, |v| Some(path(v))),
+        value!("--key", "<file>", "Private key of the client certificate (PEM).", key_file, |v| Some(path(v))),
+        value!("--sni", "<host>", "Server name for TLS (SNI).", name, text),
         Flag::new(
             &["--insecure"],
             None,
-            "Accept any certificate: whoever is between us and the server can read everything.",
+            "Skip certificate verification. This allows man-in-the-middle attacks.",
             Switch(|draft| draft.as_mut().tls.believes_all = true),
         ),
-        value!("--tls-ciphers", "<list>", "Ciphers for TLS 1.2, in the words of OpenSSL.", ciphers, text),
+        value!("--tls-ciphers", "<list>", "Ciphers for TLS 1.2, in OpenSSL format.", ciphers, text),
         value!("--tls-ciphersuites", "<list>", "Cipher suites for TLS 1.3.", ciphersuites, text),
     ]
 }

@@ -141,7 +141,7 @@ impl Cluster {
 fn ask(client: &mut Client, read_from: ReadFrom) -> Result<Vec<Place>, Failure> {
     match client.call(&["CLUSTER", "SLOTS"]) {
         Ok(Value::Error(text)) => Err(failure(format!("CLUSTER SLOTS ERROR: {}", String::from_utf8_lossy(&text)))),
-        Ok(reply) => places(&reply, read_from).ok_or_else(|| failure("CLUSTER SLOTS has an answer of unknown shape.")),
+        Ok(reply) => places(&reply, read_from).ok_or_else(|| failure("Unexpected CLUSTER SLOTS reply format.")),
         Err(error) => Err(failure(format!("CLUSTER SLOTS ERROR: {error}"))),
     }
 }

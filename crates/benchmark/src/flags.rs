@@ -88,7 +88,9 @@ fn unknown(word: &[u8]) -> String {
 }
 
 fn version(tool: &str) -> String {
-    format!("{tool} 9.1.0 (rubellite {})\n", env!("CARGO_PKG_VERSION"))
+    // Scripts read the second word.
+    let name = if tool.starts_with("redis") { "redis-benchmark" } else { "valkey-benchmark" };
+    format!("{name} 9.1.0 (rubellite {})\n", env!("CARGO_PKG_VERSION"))
 }
 
 fn help(tool: &str) -> String {
@@ -96,14 +98,14 @@ fn help(tool: &str) -> String {
     let mut text = format!("{}\nUsage: {tool} [OPTIONS] [--] [COMMAND ARGS...]\n\n", version(tool));
     text.push_str(&TABLE.help(&[("{scheme}", scheme)]));
     text.push_str(
-        "\nWithout a command a list of tests runs; -t chooses among them. Several commands are separated by\n\
-         a word ';', and a number before a command repeats it. In arguments stand for\n\n",
+        "\nWithout a command, the default tests run; -t selects among them. Separate several commands with\n\
+         a ';' argument. A number before a command repeats it. Placeholders in arguments:\n\n",
     );
     for (name, meaning) in [
-        ("__rand_int__", "a number of 12 digits below the size given with -r, another one at each place"),
-        ("__rand_1st__ … __rand_9th__", "the same, but one number for all places of that name in the commands"),
+        ("__rand_int__", "a random 12-digit number below the -r size, different at each occurrence"),
+        ("__rand_1st__ … __rand_9th__", "like __rand_int__, but all occurrences of one name get the same number"),
         ("__data__", "a payload of -d bytes"),
-        ("{tag}", "with --cluster: a hash tag that belongs to the node that is asked"),
+        ("{tag}", "with --cluster: a hash tag that maps to the target node"),
     ] {
         wrap(&mut text, &format!("  {name}"), meaning);
     }
@@ -114,7 +116,7 @@ fn help(tool: &str) -> String {
          \x20 {tool} -r 10000 -n 10000 lpush mylist __rand_int__\n\
          \x20 {tool} --duration 10 --rps 5000 -d 100 set key:__rand_int__ __data__\n\
          \x20 {tool} -- multi ';' set key:__rand_int__ __data__ ';' incr counter ';' exec\n\
-         \nExit code: 0 when everything was measured; 1 when the command line, the connection or a reply was not in order.\n"
+         \nExit code: 0 on success; 1 on a usage error, a connection error or an error reply.\n"
     ));
     text
 }

@@ -76,7 +76,13 @@ fn failure(line: impl Into<String>) -> Failure {
 pub fn main(args: &[OsString]) -> i32 {
     let called = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let name = called.rsplit('/').next().unwrap_or_default();
-    let tool = if name.starts_with("redis") { "redis-benchmark" } else { "valkey-benchmark" };
+    let tool = if name.starts_with("redis") {
+        "redis-benchmark"
+    } else if name.starts_with("valkey") {
+        "valkey-benchmark"
+    } else {
+        "rubellite benchmark"
+    };
     let mut screen = Screen::stdout();
     let result = match flags::parse(args.get(1..).unwrap_or_default(), tool) {
         Err(line) => Err(Failure::Line(format!("{line}\nTry {tool} --help."))),
@@ -183,7 +189,7 @@ impl Bench<'_> {
             }
         }
         for word in suite::unknown(options) {
-            complain!("WARNING: There is no test {word:?}.");
+            complain!("WARNING: Unknown test {word:?}.");
         }
         loop {
             self.run_suite(&mut payload, screen)?;
@@ -199,7 +205,7 @@ impl Bench<'_> {
             let prepared = test.before.as_ref().map_or(Ok(()), |words| self.prepare(words));
             let outcome = match prepared.and_then(|()| self.report(&test.sequence, screen)) {
                 Err(Failure::Unknown(_)) if self.options.tests.is_none() => {
-                    let line = format!("{}: passed over, the server does not have the command.", test.sequence.title);
+                    let line = format!("{}: skipped, the server does not support the command.", test.sequence.title);
                     match self.options.format {
                         // What reads results reads nothing else.
                         Format::Csv | Format::Json => complain!("{line}"),

@@ -172,7 +172,7 @@ fn unknown(kind: u8) -> String {
 }
 
 fn too_long() -> String {
-    "Protocol error, a reply has no end".to_owned()
+    "Protocol error, unterminated reply".to_owned()
 }
 
 #[cfg(test)]

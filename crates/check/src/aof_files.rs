@@ -73,7 +73,7 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
 }
 
 fn usage(console: &mut Console<'_>, args: &[OsString], code: i32) -> i32 {
-    let called = args.first().map(|arg| arg.to_string_lossy()).unwrap_or_default();
+    let called = arguments::invocation(args, "check-aof");
     let usage = "[--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>";
     console.line(format_args!("Usage: {called} {usage}"));
     code
@@ -223,7 +223,7 @@ impl Check<'_, '_> {
         if outcome != Outcome::Good {
             self.tell(outcome, name, "AOF");
         }
-        self.abort(&format!("AOF {name} is sound, but the server refuses it: {why}"))
+        self.abort(&format!("AOF {name} is well-formed, but the server will not load it: {why}"))
     }
 
     fn cut(&mut self, path: &Path, name: &str, len: u64) -> Result<(), Aborted> {

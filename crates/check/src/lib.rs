@@ -57,7 +57,7 @@ fn version(console: &mut Console<'_>, args: &[OsString], name: &str) -> bool {
     if asked {
         let called = args.first().and_then(|arg| Path::new(arg).file_stem()).and_then(|stem| stem.to_str());
         let called = called.filter(|called| called.ends_with(name)).unwrap_or(name);
-        console.line(format_args!("{called} {}", env!("CARGO_PKG_VERSION")));
+        console.line(format_args!("{called} {0} (rubellite {0})", env!("CARGO_PKG_VERSION")));
     }
     asked
 }

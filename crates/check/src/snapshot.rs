@@ -1,5 +1,6 @@
 //! `check-rdb`: reads a snapshot to its end and tells what it holds, or where it is damaged.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
@@ -34,6 +35,8 @@ struct Counts {
     functions: u64,
     scripts: u64,
     greatest_db: u64,
+    /// The databases already reported.
+    selected: BTreeSet<u64>,
     profiles: Profiles,
     /// Keys and records that the server does not hold, and the first of them.
     left_out: u64,
@@ -78,7 +81,7 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
     if crate::version(console, args, "check-rdb") {
         return 0;
     }
-    let called = args.first().map(|arg| arg.to_string_lossy()).unwrap_or_default();
+    let called = arguments::invocation(args, "check-rdb");
     let usage = format!("Usage: {called} <rdb-file-name> [--format table|info|csv] [--stats] [--output <file>]");
     if crate::asks_for_help(args) {
         console.line(format_args!("{usage}"));
@@ -138,7 +141,7 @@ impl<'c, 't> Check<'c, 't> {
         if refused {
             let Counts { left_out, first_left_out, .. } = &self.counts;
             let text = format!(
-                "RDB is sound, but the server refuses it: {left_out} keys or records are of types that it does not hold, \
+                "RDB is valid, but the server will not load it: {left_out} keys or records have unsupported types, \
                  first {first_left_out}. {}",
                 Remedy::LeaveOut
             );
@@ -210,7 +213,8 @@ impl<'c, 't> Check<'c, 't> {
             Event::SelectDb(db) => {
                 self.db = db;
                 self.counts.greatest_db = self.counts.greatest_db.max(db);
-                return Some(format!("Selecting DB ID {db}"));
+                // A multi-threaded save selects each database once per shard.
+                return self.counts.selected.insert(db).then(|| format!("Selecting DB ID {db}"));
             }
             Event::ModuleAux { module, is_empty } => {
                 if !is_empty {
@@ -348,6 +352,16 @@ mod tests {
             form.record(&mut out, key.as_bytes(), &Meta { expire, ..Meta::default() }, entry.payload()).unwrap();
         }
         out
+    }
+
+    #[test]
+    fn each_database_is_reported_once() {
+        let mut body = Vec::new();
+        [0, 1, 0, 1, 0].into_iter().for_each(|db| Form::select_db(&mut body, db));
+        let (_, text) = check(&file(b"REDIS0011", &body), &[]);
+        let selected: Vec<&str> =
+            text.lines().filter_map(|line| Some(line.split_once("Selecting DB ID ")?.1)).collect();
+        assert_eq!(selected, ["0", "1"], "{text}");
     }
 
     #[test]

@@ -145,7 +145,7 @@ fn unknown(word: &[u8]) -> String {
 
 /// The text of `--help`.
 fn help(vocabulary: &Vocabulary) -> String {
-    let tool = vocabulary.tool;
+    let tool = vocabulary.command;
     let mut text = format!("{}\n\nUsage: {tool} [OPTIONS] [cmd [arg [arg ...]]]\n\n", vocabulary.version_line());
     text.push_str(&TABLE.help(&[
         ("{env}", vocabulary.env[0]),
@@ -154,13 +154,13 @@ fn help(vocabulary: &Vocabulary) -> String {
     ]));
     text.push_str(&format!(
         "\nExamples:\n\
-         \x20 {tool} -h db.example -n 2 get mykey\n\
+         \x20 {tool} -h localhost -n 2 get mykey\n\
          \x20 {tool} -x set mykey < some.file\n\
          \x20 {tool} -D \"\" --raw dump a > a.dump && {tool} -X dump restore b 0 dump < a.dump\n\
          \x20 {tool} -r -1 -i 1 info memory\n\
          \x20 {tool} --scan --pattern 'session:*'\n\
          \x20 {tool} --eval script.lua key1 key2 , arg1 arg2\n\
-         \nWithout a command {tool} starts a session; type \"help\" in it.\n"
+         \nWithout a command, {tool} starts an interactive session. Type \"help\" there for more.\n"
     ));
     text
 }

@@ -38,9 +38,9 @@ impl Session {
         let shown = topic.iter().map(|word| String::from_utf8_lossy(word)).collect::<Vec<_>>().join(" ");
         if let Some(entry) = known.find(topic) {
             describe(text, entry, true);
-            text.push_str("  This server does not have it.\r\n");
+            text.push_str("  Not supported by this server.\r\n");
         } else {
-            let _ = write!(text, "\r\n  Nothing is known of {shown:?}; \"help\" tells which topics there are.\r\n");
+            let _ = write!(text, "\r\n  No help for {shown:?}; type \"help\" for a list of topics.\r\n");
         }
     }
 
@@ -69,12 +69,12 @@ impl Session {
              \x20     \"help @<group>\" lists the commands of a group\n\
              \x20     \"help <command>\" explains one command\n\
              \x20     \"help <tab>\" shows the topics\n\
-             \x20     \"quit\" leaves\n\
+             \x20     \"quit\" exits\n\
              \n\
              Preferences:\n\
              \x20     \":set hints\" shows the syntax of commands while you type\n\
-             \x20     \":set nohints\" does not\n\
-             Lines like these in ~/{} are read at each start.\n",
+             \x20     \":set nohints\" disables hints\n\
+             Put preferences in ~/{} to load them at startup.\n",
             words.version_line(),
             words.server,
             words.rc_file

@@ -35,18 +35,21 @@ impl Unmet {
                 b"exec" | b"discard" => {
                     self.transaction = false;
                     return Some(
-                        "The transaction was lost with the connection: nothing of it was executed.".to_owned(),
+                        "The connection was lost during the transaction: none of its commands were executed."
+                            .to_owned(),
                     );
                 }
                 b"multi" | b"reset" => self.transaction = false,
                 _ => {
-                    return Some("Not sent: the transaction was lost with the connection. DISCARD ends it.".to_owned());
+                    return Some(
+                        "Not sent: the transaction was lost with the connection. Use DISCARD to end it.".to_owned(),
+                    );
                 }
             }
         }
         let settles = |names: &[&str]| names.iter().any(|settler| name == settler.as_bytes());
         if self.user {
-            let why = "Not sent: the server has not accepted user and password. Use AUTH.";
+            let why = "Not sent: authentication failed. Use AUTH.";
             return (!settles(&["auth", "hello", "reset"])).then(|| why.to_owned());
         }
         if let Some(db) = self.db {
@@ -54,7 +57,7 @@ impl Unmet {
             return (!settles(&["select", "auth", "hello", "reset"])).then_some(why);
         }
         (self.protocol && !settles(&["hello", "reset"]))
-            .then(|| "Not sent: the server does not speak RESP3.".to_owned())
+            .then(|| "Not sent: the server does not support RESP3.".to_owned())
     }
 }
 

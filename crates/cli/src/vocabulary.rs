@@ -7,8 +7,10 @@
 /// The words that differ between the two families.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vocabulary {
-    /// How usage and messages name the tool.
+    /// How messages name the tool.
     pub tool: &'static str,
+    /// The command that starts the tool, for usage and examples.
+    pub command: &'static str,
     /// How messages name the server.
     pub server: &'static str,
     /// How messages name the server that a replica follows.
@@ -35,6 +37,7 @@ pub struct Vocabulary {
 
 pub const REDIS: Vocabulary = Vocabulary {
     tool: "redis-cli",
+    command: "redis-cli",
     server: "Redis",
     primary: "master",
     version: "8.0.6",
@@ -50,6 +53,7 @@ pub const REDIS: Vocabulary = Vocabulary {
 
 pub const VALKEY: Vocabulary = Vocabulary {
     tool: "valkey-cli",
+    command: "valkey-cli",
     server: "Valkey",
     primary: "primary",
     version: "9.1.0",
@@ -67,7 +71,13 @@ impl Vocabulary {
     /// The words for a program name, which may carry a path.
     pub fn of(program: &str) -> Self {
         let name = program.rsplit('/').next().unwrap_or(program);
-        if name.starts_with("redis") { REDIS } else { VALKEY }
+        if name.starts_with("redis") {
+            REDIS
+        } else if name.starts_with("valkey") {
+            VALKEY
+        } else {
+            Vocabulary { command: "rubellite cli", ..VALKEY }
+        }
     }
 
     /// The first of this name's environment variables that is set: `<PREFIX>_<what>`.
@@ -89,6 +99,6 @@ mod tests {
     fn the_name_chooses_the_words() {
         assert_eq!(Vocabulary::of("/usr/bin/redis-cli"), REDIS);
         assert_eq!(Vocabulary::of("valkey-cli"), VALKEY);
-        assert_eq!(Vocabulary::of("rubellite"), VALKEY);
+        assert_eq!(Vocabulary::of("rubellite"), Vocabulary { command: "rubellite cli", ..VALKEY });
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn connect(address: &Address, options: &Options) -> io::Result<Stream
     let patience = options.connect_timeout.or(options.read_timeout);
     stream.set_timeouts(patience, patience)?;
     if !stream.shake_hands()? {
-        return Err(io::Error::new(io::ErrorKind::TimedOut, "the handshake of TLS has taken too long"));
+        return Err(io::Error::new(io::ErrorKind::TimedOut, "TLS handshake timed out"));
     }
     stream.set_timeouts(options.read_timeout, options.write_timeout)?;
     Ok(stream)

@@ -48,8 +48,8 @@ pub enum PlanError {
 impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            PlanError::NotAPlan => write!(f, "this is no plan: it does not begin with \"{}\"", MAGIC.trim_end()),
-            PlanError::Line(line) => write!(f, "line {line} is no step of a plan"),
+            PlanError::NotAPlan => write!(f, "not a plan file: it does not begin with \"{}\"", MAGIC.trim_end()),
+            PlanError::Line(line) => write!(f, "line {line} is not a valid step"),
             PlanError::TooLong => write!(f, "the plan moves more than {MOST_IN_RANGES} slots"),
         }
     }

@@ -41,10 +41,10 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Obstacle::UnknownNode(node) => write!(f, "node {node} is not in the cluster"),
-            Obstacle::Replica(node) => write!(f, "node {node} is a replica by now"),
-            Obstacle::HasSlots(node) => write!(f, "node {node} has slots by now"),
-            Obstacle::Elsewhere { slot, owner } => write!(f, "slot {slot} belongs to node {owner} by now"),
-            Obstacle::Unowned(slot) => write!(f, "slot {slot} belongs to nobody"),
+            Obstacle::Replica(node) => write!(f, "node {node} is now a replica"),
+            Obstacle::HasSlots(node) => write!(f, "node {node} now has slots"),
+            Obstacle::Elsewhere { slot, owner } => write!(f, "slot {slot} now belongs to node {owner}"),
+            Obstacle::Unowned(slot) => write!(f, "slot {slot} is unassigned"),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::words::Request;
 /// Looks, judges, and says so: the text for standard output and the exit code. The error is why nobody could look.
 pub fn run(request: &Request) -> Result<(String, i32), String> {
     let picture = survey(&request.access);
-    let asked = picture.servers.first().ok_or("there is no server to ask")?;
+    let asked = picture.servers.first().ok_or("no server to check")?;
     if asked.info.is_empty() {
         return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));
     }

@@ -30,8 +30,8 @@ impl<O> Draft<O> {
     /// Flags that all of these tools have.
     pub const fn flags() -> [Flag<Self>; 2] {
         [
-            Flag::new(&["--askpass"], None, "Ask for the password.", Switch(|draft| draft.asks_password = true)),
-            Flag::new(&["--help"], None, "This text.", Help),
+            Flag::new(&["--askpass"], None, "Prompt for the password.", Switch(|draft| draft.asks_password = true)),
+            Flag::new(&["--help"], None, "Print this help.", Help),
         ]
     }
 
@@ -89,5 +89,5 @@ impl<O> Draft<O> {
 
 /// For `Table::unknown`.
 pub fn unknown(word: &[u8]) -> String {
-    format!("unknown option or missing argument: {}; --help lists them", word.escape_ascii())
+    format!("unknown option or missing argument: {}; see --help", word.escape_ascii())
 }

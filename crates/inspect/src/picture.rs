@@ -109,10 +109,10 @@ impl Server {
         match (&self.away, self.unseen.first()) {
             (Some(why), _) => shown(why),
             (None, Some((_, why))) if why.starts_with("NOAUTH") => {
-                "it wants a password (--askpass asks for it, REDISCLI_AUTH in the environment has it)".to_owned()
+                "authentication required (use --askpass or set REDISCLI_AUTH)".to_owned()
             }
-            (None, Some((_, why))) => format!("it does not tell about itself: {}", shown(why)),
-            (None, None) => "it does not tell about itself".to_owned(),
+            (None, Some((_, why))) => format!("INFO failed: {}", shown(why)),
+            (None, None) => "INFO returned nothing".to_owned(),
         }
     }
 

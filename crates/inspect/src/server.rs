@@ -44,7 +44,7 @@ pub fn look(access: &Access, address: &Address) -> Server {
 pub fn ask(client: &mut Client, server: &mut Server, depth: Depth) {
     let result = Questions { client, server }.all(depth);
     server.away = result.err().map(|error| match error {
-        Error::TimedOut => "it does not answer in time".to_owned(),
+        Error::TimedOut => "timed out".to_owned(),
         other => other.to_string(),
     });
 }

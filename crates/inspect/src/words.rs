@@ -41,19 +41,14 @@ const TLS: &[Flag<Draft>] = &arguments::tls();
 const COMMON: &[Flag<Draft>] = &Draft::flags();
 
 const DOCTOR: &[Flag<Draft>] =
-    &[Flag::new(&["--json"], None, "Findings for programs.", Switch(|draft| draft.own.json = true))];
+    &[Flag::new(&["--json"], None, "Print the findings as JSON.", Switch(|draft| draft.own.json = true))];
 
 const TOP: &[Flag<Draft>] = &[
-    Flag::new(
-        &["--once"],
-        None,
-        "Print one picture as text, for scripts, and leave.",
-        Switch(|draft| draft.own.once = true),
-    ),
+    Flag::new(&["--once"], None, "Print one sample as plain text and exit.", Switch(|draft| draft.own.once = true)),
     Flag::new(
         &["-i"],
         Some("<seconds>"),
-        "How often to look (1).",
+        "Refresh interval (default 1).",
         Value(|draft, value| {
             let seconds = std::str::from_utf8(value).ok().and_then(|text| text.parse::<f64>().ok());
             let seconds = seconds.filter(|seconds| (0.1..=3600.0).contains(seconds));
@@ -73,26 +68,26 @@ const fn table(parts: &'static [&'static [Flag<Draft>]]) -> Table<Draft> {
 const DOCTOR_HELP: &str = "\
 Usage: rubellite doctor [HOST:PORT] [options]
 
-Looks at a running server of Redis, Valkey or Rubellite, with its replicas, its Sentinels and its cluster, and at this machine if it
-runs here. Tells what is wrong or soon will be, why that matters and what to do. It changes nothing.
+Checks a running Redis, Valkey or Rubellite server with its replicas, Sentinels and cluster nodes, and the host if the
+server is local. Reports each problem with its impact and a suggested fix. It changes nothing.
 
 ";
 
 const DOCTOR_END: &str = "
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
-Exit code: 0 when nothing was found, 1 when something was, 2 when the server could not be looked at.
+Exit code: 0 if no problems were found, 1 if any were, 2 if the server could not be checked.
 ";
 
 const TOP_HELP: &str = "\
 Usage: rubellite top [HOST:PORT] [options]
 
-Shows live what a server of Redis, Valkey or Rubellite does, with its replicas and its cluster. Inside, h explains the keys.
+Shows live statistics of a Redis, Valkey or Rubellite server, its replicas and its cluster. Press h for help.
 
 ";
 
 const TOP_END: &str = "
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
-Exit code: 0, or 2 when there was nothing to show.
+Exit code: 0, or 2 if the server could not be queried.
 ";
 
 pub fn doctor(words: &[OsString]) -> Result<Parsed, String> {
@@ -106,7 +101,7 @@ pub fn top(words: &[OsString]) -> Result<Parsed, String> {
 
 fn parse(table: &Table<Draft>, words: &[OsString], help: [&str; 2], patience: Duration) -> Result<Parsed, String> {
     let mut draft = Draft::new(Own { json: false, once: false, interval: Duration::from_secs(1) });
-    if let Some(text) = draft.read(table, words, help, "one server is enough, the others are found")? {
+    if let Some(text) = draft.read(table, words, help, "give one server only; the others are discovered")? {
         return Ok(Parsed::Print(text));
     }
     let (access, Own { json, once, interval }) = draft.finish(patience)?;
@@ -131,7 +126,7 @@ mod tests {
             let request = read(line).unwrap();
             assert_eq!((request.access.server.address().to_string(), request.json), ("db:7000".to_owned(), true));
         }
-        assert!(read("a b").unwrap_err().contains("one server is enough"));
+        assert!(read("a b").unwrap_err().contains("give one server only"));
         assert!(read("--nosuch").unwrap_err().contains("--nosuch"));
         assert!(read("--help").unwrap_err().starts_with("Usage: rubellite doctor"));
         assert!(read("-h").unwrap_err().starts_with("Usage: rubellite doctor"));

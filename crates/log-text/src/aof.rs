@@ -13,35 +13,34 @@ pub const KILLING: &str = "Killing running AOF rewrite child (a thread of this p
 pub const UNSCHEDULED: &str = "AOF was disabled but there is a scheduled AOF background, cancel it.";
 
 pub const MANIFEST_FAULT: &str = "*** FATAL AOF MANIFEST FILE ERROR ***";
-pub const TRIMMED: &str = "Writing the append only file fell behind: the journal does not hold what comes next";
-pub const NO_INCREMENT: &str = "The AOF rewrite has no increment that goes on from it";
-pub const TURNED_OFF: &str = "The append only file is off";
+pub const TRIMMED: &str = "AOF writing fell behind: the journal no longer holds the next commands";
+pub const NO_INCREMENT: &str = "The AOF rewrite has no incr file that continues from it";
+pub const TURNED_OFF: &str = "AOF is disabled";
 
 /// Rewrites are the way out of both.
-pub const LOST: &str =
-    "What a failed fsync has lost of the append only file is not in memory any more: a rewrite is needed";
-pub const ASTRAY: &str = "The append only file is not where a start would look for it (its folder was deleted, or dir was \
-                          changed): it is written anew there";
-pub const MOVED_AGAIN: &str = "The configured folder has changed while the append only file was rewritten";
+pub const LOST: &str = "Data lost from the AOF by a failed fsync is no longer buffered: an AOF rewrite is needed";
+pub const ASTRAY: &str = "The AOF is not in the configured directory (it was deleted, or dir was changed): \
+                        rewriting it there";
+pub const MOVED_AGAIN: &str = "The configured directory changed during the AOF rewrite";
 pub const WRITES_AGAIN: &str = "AOF write error looks solved. The server can write again.";
-pub const SYNCS_AGAIN: &str = "The AOF file is synced again, with everything that was written meanwhile.";
+pub const SYNCS_AGAIN: &str = "AOF fsync succeeded again, including all writes since the failure.";
 
 /// The copy of a full sync is the base. `stored`: it was a file before it was loaded.
 pub fn received_base(name: &str, stored: bool) -> String {
     match stored {
         true => format!("Reused RDB file from primary sync as AOF base file: {name}"),
-        false => format!("What the primary has sent is the AOF base file: {name}"),
+        false => format!("Using the RDB received from the primary as the AOF base file: {name}"),
     }
 }
 
 /// It cannot be.
 pub fn no_received_base(why: &str) -> String {
-    format!("What the primary sends cannot become the AOF base file, so a rewrite will follow: {why}")
+    format!("Cannot use the RDB received from the primary as the AOF base file, so an AOF rewrite will follow: {why}")
 }
 
 /// The append-only file is in another folder from now on.
 pub fn moved(from: &str, to: &str) -> String {
-    format!("The append only file is in {to} now. What is left in {from} is not written any more.")
+    format!("The AOF has moved to {to}. The files left in {from} are no longer written.")
 }
 
 pub fn by_signal(signal: i32) -> String {
@@ -62,7 +61,8 @@ pub fn cannot_open(file: &str, why: &str) -> String {
 
 pub fn missing(file: &str, why: &str) -> String {
     format!(
-        "The append log file {file} doesn't exist: {why}. The manifest names it, and data are missing without it: restore it"
+        "The append log file {file} doesn't exist: {why}. The manifest lists it and the dataset is incomplete \
+         without it: restore it"
     )
 }
 
@@ -86,21 +86,21 @@ pub fn base_aborted(file: &str) -> String {
 
 /// The snapshot that a file begins with cannot be read.
 pub fn base_refused(file: &str, why: &str) -> String {
-    format!("{}, and the file stays as it is: {why}", base_aborted(file))
+    format!("{}, the file is unchanged: {why}", base_aborted(file))
 }
 
 /// A command that is not known here; `error` says what is wrong with it. The file is sound, so nothing is to be cut.
 pub fn unreadable(file: &str, offset: u64, error: &str) -> String {
     format!(
-        "Error reading the append only file {file}, error: {error} at offset {offset}. The file stays as it is. The server \
-         that wrote it can say the same in data: BGREWRITEAOF there, with aof-use-rdb-preamble yes. \
-         With propagation-error-behavior ignore the rest is loaded without such commands"
+        "Error reading the append only file {file}, error: {error} at offset {offset}. The file is unchanged. To \
+         convert it, run BGREWRITEAOF with aof-use-rdb-preamble yes on the server that wrote it. To skip such \
+         commands and load the rest, set propagation-error-behavior ignore"
     )
 }
 
 /// A command that has failed; the load goes on.
 pub fn refused(file: &str, error: &str) -> String {
-    format!("A command of the append only file {file} was refused: {error}")
+    format!("A command in the append only file {file} failed: {error}")
 }
 
 pub fn upgraded(file: &str, dir: &str) -> String {
@@ -108,10 +108,7 @@ pub fn upgraded(file: &str, dir: &str) -> String {
 }
 
 pub fn base_of_snapshot(keys: u64, file: &str) -> String {
-    format!(
-        "appendonly is on and there is no append only file: {keys} keys were loaded from {file}, which becomes its \
-         first base"
-    )
+    format!("appendonly is enabled but no AOF exists: loaded {keys} keys from {file}, which becomes the AOF base file")
 }
 
 pub fn reverted(file: &str) -> String {
@@ -169,28 +166,28 @@ pub fn unexpected_end(file: &str, good: u64, last: bool) -> String {
     let or = if last { ", or start with aof-load-truncated yes" } else { "" };
     let remedy = remedy(last);
     format!(
-        "Unexpected end of file reading the append only file {file}. It is good up to offset {good} and stays as it is. \
-         {remedy}{or}"
+        "Unexpected end of file reading the append only file {file}. It is valid up to offset {good} and is \
+         unchanged. {remedy}{or}"
     )
 }
 
 /// `fault` tells the offset.
 pub fn bad_format(file: &str, fault: &str, last: bool) -> String {
     let remedy = remedy(last);
-    format!("Bad file format reading the append only file {file}, which stays as it is: {fault}. {remedy}")
+    format!("Bad file format reading the append only file {file}, which is unchanged: {fault}. {remedy}")
 }
 
 /// Only the last file can be cut: what follows another would not go on from it.
 fn remedy(last: bool) -> &'static str {
     match last {
         true => "Make a backup of your AOF file, then use redis-check-aof --fix <filename.manifest>",
-        false => "Files follow that go on from its end: restore a copy of it",
+        false => "Later AOF files depend on its missing part: restore it from a backup",
     }
 }
 
 /// The last line about a manifest that is refused.
 pub fn manifest_refused(file: &str, fault: &str) -> String {
-    format!("{fault}: {file} stays as it is. Mend that line, or restore the file")
+    format!("{fault}: {file} is unchanged. Fix that line, or restore the file from a backup")
 }
 
 pub fn truncating(file: &str, offset: u64) -> String {
@@ -199,7 +196,7 @@ pub fn truncating(file: &str, offset: u64) -> String {
 
 pub fn damaged_tail(file: &str, bytes: u64) -> String {
     format!(
-        "AOF {file} loaded without its last {bytes} bytes, which are damaged: aof-load-corrupt-tail-max-size allows it"
+        "AOF {file} loaded without its last {bytes} bytes, which are corrupt, as aof-load-corrupt-tail-max-size allows"
     )
 }
 

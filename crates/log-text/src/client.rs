@@ -33,10 +33,18 @@ pub fn evicted(client: &str) -> String {
 }
 
 pub const NOBODY_TO_EVICT: &str =
-    "Clients take more than maxmemory-clients, and those that are left may not be closed (CLIENT NO-EVICT).";
+    "Client memory exceeds maxmemory-clients, but the remaining clients cannot be evicted (CLIENT NO-EVICT).";
 
 pub fn query_limit(client: &str) -> String {
     format!("Closing client that reached max query buffer length: {client}")
+}
+
+/// A client called a command of a Redis module, whose names begin with `prefix` and a dot.
+pub fn module_command(prefix: &str) -> String {
+    format!(
+        "A client called a {prefix}.* command, which belongs to a Redis module. Modules are not supported, so module commands \
+         return 'unknown command'. See docs/reference/compatibility.md. This is logged once."
+    )
 }
 
 #[cfg(test)]

@@ -3,12 +3,12 @@
 pub const REWRITTEN: &str = "CONFIG REWRITE executed with success.";
 
 pub fn set_failed(name: &str) -> String {
-    format!("The new {name} could not take effect. All settings stay as they were.")
+    format!("Failed to apply the new {name}. The configuration is unchanged.")
 }
 
 /// Directives that were set and do nothing here.
 pub fn in_vain(names: &[&str]) -> String {
-    format!("No effect here, whatever they are set to: {}. docs/reference/directives.md says why.", names.join(", "))
+    format!("These directives are accepted but have no effect: {}. See docs/reference/directives.md.", names.join(", "))
 }
 
 pub fn rewrite_failed(why: &str) -> String {

@@ -7,11 +7,11 @@
 /// `#` Writes are refused because the data have reached `maxmemory`. `evicts`: keys may give way, but there was none that may.
 pub fn out_of_memory(used: u64, limit: u64, evicts: bool) -> String {
     let why = match evicts {
-        true => "no key may be evicted under maxmemory-policy",
-        false => "with maxmemory-policy noeviction nothing gives way",
+        true => "maxmemory-policy finds no key to evict",
+        false => "maxmemory-policy is noeviction",
     };
     format!(
-        "Commands that need memory are refused (OOM): {used} bytes are in use, maxmemory is {limit}, and {why}. Raise \
+        "Rejecting commands that need memory (OOM): {used} bytes are in use, maxmemory is {limit}, and {why}. Raise \
          maxmemory, delete keys, or choose another policy."
     )
 }
@@ -43,7 +43,7 @@ pub fn no_unix_socket(path: &str, reason: &str) -> String {
 
 /// `#` A connection could not be taken in, mostly for want of descriptors.
 pub fn cannot_accept(reason: &str) -> String {
-    format!("Accepting client connection: {reason}. Connections wait until there is room.")
+    format!("Accepting client connection: {reason}. New connections wait in the listen backlog.")
 }
 
 /// `*` They can be taken in again.
@@ -52,8 +52,8 @@ pub const ACCEPTS_AGAIN: &str = "Client connections are accepted again.";
 /// `#` A file is a mount of its own, or its folder is not ours. `reason` is the system's.
 pub fn written_in_place(path: &str, reason: &str) -> String {
     format!(
-        "{path} cannot be replaced by a new file ({reason}), so it is written in place: a crash in the middle of that \
-         damages it."
+        "Cannot replace {path} atomically ({reason}), so it is overwritten in place: a crash during the write can \
+         corrupt it."
     )
 }
 
@@ -64,7 +64,7 @@ pub fn no_pid_file(path: &str, reason: &str) -> String {
 
 /// `#` Another server runs and has its number there.
 pub fn pid_file_in_use(path: &str) -> String {
-    format!("PID file {path} belongs to another running server: it is left alone.")
+    format!("PID file {path} belongs to another running server and was left unchanged.")
 }
 
 /// `#` The kernel allows fewer waiting connections than `tcp-backlog`.

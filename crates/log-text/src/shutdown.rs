@@ -9,12 +9,13 @@ pub const FSYNC: &str = "Calling fsync() on the AOF file.";
 pub const SAVING: &str = "Saving the final RDB snapshot before exiting.";
 pub const CANNOT_SAVE: &str = "Error trying to save the DB, can't exit.";
 /// Behind [`CANNOT_SAVE`].
-pub const WAYS_OUT: &str = "SHUTDOWN FORCE saves what can be saved, and ends; SHUTDOWN NOSAVE ends without a snapshot.";
-pub const ELSEWHERE: &str = "The append only file is not yet in the folder that dir names. A snapshot is written there, unless \
-                             NOSAVE was said.";
+pub const WAYS_OUT: &str =
+    "Use SHUTDOWN FORCE to exit despite save errors, or SHUTDOWN NOSAVE to exit without a snapshot.";
+pub const ELSEWHERE: &str = "The AOF has not yet moved to the directory set by dir. Saving a snapshot there unless \
+                        NOSAVE was given.";
 pub const WRITING_AOF: &str = "Writing initial AOF, can't exit.";
 pub const WRITING_AOF_FORCED: &str = "Writing initial AOF. Exit anyway.";
-pub const SNAPSHOT_GIVEN_UP: &str = "A snapshot is being written. It is given up.";
+pub const SNAPSHOT_GIVEN_UP: &str = "Aborting the background save in progress.";
 pub const VOTES: &str = "This is a voting primary. Shutting down may cause the cluster to go down. Can't exit.";
 pub const VOTES_FORCED: &str = "This is a voting primary. Shutting down may cause the cluster to go down. Exit anyway.";
 pub const NO_HEIR: &str = "Unable to find a replica to perform the auto failover on shutdown.";

@@ -15,14 +15,14 @@ pub const CANCELLED_NOW: &str = "Background saving cancelled";
 
 /// `keys` names the first of them.
 pub fn lacking(count: u64, keys: &str) -> String {
-    format!("{count} keys have values that this form of file cannot hold, so nothing was replaced: {keys}")
+    format!("{count} keys have values that this RDB format cannot store, so the existing file was kept: {keys}")
 }
 
 /// The file `name` is in its place all the same; what it replaces has become `kept`.
 pub fn saved_lacking(count: u64, keys: &str, name: &str, kept: &str) -> String {
     format!(
-        "{count} keys have values that {name} cannot hold: {keys}. Everything else is saved; the last complete file is kept \
-         as {kept}."
+        "{count} keys have values that {name} cannot store: {keys}. All other keys were saved; the last complete \
+         file is kept as {kept}."
     )
 }
 
@@ -34,8 +34,8 @@ pub fn lacks_key(key: &str) -> String {
 /// What a file says of itself that is loaded.
 pub fn lacks(count: u64) -> String {
     format!(
-        "This file lacks {count} keys, which could not be written when it was saved. The file that was the last complete one \
-         then may stand beside it, with .complete behind its name."
+        "This file lacks {count} keys that could not be saved. The last complete file may be in the same directory, \
+         with the suffix .complete."
     )
 }
 
@@ -103,29 +103,28 @@ pub fn refused(what: &str, key: Option<&str>, remedy: &str) -> String {
 
 /// The last line of a start that has found a file it cannot load.
 pub fn fatal(file: &str, why: &str) -> String {
-    format!("Fatal error loading the DB from {file}, which stays as it is: {why}")
+    format!("Fatal error loading the DB from {file}, which is unchanged: {why}")
 }
 
 /// A key of a type that is not held here, which the configuration allows to leave out.
 pub fn skipped_key(key: &str, kind: &str) -> String {
-    format!("Loading RDB, leaving out key '{key}' of the unsupported type {kind}")
+    format!("Loading RDB, skipping key '{key}' of the unsupported type {kind}")
 }
 
 /// What a module has kept beside its keys.
 pub fn skipped_notes(module: &str) -> String {
-    format!("Loading RDB, leaving out AUX data of module type '{module}'")
+    format!("Loading RDB, skipping AUX data of module type '{module}'")
 }
 
 pub fn left_out(count: u64) -> String {
     format!(
-        "{count} keys or records were left out, as rdb-unsupported-data says: keep a copy of the file, the next save \
-         replaces it"
+        "Skipped {count} keys or records because of rdb-unsupported-data. Back up the file: the next save overwrites it"
     )
 }
 
 /// A library that cannot be one.
 pub fn carried_function(name: &str, reason: &str) -> String {
-    format!("The library '{name}' is kept as it came, but its functions cannot be called here: {reason}")
+    format!("The library '{name}' is preserved, but its functions cannot be called on this server: {reason}")
 }
 
 pub fn function(why: &str) -> String {

@@ -51,6 +51,8 @@ pub struct Complaints {
     pub client_memory: Complaint,
     /// The file of keys that were set aside cannot be written.
     pub aside: Complaint,
+    /// A module command was called and logged.
+    pub module_command: OnceLock<()>,
 }
 
 /// One server, shared by its threads.

@@ -172,7 +172,7 @@ impl fmt::Display for Damage {
             Self::Checksum { computed, stored } => {
                 write!(f, "Wrong RDB checksum expected: ({computed:x}) but got ({stored:x})")
             }
-            Self::Trailing => write!(f, "Unexpected bytes behind the value"),
+            Self::Trailing => write!(f, "Unexpected bytes after the value"),
         }
     }
 }

@@ -56,17 +56,17 @@ impl Refusal {
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Relax => "With 'rdb-version-check relaxed' it is read as far as everything in it is known",
+            Self::Relax => "Set 'rdb-version-check relaxed' to load it if it contains only known types",
             Self::LeaveOut => {
-                "With 'rdb-unsupported-data skip' the file is loaded without such data; keep a copy, since the next save \
-                 replaces it"
+                "Set 'rdb-unsupported-data skip' to load the file without such data. Back it up first: the next \
+                 save overwrites it"
             }
             Self::AskWriter => {
-                "It was written by a later server: delete or convert there what this one does not know, and save again"
+                "A newer server wrote this file: delete or convert the unsupported data on that server, and save again"
             }
-            Self::Unchecked => "Restore a copy, or load what is there with 'rdbchecksum no'",
-            Self::Restore => "The file is damaged: restore a copy; redis-check-rdb tells more",
-            Self::OtherFile => "This is no RDB file: look at 'dir' and 'dbfilename'",
+            Self::Unchecked => "Restore a backup, or set 'rdbchecksum no' to load the file without verification",
+            Self::Restore => "The file is corrupt: restore a backup",
+            Self::OtherFile => "This is not an RDB file: check 'dir' and 'dbfilename'",
         })
     }
 }

@@ -36,6 +36,8 @@ use runtime::stand_in;
 
 use crate::usage::USAGE;
 
+const VERSION: &str = concat!("rubellite ", env!("CARGO_PKG_VERSION"), "\n");
+
 /// One allocator for every program; it counts what the server's `used_memory` tells.
 #[global_allocator]
 static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;
@@ -63,6 +65,12 @@ enum Program {
 }
 
 impl Program {
+    /// Whether Redis has this program too. These print their version in Redis' format.
+    fn has_redis_name(self) -> bool {
+        use Program::{Benchmark, CheckAof, CheckRdb, Cli, Sentinel, Server};
+        matches!(self, Server | Sentinel | Cli | Benchmark | CheckRdb | CheckAof)
+    }
+
     /// By its name without the family's prefix.
     fn of(name: &str) -> Option<Program> {
         Some(match name {
@@ -97,19 +105,21 @@ fn main() -> ExitCode {
             return tell(std::io::stdout(), USAGE, ExitCode::SUCCESS);
         }
         if matches!(args.get(1).and_then(|word| word.to_str()), Some("-v" | "--version")) {
-            let version = concat!("rubellite ", env!("CARGO_PKG_VERSION"), "\n");
-            return tell(std::io::stdout(), version, ExitCode::SUCCESS);
+            return tell(std::io::stdout(), VERSION, ExitCode::SUCCESS);
         }
         let complaint = match args.get(1) {
-            Some(word) => format!("There is no program {:?}.\n\n{USAGE}", word.display().to_string()),
+            Some(word) => format!("Unknown program {:?}.\n\n{USAGE}", word.display().to_string()),
             None => USAGE.to_owned(),
         };
         return tell(std::io::stderr(), &complaint, ExitCode::FAILURE);
     };
     if matches!(program, Program::Server | Program::Sentinel)
-        && let Some(text) = usage::of_server(&args, env!("CARGO_PKG_VERSION"))
+        && let Some(text) = usage::of_server(&args, program == Program::Sentinel, env!("CARGO_PKG_VERSION"))
     {
         return tell(std::io::stdout(), &text, ExitCode::SUCCESS);
+    }
+    if !program.has_redis_name() && args.get(1).is_some_and(|word| word == "--version") {
+        return tell(std::io::stdout(), VERSION, ExitCode::SUCCESS);
     }
     let code = match program {
         Program::Cli => cli::main(&args),

@@ -43,11 +43,11 @@ fn ask(program: &str) -> Option<Help> {
 }
 
 const MAN: &str = "\
-Usage: rubellite man [program] | --dir <folder>
+Usage: rubellite man [program] | --dir <directory>
 
-Prints the page of a program, or of the configuration file (conf), for the tool `man`: rubellite man cli | man -l -
+Prints the man page of a program, or of the configuration file (conf). To read it: rubellite man cli | man -l -
 
-  --dir <folder>            Write all pages into the folders man1 and man5 there.
+  --dir <directory>         Write all pages to man1/ and man5/ in this directory.
 ";
 
 /// `rubellite man`: the exit code.
@@ -60,9 +60,9 @@ pub fn man(args: &[OsString], out: &mut dyn Write, err: &mut dyn Write) -> i32 {
         ["conf"] => roff::configuration(),
         [name] => match programs().find(|(known, _)| known == name).and_then(|(name, what)| Some((what, ask(name)?))) {
             Some((what, help)) => roff::program(name, what, &help),
-            None => return complain(err, "man", &format!("there is no page about {name:?}")),
+            None => return complain(err, "man", &format!("no man page for {name:?}")),
         },
-        _ => return complain(err, "man", "one page at a time; --help tells more"),
+        _ => return complain(err, "man", "expected one page name; see --help"),
     };
     // Who has stopped reading wants no more.
     let _ = out.write_all(text.as_bytes());
@@ -81,7 +81,7 @@ fn write_all(folder: &Path, err: &mut dyn Write) -> i32 {
         let path = folder.join(file);
         let written = fs::create_dir_all(path.parent().unwrap_or(folder)).and_then(|()| fs::write(&path, text));
         if let Err(error) = written {
-            return complain(err, "man", &format!("{} cannot be written: {error}", path.display()));
+            return complain(err, "man", &format!("cannot write {}: {error}", path.display()));
         }
     }
     0
@@ -90,10 +90,10 @@ fn write_all(folder: &Path, err: &mut dyn Write) -> i32 {
 const COMPLETIONS: &str = "\
 Usage: rubellite completions bash|zsh|fish
 
-Prints what makes the Tab key of a shell know our programs, their flags, the directives of the server and the commands of the cli.
+Prints a shell completion script for programs, options, server directives and CLI commands.
 
   bash: rubellite completions bash > ~/.local/share/bash-completion/completions/rubellite
-  zsh:  rubellite completions zsh > a folder of $fpath, as the file _rubellite
+  zsh:  rubellite completions zsh > \"${fpath[1]}/_rubellite\"
   fish: rubellite completions fish > ~/.config/fish/completions/rubellite.fish
 ";
 
@@ -104,7 +104,7 @@ pub fn completions(args: &[OsString], out: &mut dyn Write, err: &mut dyn Write) 
         Some("-h" | "--help") => COMPLETIONS.to_owned(),
         Some("--words") => complete::lines(&words[1..]),
         Some(shell) if complete::script(shell).is_some() => complete::script(shell).unwrap_or_default().to_owned(),
-        _ => return complain(err, "completions", "say for which shell: bash, zsh or fish"),
+        _ => return complain(err, "completions", "specify a shell: bash, zsh or fish"),
     };
     let _ = out.write_all(text.as_bytes());
     0
@@ -124,7 +124,7 @@ mod tests {
     fn every_program_is_known_by_its_line_in_the_usage() {
         let all: Vec<_> = programs().collect();
         assert!(
-            all.contains(&("cli", "talk to a server")) && all.contains(&("check-rdb", "check a snapshot")),
+            all.contains(&("cli", "command-line client")) && all.contains(&("check-rdb", "check an RDB file")),
             "{all:?}"
         );
         assert!(all.iter().all(|(name, _)| crate::Program::of(name).is_some()), "{all:?}");
@@ -138,7 +138,7 @@ mod tests {
             let code = man(&args, &mut out, &mut err);
             (code, String::from_utf8(out).unwrap() + &String::from_utf8(err).unwrap())
         };
-        assert_eq!(run(&["nosuch"]), (1, "rubellite man: there is no page about \"nosuch\"\n".to_owned()));
+        assert_eq!(run(&["nosuch"]), (1, "rubellite man: no man page for \"nosuch\"\n".to_owned()));
         assert!(run(&["conf"]).1.contains(".B maxmemory"));
         assert!(run(&[]).1.contains(".BR rubellite-cli (1)"));
     }

@@ -1,4 +1,4 @@
-//! The names that people know, as links to this one program: `rubellite link [folder]`.
+//! The names that people know, as links to this one program: `rubellite link [directory]`.
 //!
 //! An installation has `rubellite` alone. A name that is taken, by another server's program perhaps, is left alone and told.
 
@@ -20,10 +20,10 @@ enum Made {
 }
 
 const HELP: &str = "\
-Usage: rubellite link [folder]
+Usage: rubellite link [directory]
 
-Makes the names of Redis' and Valkey's programs as links to this one, in the folder or beside this program. A name that is taken stays
-what it is.
+Creates links to this executable named redis-server, redis-cli, valkey-server and so on, in the given directory or next
+to the executable. Existing files are left unchanged.
 ";
 
 /// Makes the links in a folder, or beside the program; the exit code.
@@ -35,11 +35,11 @@ pub fn link(folder: Option<&Path>, out: &mut dyn Write, err: &mut dyn Write) -> 
     }
     let program = match std::env::current_exe().and_then(fs::canonicalize) {
         Ok(program) => program,
-        Err(error) => return complain(err, &format!("where this program is cannot be told: {error}")),
+        Err(error) => return complain(err, &format!("cannot locate this executable: {error}")),
     };
     let folder = folder.map_or_else(|| program.parent().map(PathBuf::from).unwrap_or_default(), PathBuf::from);
     if let Err(error) = fs::create_dir_all(&folder) {
-        return complain(err, &format!("{} cannot be made: {error}", folder.display()));
+        return complain(err, &format!("cannot create {}: {error}", folder.display()));
     }
     let mut code = 0;
     for name in FAMILIES.iter().flat_map(|family| PROGRAMS.map(|program| format!("{family}-{program}"))) {
@@ -47,8 +47,10 @@ pub fn link(folder: Option<&Path>, out: &mut dyn Write, err: &mut dyn Write) -> 
         match make(&program, &path) {
             Ok(Made::New) => drop(writeln!(out, "{}", path.display())),
             Ok(Made::There) => {}
-            Ok(Made::Taken) => code = complain(err, &format!("{} is another file, and stays", path.display())),
-            Err(error) => return complain(err, &format!("{} cannot be made: {error}", path.display())),
+            Ok(Made::Taken) => {
+                code = complain(err, &format!("{} already exists and was left unchanged", path.display()))
+            }
+            Err(error) => return complain(err, &format!("cannot create {}: {error}", path.display())),
         }
     }
     let _ = writeln!(out, "In your shell: export PATH={}:$PATH", folder.display());

@@ -5,52 +5,67 @@ use std::ffi::OsString;
 pub const USAGE: &str = "\
 Usage: rubellite <program> [arguments]
 
-  server       start a server:            rubellite server [redis.conf] [--directive value]
-  cli          talk to a server:          rubellite cli [-h host] [-p port] [command]
-  sentinel     watch primaries, fail over: rubellite sentinel /path/to/sentinel.conf
-  benchmark    load a server:             rubellite benchmark [-t set,get] [-P 16] [command]
-  check-rdb    check a snapshot
-  check-aof    check an append-only file
-  up           start several servers:     rubellite up primary-replica [--dir folder]
-  status       what runs, and what it is: rubellite status [--dir folder]
-  down         stop them again:           rubellite down [--dir folder]
-  adopt        take over a running Redis: rubellite adopt host:port
-  upgrade      a new version for running servers: rubellite upgrade [--dir folder]
-  console      see servers in a browser:  rubellite console [127.0.0.1:6379]
-  doctor       what is wrong, and the remedy: rubellite doctor [host:port]
-  top          what a server does, live:  rubellite top [host:port]
-  man          print a page of the manual: rubellite man [program]
-  completions  teach a shell's Tab key:   rubellite completions bash|zsh|fish
-  link         make the names you know:   rubellite link [folder]
+  server       run a server:                  rubellite server [redis.conf] [--directive value]
+  cli          command-line client:           rubellite cli [-h host] [-p port] [command]
+  sentinel     run a Sentinel:                rubellite sentinel /path/to/sentinel.conf
+  benchmark    benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
+  check-rdb    check an RDB file:             rubellite check-rdb dump.rdb
+  check-aof    check or repair an AOF:        rubellite check-aof [--fix] file.manifest
+  up           start a local topology:        rubellite up primary-replica|sentinel|cluster [--dir directory]
+  status       show a local topology:         rubellite status [--dir directory]
+  down         stop a local topology:         rubellite down [--dir directory]
+  adopt        migrate from Redis or Valkey:  rubellite adopt host:port
+  upgrade      upgrade running servers:       rubellite upgrade [--dir directory]
+  console      serve the web console:         rubellite console [host:port]
+  doctor       diagnose a deployment:         rubellite doctor [host:port]
+  top          show live statistics:          rubellite top [host:port]
+  man          print a man page:              rubellite man [program]
+  completions  print shell completions:       rubellite completions bash|zsh|fish
+  link         create Redis-named links:      rubellite link [directory]
 
-The same programs answer to redis-server, redis-cli, valkey-server, and so on. `rubellite link` makes these
-names, as links to this program, beside it or in the folder that you name.
+Run `rubellite <program> --help` for a program's options. `rubellite link` creates links named redis-server, redis-cli,
+valkey-server and so on, which run the matching program.
 ";
 
-/// What the server answers to `--help` and `--version`, called by this name; `None` when it is to run.
-pub fn of_server(args: &[OsString], version: &str) -> Option<String> {
-    let name = args.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+/// The text for `--help` or `--version` of the server or Sentinel; `None` if neither is the first argument.
+pub fn of_server(args: &[OsString], is_sentinel: bool, version: &str) -> Option<String> {
+    let command = arguments::invocation(args, if is_sentinel { "sentinel" } else { "server" });
     match args.get(1)?.to_str()? {
         "-v" | "--version" => {
             Some(format!("Rubellite server v={version} sha=00000000:0 malloc=jemalloc bits=64 build=0\n"))
         }
-        "-h" | "--help" => Some(format!(
+        "-h" | "--help" if is_sentinel => Some(format!(
             "\
-Usage: ./{name} [/path/to/redis.conf] [options] [-]
-       ./{name} - (read config from stdin)
-       ./{name} -v or --version
-       ./{name} -h or --help
+Usage: {command} /path/to/sentinel.conf [options]
+       {command} -v or --version
+       {command} -h or --help
+
+Sentinel stores its state in the configuration file, so the file must be writable.
 
 Examples:
-       ./{name} (run the server with default conf)
-       echo 'maxmemory 128mb' | ./{name} -
-       ./{name} /etc/redis/6379.conf
-       ./{name} --port 7777
-       ./{name} --port 7777 --replicaof 127.0.0.1 8888
-       ./{name} /etc/myredis.conf --loglevel verbose -
+       {command} /etc/sentinel.conf
+       {command} /etc/sentinel.conf --port 26380
+"
+        )),
+        "-h" | "--help" => Some(format!(
+            "\
+Usage: {command} [/path/to/redis.conf] [options] [-]
+       {command} - (read config from stdin)
+       {command} -v or --version
+       {command} -h or --help
+
+Any configuration directive can be given as --name value.
+
+Examples:
+       {command}
+       echo 'maxmemory 128mb' | {command} -
+       {command} /etc/redis/6379.conf
+       {command} --port 7777
+       {command} --port 7777 --replicaof 127.0.0.1 8888
+       {command} /etc/myredis.conf --loglevel verbose -
 
 Sentinel mode:
-       ./{name} /etc/sentinel.conf --sentinel
+       {command} /etc/sentinel.conf --sentinel
 "
         )),
         _ => None,
@@ -65,7 +80,7 @@ mod tests {
     fn the_server_answers_only_when_it_is_asked_first() {
         let answer = |line: &str| {
             let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-            of_server(&words, "1.2.3")
+            of_server(&words, false, "1.2.3")
         };
         assert!(
             answer("redis-server --help")

@@ -29,6 +29,6 @@ pub fn begin(delay: Duration) -> ! {
         command.current_dir(folder);
     }
     let error = command.exec();
-    log::warning(format!("The server cannot begin anew: {error}"));
+    log::warning(format!("The server cannot restart: {error}"));
     std::process::exit(1)
 }

@@ -263,7 +263,7 @@ fn finish(signal: i32) -> ! {
 extern "C" fn on_alarm(_signal: libc::c_int, info: *mut libc::siginfo_t, _context: *mut libc::c_void) {
     let crash = SIGNAL.load(Ordering::Acquire);
     if crash != 0 {
-        raw("\nThe report takes too long and ends here.\n");
+        raw("\nThe crash report timed out and is incomplete.\n");
         finish(crash);
     }
     #[cfg(not(target_os = "macos"))]

@@ -182,12 +182,12 @@ impl Thread {
             }
             let room = (rlimit::open_files() / 2).min(MOST) as usize / threads;
             while let Some(at) = self.lobby.surplus(room) {
-                self.refuse(at, "too many handshakes of TLS are under way, and this one has taken longest");
+                self.refuse(at, "too many TLS handshakes in progress; dropped the oldest");
             }
             while let Some((due, at)) = self.lobby.deadline()
                 && due <= Instant::now()
             {
-                self.refuse(at, "the handshake of TLS has taken too long");
+                self.refuse(at, "TLS handshake timed out");
             }
             self.shared.inboxes.iter().for_each(|inbox| inbox.call_if_any());
         }
@@ -273,7 +273,7 @@ impl Thread {
             let _ = socket.write(reply.bytes.piece(0));
             let _ = socket.shutdown(Shutdown::Write);
         }
-        self.refuse(at, "it does not speak TLS, and this port does");
+        self.refuse(at, "plaintext connection to a TLS port");
     }
 
     fn refuse(&mut self, at: usize, why: &str) {

@@ -56,7 +56,7 @@ impl Stream {
     pub fn secure(self, session: Session) -> io::Result<Stream> {
         match self {
             Stream::Tcp(socket) => Ok(Stream::Tls(Box::new(Secured::new(socket, session)))),
-            _ => Err(io::Error::new(io::ErrorKind::Unsupported, "TLS is spoken over TCP only")),
+            _ => Err(io::Error::new(io::ErrorKind::Unsupported, "TLS is supported only over TCP")),
         }
     }
 

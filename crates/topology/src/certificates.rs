@@ -55,7 +55,7 @@ pub fn make(topology: &Path) -> Result<(), String> {
 fn openssl(folder: &Path, words: &[&str]) -> Result<(), String> {
     let output = Command::new("openssl").args(words).current_dir(folder).stdin(Stdio::null()).output();
     let output = output.map_err(|error| match error.kind() {
-        ErrorKind::NotFound => "--tls makes certificates with the program `openssl`, which is not here".to_owned(),
+        ErrorKind::NotFound => "--tls needs `openssl` to generate certificates, and it was not found".to_owned(),
         _ => format!("openssl: {}", os_text(&error)),
     })?;
     if output.status.success() {

@@ -106,7 +106,7 @@ impl Folder {
 
 fn take(lock: &File, path: &Path) -> Result<(), String> {
     lock.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => format!("another `up` or `down` works on {} at the moment", path.display()),
+        TryLockError::WouldBlock => format!("another `up` or `down` is running on {}", path.display()),
         TryLockError::Error(error) => format!("{}: {}", path.display(), os_text(&error)),
     })
 }
@@ -130,7 +130,7 @@ fn understand(text: &str) -> Result<Known, String> {
     let (mut is_formed, mut named_by_role, mut members) = (false, true, None);
     let (mut shape, mut base_port, mut primaries, mut replicas) = (None, None, None, None);
     for line in text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
-        let not_understood = || format!("{line:?} is not understood");
+        let not_understood = || format!("invalid line {line:?}");
         let (name, value) = line.split_once(' ').ok_or_else(not_understood)?;
         let size = || value.parse::<u16>().map(Some).map_err(|_| not_understood());
         match name {
@@ -147,7 +147,7 @@ fn understand(text: &str) -> Result<Known, String> {
     let sizes = base_port.zip(primaries).zip(replicas);
     let sizes = sizes.map(|((base_port, primaries), replicas)| Sizes { base_port, primaries, replicas, named_by_role });
     let known = shape.zip(sizes).map(|(shape, sizes)| Known { shape, sizes, is_formed, members });
-    known.ok_or_else(|| "it does not tell shape and sizes".to_owned())
+    known.ok_or_else(|| "the topology type or node counts are missing".to_owned())
 }
 
 #[cfg(test)]

@@ -41,16 +41,16 @@ fn own_lines(nodes: &[Node], files: &[Files]) -> Result<Vec<cluster_admin::Node>
 
 /// Whom a node knows, itself included.
 fn known(node: &Node, files: &Files) -> Result<Vec<cluster_admin::Node>, String> {
-    let silent = || format!("{} does not answer", node.name);
+    let silent = || format!("{} is unreachable", node.name);
     let reply = facts::connect(node, files).ok_or_else(silent)?.call(&["CLUSTER", "NODES"]);
     let reply = reply.map_err(|_| silent())?;
     let nodes = reply.as_str().and_then(|text| text.lines().map(cluster_admin::Node::parse).collect());
-    nodes.ok_or_else(|| format!("{} is no node of a cluster", node.name))
+    nodes.ok_or_else(|| format!("{} is not a cluster node", node.name))
 }
 
 /// Runs the manager, and gives its last lines where it fails.
 fn manage(words: &[&str], files: &Files) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("the cluster manager cannot be started: {}", os_text(&error));
+    let failed = |error: std::io::Error| format!("cannot start the cluster manager: {}", os_text(&error));
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.args(["cli", "--no-auth-warning"]);
     if let Some(tls) = files.tls() {

@@ -17,7 +17,7 @@ impl Interrupt {
             // In this order, so that the first signal does not find its own mark.
             flag::register_conditional_shutdown(signal, 1, came.clone())
                 .and_then(|_| flag::register(signal, came.clone()))
-                .map_err(|error| format!("signals cannot be listened to: {}", client::os_text(&error)))?;
+                .map_err(|error| format!("cannot install signal handlers: {}", client::os_text(&error)))?;
         }
         Ok(Interrupt(came))
     }

@@ -85,10 +85,8 @@ impl Node {
 
     fn config(&self, files: &Files) -> String {
         let head = match self.program {
-            Program::Server => {
-                "# Written once by `rubellite up`, which does not touch it again: change it as you like."
-            }
-            Program::Sentinel => "# Written once by `rubellite up`; the Sentinel itself adds what it learns.",
+            Program::Server => "# Generated once by `rubellite up`. Your edits are kept.",
+            Program::Sentinel => "# Generated once by `rubellite up`. Sentinel rewrites this file to store its state.",
         };
         let mut lines = vec![head.to_owned()];
         match files.folder.parent().filter(|_| self.is_secure) {
@@ -106,8 +104,7 @@ impl Node {
         if self.program == Program::Server {
             lines.extend([
                 "appendonly yes".to_owned(),
-                "# A new replica is served at once, without waiting for others that might want the same data."
-                    .to_owned(),
+                "# Start a full sync immediately instead of waiting for more replicas.".to_owned(),
                 "repl-diskless-sync-delay 0".to_owned(),
             ]);
         }

@@ -36,7 +36,7 @@ pub fn start(node: &Node, files: &Files) -> Result<(), String> {
     check_port(node)?;
     // What a former life has left names nobody, and the new one writes its own when it listens.
     let _ = std::fs::remove_file(&files.pid);
-    let failed = |error: std::io::Error| format!("{} cannot be started: {}", node.name, os_text(&error));
+    let failed = |error: std::io::Error| format!("cannot start {}: {}", node.name, os_text(&error));
     let program = std::env::current_exe().map_err(failed)?;
     // `daemonize yes` makes the process that we start exit when the server has started, or has failed to.
     let output = Command::new(program)
@@ -51,10 +51,10 @@ pub fn start(node: &Node, files: &Files) -> Result<(), String> {
     }
     if output.stderr.trim_ascii_end().ends_with(log_text::start::DAEMON_FAILED.as_bytes()) {
         let (log, words) = (files.log.display(), files.last_words(LAST_WORDS));
-        return Err(format!("{} has ended. The end of {log}:\n{words}", node.name));
+        return Err(format!("{} has exited. Last lines of {log}:\n{words}", node.name));
     }
     let said = [output.stderr, output.stdout].concat();
-    Err(format!("{} does not start:\n{}", node.name, String::from_utf8_lossy(&said).trim_end()))
+    Err(format!("{} failed to start:\n{}", node.name, String::from_utf8_lossy(&said).trim_end()))
 }
 
 fn program_of(node: &Node) -> &'static str {
@@ -84,8 +84,8 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, String> {
         Some(false) => Ok(None),
         None if !is_alive(process_id) => Ok(None),
         None => Err(format!(
-            "process {process_id} of {} does not answer on port {}, so it is not known to be ours; stop it by hand or \
-             remove {}",
+            "process {process_id} of {} does not respond on port {}, so it may be an unrelated process; stop it \
+             manually or remove {}",
             node.name,
             node.port,
             files.pid.display()
@@ -102,13 +102,13 @@ pub fn stop(node: &Node, process_id: i32) -> Result<(), String> {
     let mut asked = None;
     while is_alive(process_id) {
         if begun.elapsed() > PATIENCE {
-            return Err(format!("{} (process {process_id}) was told to stop and still runs", node.name));
+            return Err(format!("{} (process {process_id}) is still running after the shutdown request", node.name));
         }
         if asked.is_none_or(|at: Instant| at.elapsed() > ASK_AGAIN) {
             asked = Some(Instant::now());
             match kill_process(pid, Signal::TERM) {
                 Err(error) if is_alive(process_id) => {
-                    return Err(format!("{} cannot be stopped: {error}", node.name));
+                    return Err(format!("cannot stop {}: {error}", node.name));
                 }
                 _ => {}
             }

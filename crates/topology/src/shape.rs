@@ -59,7 +59,7 @@ impl Shape {
     /// The error is a line for people.
     pub fn named(name: &str) -> Result<Shape, String> {
         let shape = SHAPES.iter().find(|(known, _)| *known == name).map(|(_, shape)| *shape);
-        shape.ok_or_else(|| format!("there is no topology {name:?}; there are: {}", Shape::names()))
+        shape.ok_or_else(|| format!("unknown topology {name:?}; choose one of: {}", Shape::names()))
     }
 
     pub fn name(self) -> &'static str {
@@ -97,7 +97,7 @@ impl Sizes {
         let first = self.base_port;
         let last = u32::from(first) + count.saturating_sub(1);
         if first == 0 || last > u32::from(u16::MAX) {
-            return Err(format!("{count} nodes from port {first} on would need ports beyond 1 to 65535"));
+            return Err(format!("{count} nodes starting at port {first} need ports outside 1 to 65535"));
         }
         Ok(first..=last as u16)
     }

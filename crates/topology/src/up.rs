@@ -59,7 +59,10 @@ pub fn run(up: &Up) -> Result<(), String> {
         let is_plain =
             |node: &Node| node.files(&folder.path).config.exists() && node.files(&folder.path).tls().is_none();
         if nodes.iter().any(is_plain) {
-            return Err(format!("{} holds nodes without TLS; name another folder with --dir", folder.path.display()));
+            return Err(format!(
+                "{} holds nodes without TLS; choose another directory with --dir",
+                folder.path.display()
+            ));
         }
         certificates::make(&folder.path)?;
     }
@@ -81,7 +84,11 @@ pub fn run(up: &Up) -> Result<(), String> {
         Ok(facts) => topology.show(&facts),
         Err(line) => {
             raising.stop();
-            Err(if raising.interrupt.came() { "interrupted; what was started is stopped".to_owned() } else { line })
+            Err(if raising.interrupt.came() {
+                "interrupted; the nodes started so far were stopped".to_owned()
+            } else {
+                line
+            })
         }
     }
 }
@@ -90,7 +97,7 @@ pub fn run(up: &Up) -> Result<(), String> {
 fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
     let place = folder.path.display();
     if folder.shape != up.shape {
-        return Err(format!("{place} holds a topology of another shape: {}", folder.shape.name()));
+        return Err(format!("{place} holds a different topology: {}", folder.shape.name()));
     }
     let (is, wished) = (folder.sizes, up.wish.over(&folder.sizes));
     if wished == is {
@@ -107,10 +114,11 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
         return Ok(folder);
     }
     let Sizes { base_port, primaries, replicas, .. } = is;
-    let grows = if folder.shape == Shape::Cluster { ", and can only grow, when all its nodes are well" } else { "" };
+    let grows =
+        if folder.shape == Shape::Cluster { ", and can only grow, while all its nodes are healthy" } else { "" };
     Err(format!(
-        "{place} exists with --base-port {base_port} --primaries {primaries} --replicas {replicas}{grows}; name another \
-         folder with --dir"
+        "{place} exists with --base-port {base_port} --primaries {primaries} --replicas {replicas}{grows}; choose \
+         another directory with --dir"
     ))
 }
 
@@ -118,7 +126,7 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
 fn check_configured(node: &Node, files: &Files) -> Result<(), String> {
     match files.port() {
         Some(port) if port != node.port => Err(format!(
-            "{} says port {port}, but {} has port {} here; correct it, or name another folder with --dir",
+            "{} sets port {port}, but {} should use port {}; correct it, or choose another directory with --dir",
             files.config.display(),
             node.name,
             node.port
@@ -140,7 +148,7 @@ impl Topology {
 
     fn lacks(&self, at: usize, facts: &Answers) -> Option<String> {
         match &facts[at] {
-            None => Some("does not answer yet".to_owned()),
+            None => Some("is not responding yet".to_owned()),
             Some(Facts { loading: Some(percent), .. }) => Some(format!("is loading its data, {percent} %")),
             Some(_) => (self.recipe.lacks)(at, &self.nodes[..facts.len()], facts),
         }
@@ -157,7 +165,7 @@ impl Topology {
             return Ok(());
         }
         let words = files.last_words(process::LAST_WORDS);
-        Err(format!("{} has ended. The end of {}:\n{words}", self.nodes[at].name, files.log.display()))
+        Err(format!("{} has exited. Last lines of {}:\n{words}", self.nodes[at].name, files.log.display()))
     }
 
     fn show(&self, facts: &Answers) -> Result<(), String> {
@@ -244,7 +252,7 @@ impl Raising<'_> {
             if facts.iter().all(|facts| facts.as_ref().is_some_and(|facts| facts.loading.is_none()))
                 && let Some(members) = members.take()
             {
-                (members..nodes.len()).for_each(|at| self.progress.tell(at, "joins the cluster"));
+                (members..nodes.len()).for_each(|at| self.progress.tell(at, "is joining the cluster"));
                 grow::grow(&folder.sizes, nodes, files, members)?;
                 folder.note_members(nodes.len())?;
                 changed = Instant::now();
@@ -270,7 +278,11 @@ impl Raising<'_> {
             if changed.elapsed() > PATIENCE {
                 let lacking = nodes.iter().zip(&self.states).take(count).filter(|(_, state)| *state != READY);
                 let lacking: Vec<String> = lacking.map(|(node, state)| format!("{} {state}", node.name)).collect();
-                return Err(format!("gave up after {} s without a change: {}", PATIENCE.as_secs(), lacking.join(", ")));
+                return Err(format!(
+                    "timed out after {} s without progress: {}",
+                    PATIENCE.as_secs(),
+                    lacking.join(", ")
+                ));
             }
             std::thread::sleep(INTERVAL);
         }

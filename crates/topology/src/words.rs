@@ -11,39 +11,39 @@ pub const FOLDER: &str = "rubellite-topology";
 pub const UP_HELP: &str = "\
 Usage: rubellite up primary-replica|sentinel|cluster [options]
 
-Makes a folder with a configuration file for each node, starts the nodes in the background, waits until they
-have found each other, and prints what to try next. On a folder that exists it starts what does not run; a
-cluster grows there when more primaries or replicas are asked for.
+Creates a directory with a configuration file for each node, starts the nodes in the background, waits until the
+topology is healthy, and prints commands to try. In an existing directory it restarts stopped nodes, and adds nodes
+to a cluster if --primaries or --replicas is higher than before.
 
-  --dir <folder>       where configuration, logs and data are kept (default ./rubellite-topology)
-  --base-port <port>   port of the first node; the others have the next ones (default 7000)
-  --primaries <count>  primaries of a cluster (default 3)
-  --replicas <count>   replicas of each primary (default 2; in a cluster 1)
-  --tls                nodes speak TLS only, with certificates made for this folder (needs openssl)
-  --metrics-port <p>   the first node serves metrics on this port, the others on the next ones; files for
-                       Prometheus and Grafana are written to monitoring/ in the folder
+  --dir <directory>    directory for configuration, logs and data (default ./rubellite-topology)
+  --base-port <port>   port of the first node; the others use consecutive ports (default 7000)
+  --primaries <count>  number of cluster primaries (default 3)
+  --replicas <count>   replicas per primary (default 2; in a cluster 1)
+  --tls                accept only TLS connections, with generated certificates (needs openssl)
+  --metrics-port <p>   metrics port of the first node; the others use consecutive ports. Files for
+                       Prometheus and Grafana are written to monitoring/ in the directory
 
-Ctrl-C stops what was started so far. Exit code: 0 when the topology is healthy, else 1, and standard error says why.
+Ctrl-C stops the nodes started so far. Exit code: 0 when the topology is healthy, otherwise 1.
 ";
 
 pub const STATUS_HELP: &str = "\
-Usage: rubellite status [--dir <folder>]
+Usage: rubellite status [--dir <directory>]
 
-Shows the nodes that `rubellite up` made there, what each of them is now, and which do not run. It starts nothing.
+Shows the role and state of each node created by `rubellite up`.
 
-  --dir <folder>       the folder given to `up` (default ./rubellite-topology)
+  --dir <directory>    the directory given to `up` (default ./rubellite-topology)
 
-Exit code: 0 when the topology is healthy, else 1, and standard error says why.
+Exit code: 0 when the topology is healthy, otherwise 1.
 ";
 
 pub const DOWN_HELP: &str = "\
-Usage: rubellite down [--dir <folder>]
+Usage: rubellite down [--dir <directory>]
 
-Stops the nodes that `rubellite up` started there. Their files stay: `rubellite up` starts them again.
+Stops the nodes started by `rubellite up`. Their files are kept, so `rubellite up` can restart them.
 
-  --dir <folder>       the folder given to `up` (default ./rubellite-topology)
+  --dir <directory>    the directory given to `up` (default ./rubellite-topology)
 
-Exit code: 0 when nothing runs there any more, else 1, and standard error says why.
+Exit code: 0 when all nodes are stopped, otherwise 1.
 ";
 
 pub enum Request<T> {
@@ -95,7 +95,7 @@ impl Up {
                 _ => return Err(format!("unknown argument {:?}; try rubellite up --help", word.display().to_string())),
             }
         }
-        up.shape = shape.ok_or_else(|| format!("say which topology: {}", Shape::names()))?;
+        up.shape = shape.ok_or_else(|| format!("specify a topology: {}", Shape::names()))?;
         Ok(Request::Run(up))
     }
 }

@@ -18,7 +18,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-c"],
         Some("<clients>"),
-        "Parallel connections (default 50). With --cluster at least one for each node.",
+        "Parallel connections (default 50). With --cluster, at least one per node.",
         Value(|draft, value| {
             draft.options.clients = number("-c", value)?.clamp(1, MAX_CLIENTS) as usize;
             Ok(())
@@ -27,7 +27,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-n"],
         Some("<requests>"),
-        "Requests of each test, over all connections (default 100000).",
+        "Total requests per test (default 100000).",
         Value(|draft, value| {
             draft.requests = Some(number("-n", value)?.max(0) as u64);
             Ok(())
@@ -36,7 +36,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--duration"],
         Some("<seconds>"),
-        "Run each test for that long, instead of -n; 0 is no limit in time.",
+        "Run each test for this long instead of using -n; 0 means no time limit.",
         Value(|draft, value| {
             draft.seconds = u64::try_from(number("--duration", value)?).ok().filter(|&seconds| seconds > 0);
             Ok(())
@@ -45,7 +45,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--warmup"],
         Some("<seconds>"),
-        "Run each test for that long before anything is recorded.",
+        "Warm up for this long before recording each test.",
         Value(|draft, value| {
             draft.options.warmup = Duration::from_secs(number("--warmup", value)?.max(0) as u64);
             Ok(())
@@ -54,7 +54,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-d"],
         Some("<size>"),
-        "Bytes of a value (default 3).",
+        "Value size in bytes (default 3).",
         Value(|draft, value| {
             draft.options.size = number("-d", value)?.clamp(1, MAX_PAYLOAD) as usize;
             Ok(())
@@ -73,7 +73,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--threads"],
         Some("<count>"),
-        "Threads that share the connections.",
+        "Number of client threads.",
         Value(|draft, value| {
             let threads = number("--threads", value)?;
             if threads > MAX_THREADS {
@@ -86,15 +86,14 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster"],
         None,
-        "The server is a node of a cluster: spread the load over all nodes. Keys of a command given here must \
-               contain {tag}.",
+        "Cluster mode: distribute the load over all nodes. Keys in a custom command must contain {tag}.",
         Switch(|draft| draft.options.cluster = true),
     ),
     Flag::new(
         &["--rfr"],
         Some("<mode>"),
-        "With --cluster, which nodes are asked: primaries only (no, the default), replicas only (yes), or all \
-               of them (all). Replicas take no writes.",
+        "With --cluster, send requests to primaries only (no, the default), replicas only (yes), or both (all). \
+         Replicas reject writes.",
         Value(|draft, value| {
             draft.options.read_from = match value {
                 b"no" => ReadFrom::Primaries,
@@ -108,13 +107,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--enable-tracking"],
         None,
-        "Send CLIENT TRACKING on first on each connection.",
+        "Send CLIENT TRACKING on when each connection opens.",
         Switch(|draft| draft.options.tracking = true),
     ),
     Flag::new(
         &["-k"],
         Some("<0|1>"),
-        "1 keeps connections (default), 0 makes a new one for each request.",
+        "1 reuses connections (default), 0 reconnects for each request.",
         Value(|draft, value| {
             draft.options.keep_alive = number("-k", value)? != 0;
             Ok(())
@@ -123,8 +122,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-r"],
         Some("<size>"),
-        "Put numbers from 0 to size - 1 in the place of placeholders; without it all requests of a test use the \
-               same key.",
+        "Replace placeholders with random numbers from 0 to size - 1. Without it, all requests of a test use the same key.",
         Value(|draft, value| {
             draft.options.space = Some(number("-r", value)?.max(0) as u64);
             Ok(())
@@ -133,13 +131,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--sequential"],
         None,
-        "With -r: count instead of drawing numbers; each placeholder counts for itself.",
+        "With -r: use sequential numbers, with one counter per placeholder.",
         Switch(|draft| draft.options.sequential = true),
     ),
     Flag::new(
         &["-P"],
         Some("<requests>"),
-        "Send that many requests before waiting for replies (default 1). Several commands count as one request.",
+        "Pipeline this many requests (default 1). A command sequence counts as one request.",
         Value(|draft, value| {
             draft.options.pipeline = number("-P", value)?.clamp(1, i64::from(u32::MAX)) as u32;
             Ok(())
@@ -148,23 +146,18 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-q"],
         None,
-        "One line for each test.",
+        "Quiet: print one line per test.",
         Switch(|draft| {
             if draft.options.format == Format::Full {
                 draft.options.format = Format::Quiet;
             }
         }),
     ),
-    Flag::new(
-        &["--csv"],
-        None,
-        "Results as comma separated values.",
-        Switch(|draft| draft.options.format = Format::Csv),
-    ),
+    Flag::new(&["--csv"], None, "Print results as CSV.", Switch(|draft| draft.options.format = Format::Csv)),
     Flag::new(
         &["--json"],
         None,
-        "Results as JSON, one object and line for each test.",
+        "Print results as JSON, one line per test.",
         Switch(|draft| draft.options.format = Format::Json),
     ),
     Flag::new(
@@ -177,18 +170,18 @@ pub const FLAGS: &[Flag<Draft>] = &[
             Ok(())
         }),
     ),
-    Flag::new(&["-l"], None, "Run the tests again and again.", Switch(|draft| draft.options.endless = true)),
+    Flag::new(&["-l"], None, "Loop: run the tests forever.", Switch(|draft| draft.options.endless = true)),
     Flag::new(
         &["-t"],
         Some("<tests>"),
-        "Run these tests only, separated by commas; the names are those of the reports in lower case.",
+        "Run only these comma-separated tests, named as in the output but in lower case.",
         Value(|draft, value| {
             let names = String::from_utf8_lossy(value).to_lowercase();
             draft.options.tests = Some(names.split(',').map(|name| name.trim().to_owned()).collect());
             Ok(())
         }),
     ),
-    Flag::new(&["-I"], None, "Only open connections and hold them.", Switch(|draft| draft.options.idle = true)),
+    Flag::new(&["-I"], None, "Idle mode: open connections and wait.", Switch(|draft| draft.options.idle = true)),
     Flag::new(
         &["-x"],
         None,
@@ -198,7 +191,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--rps"],
         Some("<requests>"),
-        "Send at most that many requests per second, over all connections.",
+        "Limit the total requests per second.",
         Value(|draft, value| {
             draft.options.rate = u64::try_from(number("--rps", value)?).ok().filter(|&rate| rate > 0);
             Ok(())
@@ -207,7 +200,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--seed"],
         Some("<number>"),
-        "Draw the same numbers as another run with that seed.",
+        "Seed for the random number generator.",
         Value(|draft, value| {
             draft.options.seed = Some(number("--seed", value)? as u64);
             Ok(())
@@ -216,7 +209,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--num-functions"],
         Some("<count>"),
-        "Functions in the library that the test function_load loads (default 10).",
+        "Number of functions that the function_load test loads (default 10).",
         Value(|draft, value| {
             draft.options.functions = number("--num-functions", value)?.clamp(0, 1_000_000) as u32;
             Ok(())
@@ -225,7 +218,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--num-keys-in-fcall"],
         Some("<count>"),
-        "Keys that the test fcall passes (default 1).",
+        "Number of keys that the fcall test passes (default 1).",
         Value(|draft, value| {
             draft.options.function_keys = number("--num-keys-in-fcall", value)?.clamp(0, 1_000_000) as u32;
             Ok(())
@@ -234,14 +227,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--fuzz"],
         None,
-        "Send arbitrary commands instead of measuring. It changes and deletes data: for test servers only.",
+        "Send random commands instead of benchmarking. This changes and deletes data: use on test servers only.",
         Switch(|draft| draft.fuzz = true),
     ),
     Flag::new(
         &["--fuzz-mode"],
         Some("<modes>"),
-        "With --fuzz, separated by commas: malformed-commands sends wrong ones as well, config-commands allows \
-               CONFIG SET.",
+        "With --fuzz, comma-separated: malformed-commands also sends invalid commands, config-commands allows CONFIG SET.",
         Value(|draft, value| {
             for mode in value.split(|byte| *byte == b',') {
                 match mode {
@@ -256,7 +248,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--fuzz-loglevel"],
         Some("<level>"),
-        "With --fuzz, how much is told: none, error, info (default) or debug.",
+        "With --fuzz, the log level: none, error, info (default) or debug.",
         Value(|draft, value| {
             draft.fuzz_options.level = match value {
                 b"none" => FuzzLevel::None,
@@ -271,13 +263,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-e"],
         None,
-        "Has no effect any more: an error reply always ends the run.",
+        "No effect: an error reply always ends the run.",
         Switch(|draft| {
             draft.warnings.push("WARNING: -e option has no effect. An error reply always ends the run.".to_owned());
         }),
     ),
-    Flag::new(&["--help"], None, "Print this and leave.", Help),
-    Flag::new(&["--version", "-v"], None, "Print the version and leave.", Version),
+    Flag::new(&["--help"], None, "Print this help and exit.", Help),
+    Flag::new(&["--version", "-v"], None, "Print the version and exit.", Version),
 ];
 
 fn invalid(flag: &str, value: &[u8], reason: impl Display) -> String {

@@ -13,13 +13,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster"],
         Some("<command>"),
-        "Manage a cluster; \"--cluster help\" lists the commands. Arguments follow, up to the next flag.",
+        "Run a cluster manager command; \"--cluster help\" lists them. Its arguments follow, up to the next option.",
         Words(take_command),
     ),
     Flag::new(
         &["--cluster-replicas"],
         Some("<n>"),
-        "create: replicas of each {primary}.",
+        "create: replicas per {primary}.",
         Value(|d, v| {
             d.options.manager.replicas = usize::try_from(leading_int(v)).unwrap_or(0);
             Ok(())
@@ -28,13 +28,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-yes"],
         None,
-        "Take the answer yes for granted. {env}_CLUSTER_YES=1 in the environment does the same.",
+        "Answer yes to all prompts. Setting {env}_CLUSTER_YES=1 does the same.",
         Switch(|d| d.options.manager.yes = true),
     ),
     Flag::new(
         &["--cluster-from"],
         Some("<nodes>"),
-        "reshard: where slots come from, ids with commas between, or all; import: host:port of the source.",
+        "reshard: comma-separated source node IDs, or all; import: host:port of the source.",
         Value(|d, v| {
             d.options.manager.from = Some(text(v));
             Ok(())
@@ -43,7 +43,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-to"],
         Some("<node>"),
-        "reshard: the id of the node that receives the slots.",
+        "reshard: ID of the target node.",
         Value(|d, v| {
             d.options.manager.to = Some(text(v));
             Ok(())
@@ -52,7 +52,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-slots"],
         Some("<n>"),
-        "reshard: how many slots to move.",
+        "reshard: number of slots to move.",
         Value(|d, v| {
             d.options.manager.slots = leading_int(v);
             Ok(())
@@ -61,7 +61,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-timeout"],
         Some("<ms>"),
-        "How long one MIGRATE may take (60000).",
+        "Timeout of each MIGRATE in milliseconds (default 60000).",
         Value(|d, v| {
             d.options.manager.timeout_ms = leading_int(v);
             Ok(())
@@ -70,7 +70,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-pipeline"],
         Some("<n>"),
-        "How many keys one MIGRATE takes along (10).",
+        "Keys per MIGRATE (default 10).",
         Value(|d, v| {
             d.options.manager.pipeline = leading_int(v);
             Ok(())
@@ -79,31 +79,31 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-replace"],
         None,
-        "Overwrite keys that the receiving node has already.",
+        "Overwrite keys that already exist on the target node.",
         Switch(|d| d.options.manager.replace = true),
     ),
     Flag::new(
         &["--cluster-use-atomic-slot-migration"],
         None,
-        "reshard, rebalance: let the servers move slots whole, where they can.",
+        "reshard, rebalance: use atomic slot migration if the servers support it.",
         Switch(|d| d.options.manager.atomic = true),
     ),
     Flag::new(
         &["--cluster-weight"],
         Some("<node=w>..."),
-        "rebalance: weights of nodes, by id or its beginning; the others weigh 1.",
+        "rebalance: node weights, by ID or ID prefix (default 1).",
         Words(take_weights),
     ),
     Flag::new(
         &["--cluster-use-empty-primaries", "--cluster-use-empty-masters"],
         None,
-        "rebalance: give slots also to nodes that have none.",
+        "rebalance: also assign slots to primaries that have none.",
         Switch(|d| d.options.manager.use_empty = true),
     ),
     Flag::new(
         &["--cluster-threshold"],
         Some("<percent>"),
-        "rebalance: do nothing as long as no node is off by more than this (2).",
+        "rebalance: skip if no node is unbalanced by more than this percentage (default 2).",
         Value(|d, v| {
             d.options.manager.threshold = leading_float(v) as f32;
             Ok(())
@@ -112,19 +112,19 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-simulate"],
         None,
-        "rebalance: show what would be moved, move nothing.",
+        "rebalance: show the planned moves without making them.",
         Switch(|d| d.options.manager.simulate = true),
     ),
     Flag::new(
         &["--cluster-replica", "--cluster-slave"],
         None,
-        "add-node: the new node is a replica.",
+        "add-node: add the node as a replica.",
         Switch(|d| d.options.manager.as_replica = true),
     ),
     Flag::new(
         &["--cluster-primary-id", "--cluster-primaries-id", "--cluster-master-id"],
         Some("<id>"),
-        "add-node: whom the new replica follows; by default who has the fewest replicas.",
+        "add-node: primary of the new replica (default: the one with the fewest replicas).",
         Value(|d, v| {
             d.options.manager.primary_id = Some(text(v));
             Ok(())
@@ -133,19 +133,19 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-search-multiple-owners"],
         None,
-        "check, fix: look also for slots that several nodes have.",
+        "check, fix: also look for slots with multiple owners.",
         Switch(|d| d.options.manager.search_owners = true),
     ),
     Flag::new(
         &["--cluster-fix-with-unreachable-primaries", "--cluster-fix-with-unreachable-masters"],
         None,
-        "fix: go on although some nodes do not answer. Data may be lost.",
+        "fix: continue even if some nodes are unreachable. Data may be lost.",
         Switch(|d| d.options.manager.fix_unreachable = true),
     ),
     Flag::new(
         &["--cluster-only-primaries", "--cluster-only-masters"],
         None,
-        "call: leave out replicas.",
+        "call: primaries only.",
         Switch(|d| d.options.manager.primaries_only = true),
     ),
     Flag::new(
@@ -175,13 +175,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-from-askpass"],
         None,
-        "import: ask for the source's password on the terminal.",
+        "import: prompt for the source's password.",
         Switch(|d| d.options.manager.ask_from_password = true),
     ),
     Flag::new(
         &["--cluster-copy"],
         None,
-        "import: leave the keys in the source.",
+        "import: keep the keys on the source.",
         Switch(|d| d.options.manager.copy = true),
     ),
     Flag::new(
@@ -193,7 +193,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-plan"],
         Some("<file>"),
-        "Write the plan to a file before it is executed; \"--cluster apply <file>\" does what is left of it.",
+        "Write the plan to a file before executing it; \"--cluster apply <file>\" resumes it.",
         Value(|d, v| {
             d.options.manager.plan = Some(path(v));
             Ok(())

@@ -16,19 +16,19 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-t"],
         Some("<seconds>"),
-        "Give up connecting after this time; fractions count. 0, the default, leaves it to the system.",
+        "Connection timeout; decimals are allowed. The default, 0, uses the system timeout.",
         Value(set_timeout),
     ),
     Flag::new(
         &["--askpass"],
         None,
-        "Ask for the password on the terminal, showing stars. Beats -a and the variable {env}_AUTH.",
+        "Prompt for the password with masked input. Overrides -a and {env}_AUTH.",
         Switch(|d| d.options.ask_password = true),
     ),
     Flag::new(
         &["--no-auth-warning"],
         None,
-        "Do not warn about passwords on the command line. {env}_AUTH in the environment is the safer way; -a wins.",
+        "Do not warn about a password on the command line. Setting {env}_AUTH is safer; -a overrides it.",
         Switch(|d| d.options.no_auth_warning = true),
     ),
     Flag::new(
@@ -40,7 +40,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
             Ok(())
         }),
     ),
-    Flag::new(&["-2"], None, "Speak RESP2 even where RESP3 would be preferred.", Switch(|d| d.resp2 = true)),
+    Flag::new(&["-2"], None, "Use RESP2.", Switch(|d| d.resp2 = true)),
     Flag::new(&["-3"], None, "Speak RESP3.", Switch(|d| d.resp3 = true)),
     Flag::new(&["-4"], None, "Try the IPv4 addresses of a host name first.", Switch(|d| d.ipv4 = true)),
     Flag::new(&["-6"], None, "Try the IPv6 addresses of a host name first.", Switch(|d| d.ipv6 = true)),
@@ -48,7 +48,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-r"],
         Some("<times>"),
-        "Run the command this many times; -1 is for ever.",
+        "Run the command this many times; -1 repeats forever.",
         Value(|d, v| {
             d.options.repeat = leading_int(v);
             Ok(())
@@ -57,7 +57,8 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-i"],
         Some("<seconds>"),
-        "Wait this long after each run of -r, each cycle of --scan and --stat, and every 100 cycles of --bigkeys, --memkeys, --keystats and --hotkeys. Fractions count.",
+        "Interval between runs of -r, cycles of --scan and --stat, and every 100 cycles of --bigkeys, --memkeys, \
+         --keystats and --hotkeys. Decimals are allowed.",
         Value(|d, v| {
             d.options.interval = Duration::try_from_secs_f64(leading_float(v)).unwrap_or_default();
             Ok(())
@@ -72,7 +73,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-X"],
         Some("<tag>"),
-        "Read from standard input the argument that is written as this tag.",
+        "Replace this tag in the command with data from standard input.",
         Value(|d, v| {
             d.tag_from_stdin = Some(v.to_vec());
             Ok(())
@@ -81,7 +82,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-d"],
         Some("<text>"),
-        "What raw output puts between the elements of a reply (a line end).",
+        "Delimiter between the elements of a reply in raw output (default: newline).",
         Value(|d, v| {
             d.options.element_delimiter = v.to_vec();
             Ok(())
@@ -90,7 +91,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-D"],
         Some("<text>"),
-        "What raw output puts after each reply (a line end).",
+        "Delimiter after each reply in raw output (default: newline).",
         Value(|d, v| {
             d.options.reply_delimiter = v.to_vec();
             Ok(())
@@ -99,26 +100,26 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["-e"],
         None,
-        "Leave with exit code 1 as soon as a command is answered with an error, which goes to standard error.",
+        "Exit with code 1 on the first error reply, and print it to standard error.",
         Switch(|d| d.options.exit_on_error = true),
     ),
     Flag::new(
         &["--raw"],
         None,
-        "Print replies as they are; the default when standard output is no terminal.",
+        "Print raw replies; the default when standard output is not a terminal.",
         Switch(|d| d.options.style = Style::Raw),
     ),
     Flag::new(
         &["--no-raw"],
         None,
-        "Print replies with types and quotes, also when standard output is no terminal.",
+        "Print formatted replies even when standard output is not a terminal.",
         Switch(|d| d.options.style = Style::Terminal),
     ),
     Flag::new(&["--csv"], None, "Print replies as comma-separated values.", Switch(|d| d.options.style = Style::Csv)),
     Flag::new(
         &["--json"],
         None,
-        "Print replies as JSON; speaks RESP3 unless -2 is given.",
+        "Print replies as JSON; uses RESP3 unless -2 is given.",
         Switch(|d| {
             d.options.style = Style::Json;
             d.prefer_resp3 = true;
@@ -127,7 +128,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--quoted-json"],
         None,
-        "As --json, with bytes outside of ASCII escaped.",
+        "Like --json, with non-ASCII bytes escaped.",
         Switch(|d| {
             d.options.style = Style::QuotedJson;
             d.prefer_resp3 = true;
@@ -136,13 +137,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--quoted-input"],
         None,
-        "Take each word of the command as a quoted string with escapes.",
+        "Parse each argument as a quoted string with escapes.",
         Switch(|d| d.options.quoted_input = true),
     ),
     Flag::new(
         &["--show-pushes"],
         Some("<yes|no>"),
-        "Whether to print RESP3 pushes; yes on a terminal.",
+        "Print RESP3 push messages (default: yes on a terminal).",
         Value(|d, v| {
             match v.first().map(u8::to_ascii_lowercase) {
                 Some(b'y') => d.options.show_pushes = true,
@@ -159,26 +160,26 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--eval"],
         Some("<file>"),
-        "Run a Lua script with EVAL: keys first, then a comma as a word of its own, then arguments.",
+        "Run a Lua script with EVAL: keys first, then a comma surrounded by spaces, then arguments.",
         Value(|d, v| mode(d, Mode::Eval(path(v)))),
     ),
     Flag::new(
         &["--ldb"],
         None,
-        "Run the script of --eval in the debugger, and roll back what it changed.",
+        "Run the --eval script in the debugger and roll back its changes.",
         Switch(|d| d.debugs = Some(d.debugs.unwrap_or(false))),
     ),
     Flag::new(
         &["--ldb-sync-mode"],
         None,
-        "As --ldb, on the data itself: the server waits, and nothing is rolled back.",
+        "Like --ldb, but blocks the server and keeps the changes.",
         Switch(|d| d.debugs = Some(true)),
     ),
-    Flag::new(&["--scan"], None, "List all keys.", Switch(|d| d.options.modes.push(Mode::Scan))),
+    Flag::new(&["--scan"], None, "List all keys with SCAN.", Switch(|d| d.options.modes.push(Mode::Scan))),
     Flag::new(
         &["--pattern"],
         Some("<pattern>"),
-        "Only keys of this pattern: --scan, --bigkeys, --memkeys, --keystats, --hotkeys.",
+        "Key pattern for --scan, --bigkeys, --memkeys, --keystats and --hotkeys.",
         Value(|d, v| {
             d.options.pattern = Some(v.to_vec());
             Ok(())
@@ -187,7 +188,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--quoted-pattern"],
         Some("<pattern>"),
-        "As --pattern, for patterns written as a quoted string.",
+        "Like --pattern, with the pattern as a quoted string.",
         Value(|d, v| {
             d.options.pattern = Some(unquote(v).ok_or("Invalid quoted string specified for --quoted-pattern.")?);
             Ok(())
@@ -196,7 +197,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--count"],
         Some("<n>"),
-        "How many keys each SCAN shall look at (10).",
+        "COUNT of each SCAN call (default 10).",
         Value(|d, v| {
             d.options.count = leading_int(v);
             Ok(())
@@ -205,13 +206,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--pipe"],
         None,
-        "Send standard input to the server as it is, count replies and errors.",
+        "Send raw RESP from standard input to the server (mass insertion), and count replies and errors.",
         Switch(|d| d.options.modes.push(Mode::Pipe)),
     ),
     Flag::new(
         &["--pipe-timeout"],
         Some("<seconds>"),
-        "Let --pipe fail when no reply comes for this long after all was sent (30); 0 waits for ever.",
+        "Fail --pipe if no reply arrives for this long after all data is sent (default 30; 0 waits forever).",
         Value(|d, v| {
             d.options.pipe_timeout = Duration::from_secs(leading_int(v).try_into().unwrap_or(0));
             Ok(())
@@ -220,19 +221,19 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--bigkeys"],
         None,
-        "Look for the keys with the most elements.",
+        "Find the keys with the most elements.",
         Switch(|d| d.options.modes.push(Mode::BigKeys(KeySize::Elements))),
     ),
     Flag::new(
         &["--memkeys"],
         None,
-        "Look for the keys that take the most memory.",
+        "Find the keys that use the most memory.",
         Switch(|d| d.options.modes.push(Mode::BigKeys(KeySize::Memory(None)))),
     ),
     Flag::new(
         &["--memkeys-samples"],
         Some("<n>"),
-        "As --memkeys, looking at this many elements of each key.",
+        "Like --memkeys, sampling this many elements per key.",
         Value(|d, v| {
             let samples = leading_int(v).try_into().unwrap_or(0);
             mode(d, Mode::BigKeys(KeySize::Memory((samples > 0).then_some(samples))))
@@ -241,13 +242,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--keystats"],
         None,
-        "Look at the memory and the length of all keys: the largest, their distribution, their types.",
+        "Report key memory usage and length: largest keys, size distribution and types.",
         Switch(|d| d.options.modes.push(Mode::KeyStats(KeyStats { samples: None }))),
     ),
     Flag::new(
         &["--keystats-samples"],
         Some("<n>"),
-        "As --keystats, looking at this many elements of each key for its memory.",
+        "Like --keystats, sampling this many elements per key.",
         Value(|d, v| {
             let samples = whole_number("--keystats-samples", v)?;
             mode(d, Mode::KeyStats(KeyStats { samples: (samples > 0).then_some(samples) }))
@@ -256,7 +257,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--top"],
         Some("<n>"),
-        "How many of the largest keys --keystats shows (10).",
+        "Number of largest keys that --keystats shows (default 10).",
         Value(|d, v| {
             d.options.top = whole_number("--top", v)?.min(1 << 20) as usize;
             Ok(())
@@ -265,7 +266,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cursor"],
         Some("<n>"),
-        "Where --keystats begins to scan: the cursor at which it was stopped.",
+        "Resume --keystats from this SCAN cursor.",
         Value(|d, v| {
             d.options.cursor = whole_number("--cursor", v)?;
             Ok(())
@@ -274,62 +275,62 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--hotkeys"],
         None,
-        "Look for the 16 keys in most use; needs an LFU maxmemory-policy.",
+        "Find the 16 most frequently accessed keys; needs an LFU maxmemory-policy.",
         Switch(|d| d.options.modes.push(Mode::HotKeys { count: 16 })),
     ),
     Flag::new(
         &["--hotkeys-count"],
         Some("<n>"),
-        "As --hotkeys, for another number of keys.",
+        "Like --hotkeys, for this number of keys.",
         Value(|d, v| mode(d, Mode::HotKeys { count: leading_int(v).clamp(0, 1 << 20) as usize })),
     ),
     Flag::new(
         &["--stat"],
         None,
-        "Print a line about memory, clients and requests every second.",
+        "Print memory, client and request statistics every second.",
         Switch(|d| d.options.modes.push(Mode::Stat)),
     ),
     Flag::new(
         &["--latency"],
         None,
-        "Measure round trips: for ever on a terminal, for one second (or -i) otherwise.",
+        "Measure round-trip latency: continuously on a terminal, otherwise for one second (or -i).",
         Switch(|d| d.options.modes.push(Mode::Latency { history: false })),
     ),
     Flag::new(
         &["--latency-history"],
         None,
-        "As --latency, a new line every 15 seconds (or -i).",
+        "Like --latency, starting a new line every 15 seconds (or -i).",
         Switch(|d| d.options.modes.push(Mode::Latency { history: true })),
     ),
     Flag::new(
         &["--latency-dist"],
         None,
-        "As --latency, as a spectrum of 256 colours, a line every second (or -i).",
+        "Show latency as a 256-color spectrum, one line per second (or -i).",
         Switch(|d| d.options.modes.push(Mode::LatencyDistribution { mono: false })),
     ),
-    Flag::new(&["--mono"], None, "Draw --latency-dist in shades of grey.", Switch(|d| d.mono = true)),
+    Flag::new(&["--mono"], None, "Draw --latency-dist in grayscale.", Switch(|d| d.mono = true)),
     Flag::new(
         &["--lru-test"],
         Some("<keys>"),
-        "Write and read this many keys, few of them much more often than the rest, and tell the hit rate each second.",
+        "Simulate a cache workload on this many keys with a power-law distribution, and print the hit rate every second.",
         Value(|d, v| mode(d, Mode::LruTest { keys: leading_int(v).clamp(1, 1 << 50) as u64 })),
     ),
     Flag::new(
         &["--intrinsic-latency"],
         Some("<seconds>"),
-        "Measure the delays of this machine itself, without a server.",
+        "Measure the intrinsic latency of this host, without a server.",
         Value(|d, v| mode(d, Mode::IntrinsicLatency { seconds: leading_int(v).try_into().unwrap_or(0) })),
     ),
     Flag::new(
         &["--rdb"],
         Some("<file>"),
-        "Fetch a snapshot from the server into a file, or to standard output for \"-\".",
+        "Download an RDB snapshot to a file, or to standard output with \"-\".",
         Value(|d, v| mode(d, Mode::Rdb { file: path(v), functions_only: false })),
     ),
     Flag::new(
         &["--functions-rdb"],
         Some("<file>"),
-        "As --rdb, with the functions only.",
+        "Like --rdb, with functions only.",
         Value(|d, v| mode(d, Mode::Rdb { file: path(v), functions_only: true })),
     ),
     Flag::new(
@@ -341,13 +342,13 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--test_hint"],
         Some("<line>"),
-        "Print the hint for a line that is being typed.",
+        "Print the syntax hint for a partial command line.",
         Value(|d, v| mode(d, Mode::Hint(v.to_vec()))),
     ),
     Flag::new(
         &["--test_hint_file"],
         Some("<file>"),
-        "Compare hints with the pairs of lines and hints in a file.",
+        "Check syntax hints against the input and hint pairs in a file.",
         Value(|d, v| mode(d, Mode::HintFile(path(v)))),
     ),
     Flag::new(&["--help"], None, "Print this.", Action::Help),

@@ -12,7 +12,7 @@ use super::cluster::Cluster;
 use super::execute::Voice;
 use crate::failure::{Failure, fatal};
 
-const NOBODY: &str = "None of the nodes of the plan answers.";
+const NOBODY: &str = "No node in the plan is reachable.";
 
 pub fn run(manager: &Manager) -> Result<(), Failure> {
     let path = manager.word(0);
@@ -23,7 +23,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let left = match plan.remaining(&cluster.picture) {
         Ok(left) => left,
         Err(obstacle) => {
-            return manager.fail(&format!("[ERR] The cluster is not what the plan was made for: {obstacle}.\n"));
+            return manager.fail(&format!("[ERR] The cluster has changed since the plan was made: {obstacle}.\n"));
         }
     };
     manager.info(&format!(
@@ -35,7 +35,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !manager.announce(&left)? || left.steps.is_empty() {
         return Ok(());
     }
-    if !manager.confirm("Shall they be done?", false)? {
+    if !manager.confirm("Apply the remaining steps?", false)? {
         return Err(super::FAILED);
     }
     let (moves, others): (Vec<Step>, Vec<Step>) =
@@ -50,7 +50,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !moves.is_empty() {
         manager.print("\n")?;
     }
-    manager.good("[OK] The plan is done.\n")
+    manager.good("[OK] The plan is complete.\n")
 }
 
 /// The cluster that the plan is about. Where nodes come or go, not everybody knows everybody, so each node is asked.

@@ -156,7 +156,7 @@ impl Cluster<'_> {
             let waited = began.elapsed();
             if waited > ACQUAINTANCE {
                 self.are_strange = true;
-                self.manager.warn(&format!("\n[WARNING] {what}. What comes next may fail there.\n"))?;
+                self.manager.warn(&format!("\n[WARNING] {what}. The next steps may fail on that node.\n"))?;
             }
             if waited.as_secs_f32() >= dots as f32 + UNTIL_DOT_S {
                 self.manager.print(if dots == 0 { "Waiting until all nodes know each other\n." } else { "." })?;
@@ -181,7 +181,7 @@ impl Cluster<'_> {
         ids.iter().find_map(|id| {
             let info = self.ask(id, &["CLUSTER", "INFO"]).ok()?;
             let is_up = info_field(&info, "cluster_state").is_none_or(|state| state == "ok");
-            (!is_up).then(|| format!("Node {} does not serve yet", self.address(id)))
+            (!is_up).then(|| format!("Node {} is not ready yet", self.address(id)))
         })
     }
 

@@ -75,7 +75,7 @@ impl Manager {
             Login::Done => {}
             Login::Needless(_) => {
                 if self.without_password.borrow_mut().insert((host.to_owned(), port)) {
-                    complain!("Warning: {host}:{port} asks for no password.");
+                    complain!("Warning: {host}:{port} does not require a password.");
                 }
             }
             Login::Refused(text) => {
@@ -226,7 +226,7 @@ impl<'a> Cluster<'a> {
             }
             thread::sleep(PAUSE);
         }
-        self.manager.fail("[ERR] The cluster keeps changing: nothing can be said about what is wrong with it.\n")
+        self.manager.fail("[ERR] The cluster configuration keeps changing and cannot be checked.\n")
     }
 
     /// Takes up a node that has told who it is, and waits for its answers from now on as long as its host lives.

@@ -22,7 +22,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         let is_known = cluster.picture.node(&node.id).is_some();
         cluster.add(node, link);
         if is_known {
-            return manager.fail(&format!("[ERR] Node {host}:{port} is named twice.\n"));
+            return manager.fail(&format!("[ERR] Node {host}:{port} is listed twice.\n"));
         }
         cluster.insist_on_empty(cluster.picture.nodes.len() - 1)?;
     }
@@ -44,7 +44,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         ))?;
         let question = "Valkey cluster requires at least 3 primary nodes for automatic failover. Are you sure?";
         if primaries == 0 {
-            return manager.fail("[ERR] There are too few nodes for a primary with that many replicas.\n");
+            return manager.fail("[ERR] Not enough nodes for that many replicas per primary.\n");
         }
         if !manager.request.dry_run && !manager.confirm(question, false)? {
             return Err(FAILED);
@@ -130,7 +130,7 @@ impl Cluster<'_> {
             ));
         }
         if !node.slots.is_empty() {
-            complain!("Node {} has slots already.", node.address());
+            complain!("Node {} already has slots.", node.address());
         }
         Ok(())
     }

@@ -29,7 +29,7 @@ impl Manager {
             Some(line) => Ok(line),
             None => {
                 screen::print(b"\n")?;
-                Err(fatal("Nobody answers: standard input has ended."))
+                Err(fatal("No answer: end of standard input."))
             }
         }
     }

@@ -205,7 +205,8 @@ impl Cluster<'_> {
                 let counts: Vec<String> =
                     candidates.iter().map(|(id, keys)| format!("{} has {keys}", place(id))).collect();
                 manager.warn(&format!(
-                    "*** Keys do not decide: {}. Taken is who claims the slot, then who has the newest configuration.\n",
+                    "*** Key counts do not determine an owner: {}. Preferring a node that claims the slot, then the \
+                     highest config epoch.\n",
                     counts.join(", ")
                 ))
             }

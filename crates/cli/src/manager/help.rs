@@ -56,8 +56,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         "\nFor check, fix, reshard, del-node, set-timeout, info, rebalance, call, import, backup you can specify the host and \
          port of any working node in the cluster.\n\nCluster Manager Options:\n  --cluster-yes  Automatic yes to cluster \
          commands prompts\n  --dry-run      Print the plan of create, reshard, rebalance, fix, add-node or del-node, and change \
-         nothing\n  --cluster-plan <file>\n                 Keep the plan; when it was interrupted, `apply` does what is left of \
-         it\n\n",
+         nothing\n  --cluster-plan <file>\n                 Save the plan, so that `apply` can resume it after an interruption\n\n",
     );
     screen::print(text.as_bytes())?;
     Err(FAILED)

@@ -94,7 +94,7 @@ pub fn run(session: &mut Session, request: KeyStats) -> Result<(), Failure> {
     if walk.is_interrupted() && !walk.is_over() {
         let tool = session.vocabulary.tool;
         screen::print_line(&format!(
-            "\nStopped. To go on from here: {tool} --keystats --cursor {}",
+            "\nStopped. To resume: {tool} --keystats --cursor {}",
             String::from_utf8_lossy(&walk.cursor)
         ))?;
     }

@@ -67,13 +67,13 @@ pub(super) fn help(ctx: &mut Context<'_, '_>) -> Done {
     ctx.reply.help(&[
         &format!("{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"),
         "ENCODING <key>",
-        "    Tell how the value is stored.",
+        "    Return the internal encoding of the value.",
         "FREQ <key>",
-        "    Tell the access frequency counter, which grows with the logarithm of the accesses.",
+        "    Return the logarithmic access frequency counter of the key.",
         "IDLETIME <key>",
-        "    Tell for how many seconds the key was not used.",
+        "    Return the idle time of the key in seconds.",
         "REFCOUNT <key>",
-        "    Tell how many references the value has.",
+        "    Return the reference count of the value.",
         "HELP",
         "    Print this help.",
     ]);

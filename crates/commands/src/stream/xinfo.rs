@@ -191,11 +191,11 @@ pub(super) fn help(ctx: &mut Context<'_, '_>) -> Done {
     ctx.reply.help(&[
         "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "CONSUMERS <key> <groupname>",
-        "    Tell of the consumers of a group.",
+        "    List the consumers of a group.",
         "GROUPS <key>",
-        "    Tell of the groups of a stream.",
+        "    List the consumer groups of a stream.",
         "STREAM <key> [FULL [COUNT <count>]",
-        "    Tell of a stream.",
+        "    Show information about a stream.",
         "HELP",
         "    Print this help.",
     ]);

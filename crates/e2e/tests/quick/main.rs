@@ -22,6 +22,7 @@ mod doctor;
 mod durability;
 mod files;
 mod harness;
+mod help;
 mod long_values;
 mod memory;
 mod migrate;

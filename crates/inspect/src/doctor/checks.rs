@@ -3,6 +3,7 @@
 mod access;
 mod clients;
 mod cluster;
+mod failover;
 mod machine;
 mod memory;
 mod persistence;
@@ -40,8 +41,10 @@ pub enum Gravity {
 pub enum Look {
     /// Each server that holds data and answers.
     Data(fn(&Server) -> Option<Case>),
+    /// Like `Data`, for a check that also needs the other servers.
+    Member(fn(&Picture, &Server) -> Option<Case>),
     /// Each primary that a Sentinel watches, by that Sentinel.
-    Watched(fn(&Server, &Fields) -> Option<Case>),
+    Watched(fn(&Picture, &Server, &Fields) -> Option<Case>),
     /// Each server that runs on this machine, with the machine.
     Machine(fn(&Server, &Fields) -> Option<Case>),
     /// All servers together.
@@ -117,10 +120,11 @@ fn cases(check: &Check, picture: &Picture) -> Vec<Case> {
     let at = |server: &Server, case: Option<Case>| case.map(|case| Case { place: server.address.to_string(), ..case });
     match &check.look {
         Look::Data(look) => picture.data().filter_map(|server| at(server, look(server))).collect(),
+        Look::Member(look) => picture.data().filter_map(|server| at(server, look(picture, server))).collect(),
         Look::Watched(look) => {
             let watched =
                 picture.sentinels().flat_map(|sentinel| sentinel.watched.iter().map(move |one| (sentinel, one)));
-            watched.filter_map(|(sentinel, primary)| at(sentinel, look(sentinel, primary))).collect()
+            watched.filter_map(|(sentinel, primary)| at(sentinel, look(picture, sentinel, primary))).collect()
         }
         Look::Machine(look) => {
             let machine = picture.machine.clone().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Findings as text for people, and as JSON for programs.
 //!
 //! ```text
-//!   DANGER   What is wrong                                      name-of-the-check
+//!   CRITICAL What is wrong                                      name-of-the-check
 //!            a:7000, b:7000: the figures
 //!            Why it matters.
 //!            > rubellite cli -h a -p 7000 CONFIG SET …
@@ -30,7 +30,7 @@ pub fn text(picture: &Picture, findings: &[Finding]) -> String {
         out.push_str(&format!("{}\n", line(server)));
     }
     if picture.left_out > 0 {
-        out.push_str(&format!("and {} more, which were not asked\n", picture.left_out));
+        out.push_str(&format!("and {} more servers, not checked\n", picture.left_out));
     }
     for finding in findings {
         out.push('\n');
@@ -38,7 +38,7 @@ pub fn text(picture: &Picture, findings: &[Finding]) -> String {
     }
     let unseen = unseen(picture);
     if !unseen.is_empty() {
-        out.push_str("\nNot looked at:\n");
+        out.push_str("\nNot checked:\n");
         unseen.iter().for_each(|line| wrap(&mut out, line));
     }
     out.push_str(&end(findings));
@@ -65,9 +65,9 @@ fn line(server: &Server) -> String {
 
 fn write(out: &mut String, finding: &Finding, is_bold: bool) {
     let label = match finding.check.gravity {
-        Gravity::Danger => "DANGER",
+        Gravity::Danger => "CRITICAL",
         Gravity::Warning => "WARNING",
-        Gravity::Advice => "ADVICE",
+        Gravity::Advice => "NOTICE",
     };
     let (on, off) = match finding.check.gravity {
         _ if !is_bold => ("", ""),
@@ -94,7 +94,7 @@ fn write(out: &mut String, finding: &Finding, is_bold: bool) {
         }
     }
     if remedies.len() > REMEDIES {
-        wrap(out, "and the same at the others");
+        wrap(out, "Repeat for the other servers.");
     }
 }
 
@@ -130,7 +130,7 @@ fn unseen(picture: &Picture) -> Vec<String> {
             }
         }
         if let Some(why) = server.away.as_ref().filter(|_| !server.info.is_empty()) {
-            all.push((format!("what was to be asked next: {}", shown(why)), vec![shown(&server.address.to_string())]));
+            all.push((format!("remaining checks: {}", shown(why)), vec![shown(&server.address.to_string())]));
         }
     }
     all.into_iter().map(|(what, places)| format!("{} at {}", what, places.join(", "))).collect()
@@ -138,16 +138,16 @@ fn unseen(picture: &Picture) -> Vec<String> {
 
 fn end(findings: &[Finding]) -> String {
     if findings.is_empty() {
-        return "\nNothing was found.\n".to_owned();
+        return "\nNo problems found.\n".to_owned();
     }
     let of = |gravity: Gravity| findings.iter().filter(|finding| finding.check.gravity == gravity).count();
-    let numbers = [(Gravity::Danger, "danger"), (Gravity::Warning, "warning"), (Gravity::Advice, "advice")];
+    let numbers = [(Gravity::Danger, "critical problem"), (Gravity::Warning, "warning"), (Gravity::Advice, "notice")];
     let numbers = numbers.map(|(gravity, name)| (of(gravity), name));
-    let told: Vec<String> = numbers.iter().filter(|(n, _)| *n > 0).map(|(n, name)| format!("{n} {name}")).collect();
+    let told: Vec<String> = numbers.iter().filter(|(n, _)| *n > 0).map(|(n, name)| several(*n as i64, name)).collect();
     let mut text = format!("\nFound: {}.\n", told.join(", "));
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
     if findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
-        text.push_str("What CONFIG SET changes lasts until the server ends; CONFIG REWRITE writes it into its file.\n");
+        text.push_str("CONFIG SET changes are lost on restart. Run CONFIG REWRITE to keep them.\n");
     }
     text
 }
@@ -242,7 +242,7 @@ mod tests {
     fn alike_cases_are_told_once() {
         let text = text(&Picture::default(), &[finding()]);
         let expect = "\nWARNING  It is blue  [too-blue]\n         a:1, b:2: as \"sky\"\n         Nobody likes that.\n\
-                      \x20        > cli -h h -p 1 CONFIG SET a b\n\nFound: 1 warning.\nWhat CONFIG SET changes";
+                      \x20        > cli -h h -p 1 CONFIG SET a b\n\nFound: 1 warning.\nCONFIG SET changes";
         assert!(text.starts_with(expect), "{text}");
     }
 

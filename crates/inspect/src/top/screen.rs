@@ -8,7 +8,7 @@ use crossterm::{cursor, execute, terminal};
 
 use super::table::{Line, Style};
 
-const KEYS: &str = " q leave   h help   Tab view   o order   r reverse   Up Down rows";
+const KEYS: &str = " q quit   h help   Tab view   o sort   r reverse   Up Down scroll";
 
 pub struct Screen {
     has_colours: bool,
@@ -19,7 +19,7 @@ impl Screen {
     pub fn open() -> Result<Screen, String> {
         let is_dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
         if !io::stdout().is_terminal() || !io::stdin().is_terminal() || is_dumb {
-            return Err("this is no terminal to draw on; --once prints a picture as text".to_owned());
+            return Err("not a terminal; use --once for plain text output".to_owned());
         }
         terminal::enable_raw_mode().map_err(|error| error.to_string())?;
         let screen = Screen { has_colours: std::env::var_os("NO_COLOR").is_none() };

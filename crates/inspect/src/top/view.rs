@@ -34,17 +34,17 @@ pub struct Choice {
 }
 
 const HELP: &str = "
-  1 2 3 4 5   everything, servers, commands, slow commands, clients
-  Tab         the next of these
-  o           sort by the next column          r  the other way round
-  Up, Down    go through the rows              Space, PageUp  by ten
-  h           this text
-  q           leave
+  1 2 3 4 5   overview, servers, commands, slow log, clients
+  Tab         next view
+  o           sort by the next column          r  reverse the order
+  Up, Down    scroll                           Space, PageUp  scroll ten rows
+  h           this help
+  q           quit
 
-  ops/s   commands in a second       hits   reads that found their key
-  full    memory in use, of the limit (maxmemory)
-  lag     seconds since a replica was heard by its primary
-  p50 p99 half of the calls, and 99 of 100, took no longer (since the start)";
+  ops/s   commands per second        hits   keyspace hit rate
+  full    used memory as a share of maxmemory
+  lag     seconds since the replica's last ACK
+  p50 p99 latency percentiles since startup";
 
 impl View {
     pub const ALL: [View; 5] = [View::All, View::Servers, View::Commands, View::Slow, View::Clients];
@@ -176,11 +176,10 @@ fn servers(seats: &[&Seat], spans: &[Span<'_>]) -> Table {
         match (Span::of(seat), &seat.away) {
             (Some(span), _) => server(place, &span, spans),
             (None, Some((since, why))) => {
-                let text =
-                    format!("away for {}, looked for again: {why}", self::span(since.elapsed().as_secs() as i64));
+                let text = format!("unreachable for {}, retrying: {why}", self::span(since.elapsed().as_secs() as i64));
                 Row { style: Style::Alarm, cells: vec![place, Cell::Text(text)] }
             }
-            (None, None) => Row { style: Style::Plain, cells: vec![place, Cell::Text("is being asked".to_owned())] },
+            (None, None) => Row { style: Style::Plain, cells: vec![place, Cell::Text("connecting".to_owned())] },
         }
     });
     Table { columns: SERVERS, first: None, rows: rows.collect() }
@@ -244,7 +243,7 @@ const COMMANDS: &[Column] = &[
     Column("COMMAND", 20),
     Column("CALLS/S", 8),
     Column("TIME", 5),
-    Column("EACH", 8),
+    Column("AVG", 8),
     Column("P50", 8),
     Column("P99", 8),
     Column("FAILED/S", 9),
@@ -297,7 +296,7 @@ const CLIENTS: &[Column] = &[
     Column("AGE", 8),
     Column("IDLE", 8),
     Column("MEM", 5),
-    Column("UNREAD", 6),
+    Column("OMEM", 6),
     Column("COMMAND", 12),
 ];
 

@@ -142,19 +142,19 @@ fn doctor(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-const NO_EVICTION: &str = "Limit: the data have reached maxmemory, and with maxmemory-policy noeviction nothing gives way: \
-     commands that need memory are refused (OOM). Raise maxmemory, delete keys, or choose another policy.";
+const NO_EVICTION: &str = "Limit: maxmemory is reached and maxmemory-policy is noeviction, so commands that need \
+                        memory are rejected (OOM). Raise maxmemory, delete keys, or choose another policy.";
 
-const EVICTION: &str = "Limit: the data have reached maxmemory, and keys are evicted: see evicted_keys in INFO. Where \
-     maxmemory-policy finds none that may go, commands that need memory are refused (OOM).";
+const EVICTION: &str = "Limit: maxmemory is reached and keys are being evicted: see evicted_keys in INFO. If \
+                        maxmemory-policy finds no key to evict, commands that need memory are rejected (OOM).";
 
 /// Where the process has memory that is not in use: the largest part, in words.
 fn largest_gap(figures: &Figures) -> String {
     let facts = figures.facts;
     let parts = [
-        (facts.active.saturating_sub(facts.allocated), "in pages that are used in part"),
+        (facts.active.saturating_sub(facts.allocated), "in partially used pages"),
         (facts.resident.saturating_sub(facts.active), "in free pages that the allocator holds"),
-        (facts.rss.saturating_sub(facts.resident), "beside the allocator"),
+        (facts.rss.saturating_sub(facts.resident), "outside the allocator"),
     ];
     let (bytes, place) = parts.into_iter().max_by_key(|(bytes, _)| *bytes).unwrap_or_default();
     format!("Most of it, {}, is {place}.", human(bytes))
@@ -166,32 +166,31 @@ fn diagnosis(figures: &Figures, clients: u64, limit: Option<&str>) -> String {
     if facts.used < TOO_LITTLE {
         return match limit {
             Some(text) => format!(" * {text}\n"),
-            None => "There is too little data to judge how memory is used.\n".to_owned(),
+            None => "The dataset is too small for a memory analysis.\n".to_owned(),
         };
     }
     let beyond = |more: u64, less: u64| more.saturating_sub(less) > NOTABLE;
-    let fragmentation =
-        format!("Fragmentation: the process has much more memory than is in use. {}", largest_gap(figures));
+    let fragmentation = format!("Fragmentation: RSS is much larger than used memory. {}", largest_gap(figures));
     let remarks = [
         (limit.is_some(), limit.unwrap_or_default()),
         (
             2 * facts.peak > 3 * facts.used,
-            "Peak: there was a time when much more memory was in use than now. What the process has beyond its present \
-             needs is used again when data grow; MEMORY PURGE returns it.",
+            "Peak: memory usage was once much higher than it is now. The excess is reused as the dataset grows; \
+             MEMORY PURGE returns it to the operating system.",
         ),
         (figures.whole() > 1.4 && beyond(facts.rss, facts.used), &fragmentation),
         (
             figures.fragmentation() > 1.1 && beyond(facts.active, facts.allocated),
-            "Allocator: many pages are used in part only, as after many deletions of small values. A restart, or a replica \
-             that takes over, packs them densely.",
+            "Allocator: many pages are only partially used, typically after deleting many small values. A restart, \
+             or a failover to a replica, removes this fragmentation.",
         ),
         (
             figures.allocator_rss() > 1.1 && beyond(facts.resident, facts.active),
-            "Free pages: the allocator holds pages that it does not need at present. MEMORY PURGE returns them.",
+            "Free pages: the allocator holds unused pages. MEMORY PURGE returns them to the operating system.",
         ),
         (
             figures.rss_overhead() > 1.1 && beyond(facts.rss, facts.resident),
-            "Process: much memory of the process is not the allocator's.",
+            "Process: much of the RSS is outside the allocator.",
         ),
         (
             figures.clients / clients.max(1) > 200 * 1024,
@@ -200,12 +199,12 @@ fn diagnosis(figures: &Figures, clients: u64, limit: Option<&str>) -> String {
         ),
         (
             figures.replicas > NOTABLE,
-            "Replicas: much output waits for them. They may be too slow, or their link may be.",
+            "Replicas: their output buffers are large. The replicas or their network links may be too slow.",
         ),
     ];
     let found: Vec<&str> = remarks.iter().filter(|(holds, _)| *holds).map(|(_, text)| *text).collect();
     if found.is_empty() {
-        return "Nothing is out of proportion in how memory is used.\n".to_owned();
+        return "No memory problems found.\n".to_owned();
     }
     found.iter().map(|text| format!(" * {text}\n")).collect()
 }

@@ -4,6 +4,7 @@ use command::registry::{Lookup, RowId};
 use command::row::Group;
 use resp::args::Args;
 use resp::error::{self, Error};
+use units::LogLevel;
 
 use crate::run::Executor;
 
@@ -18,9 +19,23 @@ impl Executor<'_> {
             Lookup::Found(id) if server.registry.row(id).group == Group::Sentinel => Err(unknown(args)),
             Lookup::Found(_) => Err(error::common::command_to_come(args.at(0))),
             Lookup::UnknownSubcommand(container) if server.handlers.has(container) => Err(unknown_sub()),
-            Lookup::UnknownSubcommand(_) | Lookup::UnknownCommand => Err(unknown(args)),
+            Lookup::UnknownSubcommand(_) | Lookup::UnknownCommand => {
+                if let Some(prefix) = module_prefix(args.at(0))
+                    && server.complaints.module_command.set(()).is_ok()
+                {
+                    server.host.log(LogLevel::Warning, &log_text::client::module_command(prefix));
+                }
+                Err(unknown(args))
+            }
         }
     }
+}
+
+/// The prefix of a command that belongs to a well-known Redis module: `JSON` for `json.set`.
+fn module_prefix(name: &[u8]) -> Option<&'static str> {
+    const PREFIXES: [&str; 9] = ["JSON", "FT", "BF", "CF", "CMS", "TOPK", "TDIGEST", "TS", "GRAPH"];
+    let prefix = &name[..name.iter().position(|byte| *byte == b'.')?];
+    PREFIXES.into_iter().find(|known| prefix.eq_ignore_ascii_case(known.as_bytes()))
 }
 
 fn unknown(args: &Args<'_>) -> Error {

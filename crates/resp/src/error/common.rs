@@ -4,7 +4,7 @@ use super::{Error, cut, cut_to, formatted, naming};
 
 // --- the protocol; the connection is closed after each of these
 /// For who speaks TLS where it is not spoken.
-pub const TLS_ON_PLAIN_PORT: Error = Error::fixed("ERR Protocol error: this port does not speak TLS");
+pub const TLS_ON_PLAIN_PORT: Error = Error::fixed("ERR Protocol error: TLS is not enabled on this port");
 pub const TOO_BIG_INLINE: Error = Error::fixed("ERR Protocol error: too big inline request");
 pub const TOO_BIG_MBULK_COUNT: Error = Error::fixed("ERR Protocol error: too big mbulk count string");
 pub const TOO_BIG_BULK_COUNT: Error = Error::fixed("ERR Protocol error: too big bulk count string");
@@ -49,7 +49,7 @@ pub fn unknown_command<'a>(name: &[u8], args: impl IntoIterator<Item = &'a [u8]>
 /// A command that is in our table and has no handler yet. Clients are to take it for an unknown one, people are not to look for
 /// a typing error.
 pub fn command_to_come(name: &[u8]) -> Error {
-    let why = b"': this command and its kin are not in this release yet";
+    let why = b"': this command is not supported in this release";
     Error::composed(&[b"ERR unknown command '", cut_to(name, 128), why])
 }
 

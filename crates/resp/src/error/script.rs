@@ -26,7 +26,7 @@ pub const SCRIPT_FLUSH: Error = Error::fixed("ERR SCRIPT FLUSH only support SYNC
 pub const SCRIPT_DEBUG: Error = Error::fixed("ERR Use SCRIPT DEBUG YES/SYNC/NO");
 pub const SCRIPT_DEBUG_PIPELINE: Error = Error::fixed("ERR SCRIPT DEBUG must be called outside a pipeline");
 pub const NOT_DEBUGGED: Error =
-    Error::fixed("ERR This command cannot be taken back, so it is not carried out while a script is debugged.");
+    Error::fixed("ERR This command cannot be rolled back, so it is not allowed while debugging a script.");
 pub const NOTBUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
 pub const UNKILLABLE_PRIMARY: Error = Error::fixed(
     "UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be killed.",
@@ -96,7 +96,7 @@ pub const REPLY_DEPTH: Error = Error::fixed("ERR reached lua stack limit");
 pub const REPLY_TOO_LONG: Error = Error::fixed("ERR The reply of the script is too long");
 /// Ours.
 pub const OUT_OF_TIME: Error =
-    Error::fixed("ERR Script killed: it ran for longer than lua-kill-after. Its changes were taken back.");
+    Error::fixed("ERR Script killed: it ran for longer than lua-kill-after. Its changes were rolled back.");
 pub const KILLED: Error = Error::fixed("ERR Script killed by user with SCRIPT KILL.");
 pub const FUNCTION_KILLED: Error = Error::fixed("ERR Script killed by user with FUNCTION KILL.");
 

@@ -11,8 +11,7 @@ pub const SHUTDOWN_DENY_BLOCKING: Error =
     Error::fixed("ERR SHUTDOWN without NOW or ABORT isn't allowed for DENY BLOCKING client");
 
 // --- what a connection is told that came to the wrong port
-pub const PLAIN_ON_TLS_PORT: Error =
-    Error::fixed("ERR I/O error: this port speaks TLS, and what has come is plain text");
+pub const PLAIN_ON_TLS_PORT: Error = Error::fixed("ERR I/O error: plaintext connection to a TLS port");
 
 // --- SLOWLOG and COMMANDLOG
 pub const COMMANDLOG_COUNT: Error = Error::fixed("ERR count should be greater than or equal to -1");

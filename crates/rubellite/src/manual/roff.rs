@@ -40,12 +40,12 @@ pub fn program(name: &str, what: &str, help: &Help) -> String {
 
 /// The page that leads to the others.
 pub fn overview<'a>(programs: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let mut page = head("rubellite", 1, "a data store that takes the place of Redis and Valkey");
+    let mut page = head("rubellite", 1, "an in-memory data store compatible with Redis and Valkey");
     page.push_str(".SH SYNOPSIS\nrubellite <program> [arguments]\n.SH PROGRAMS\n");
     for (name, what) in programs {
         page.push_str(&format!(".TP\n.BR rubellite-{} (1)\n{}\n", text(name), text(what)));
     }
-    page.push_str(".SH DESCRIPTION\nEach program is called as `rubellite NAME`, and those of Redis and Valkey also by their names there, ");
+    page.push_str(".SH DESCRIPTION\nRun each program as `rubellite NAME`. The Redis and Valkey programs also run under their usual names, ");
     page.push_str("such as `redis\\-cli`.\n.SH SEE ALSO\n.BR rubellite.conf (5)\n.PP\n");
     page.push_str(&format!("{}\n", text(HOME)));
     page
@@ -53,10 +53,11 @@ pub fn overview<'a>(programs: impl Iterator<Item = (&'a str, &'a str)>) -> Strin
 
 /// All directives, each with what it does, its default and whether it can be changed while the server runs.
 pub fn configuration() -> String {
-    let mut page = head("rubellite.conf", 5, "what the server can be told");
+    let mut page = head("rubellite.conf", 5, "server configuration directives");
     page.push_str(
-        ".SH DESCRIPTION\nA directive and its value on each line, as in redis.conf and valkey.conf, which are read as they are. The \
-         same names work behind two dashes on the command line of the server, and with CONFIG GET and CONFIG SET.\n.SH DIRECTIVES\n",
+        ".SH DESCRIPTION\nEach line holds a directive and its value. Existing redis.conf and valkey.conf files work \
+         unchanged. The same directives work as \\-\\-name arguments of the server, and with CONFIG GET and CONFIG \
+         SET.\n.SH DIRECTIVES\n",
     );
     let default = Config::default();
     for directive in config::directives::all().filter(|directive| !directive.flags.hidden) {
@@ -67,9 +68,9 @@ pub fn configuration() -> String {
         page.push_str(&format!(".TP\n.B {}\n{}\n", text(&names.join(", ")), text(&doc)));
         page.push_str(&format!("Default: {}.\n", text(&value)));
         if let Effect::None(why) = directive.effect {
-            page.push_str(&format!("Without effect here. {}\n", text(why)));
+            page.push_str(&format!("Accepted but has no effect. {}\n", text(why)));
         } else if directive.flags.immutable {
-            page.push_str("Read at the start only.\n");
+            page.push_str("Can be set only at startup.\n");
         }
     }
     page.push_str(".SH SEE ALSO\n.BR rubellite-server (1)\n");

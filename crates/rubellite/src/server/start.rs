@@ -37,7 +37,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Stack of an I/O thread: deep enough for the deepest command, small enough for many idle threads.
 const STACK: usize = 1 << 20;
 
-const EVENT_LOOP: &str = "cannot make an event loop";
+const EVENT_LOOP: &str = "cannot create an event loop";
 
 /// Runs the server with these arguments, its name first.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -170,7 +170,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     }
     let supervisor = supervisor(&config);
     if config.process.daemonize && supervisor.is_none() {
-        daemon::daemonize().map_err(during("cannot go on in the background (daemonize)"))?;
+        daemon::daemonize().map_err(during("cannot daemonize"))?;
     }
     log::notice(log_text::start::starting("Rubellite"));
     log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
@@ -206,7 +206,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             }
         }),
     )
-    .map_err(during("cannot prepare for crash reports"))?;
+    .map_err(during("cannot install the crash handler"))?;
     if let Err((directive, why)) = outside.begin(&mut config) {
         // All TLS directives take effect together, and the line before has named the one at fault.
         let is_tls = directive.effect == config::Effect::Tls;
@@ -222,7 +222,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         let (files, bytes) = files::remove_leftovers(&folder);
         if files > 0 {
             log::notice(format!(
-                "Removed {files} half-written files of killed processes ({bytes} bytes) in {}",
+                "Removed {files} incomplete temporary files ({bytes} bytes) left by killed processes in {}",
                 folder.display()
             ));
         }
@@ -381,7 +381,7 @@ fn serve(
                 move || {
                     arm();
                     if let Err(e) = sentinel::run(server, watch, &mut watcher, config) {
-                        log::warning(format!("The thread that watches has failed: {e}"));
+                        log::warning(format!("The Sentinel thread has failed: {e}"));
                         server.stop(1);
                     }
                 },

@@ -64,7 +64,7 @@ impl<'s> Turn<'s> for InTurn<'_, 's> {
     fn serve(&mut self, worker: &mut Worker<'s>) {
         let mut thread = IoThread { worker, server: self.server, index: self.index };
         if let Err(e) = self.io.serve_limited(&mut thread) {
-            log::warning(format!("I/O thread {} cannot serve others: {}", self.index, errno::text(&e)));
+            log::warning(format!("I/O thread {} cannot serve its other clients: {}", self.index, errno::text(&e)));
         }
     }
 }

@@ -128,7 +128,7 @@ impl Secured {
             if !self.pull(plain, LEAST_READ)? {
                 return Err(io::Error::new(
                     ErrorKind::UnexpectedEof,
-                    "the other side has closed the connection during the handshake of TLS",
+                    "connection closed by peer during the TLS handshake",
                 ));
             }
             self.send_rest()?;

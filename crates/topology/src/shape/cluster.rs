@@ -32,7 +32,7 @@ const BUS: u16 = 10_000;
 
 fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
     if sizes.primaries < LEAST_PRIMARIES {
-        return Err(format!("a cluster has at least {LEAST_PRIMARIES} primaries, or it cannot replace one that fails"));
+        return Err(format!("a cluster needs at least {LEAST_PRIMARIES} primaries for automatic failover"));
     }
     let ports = sizes.ports(u32::from(sizes.primaries) * (u32::from(sizes.replicas) + 1))?;
     let nodes: Vec<Node> = (1..)
@@ -46,7 +46,7 @@ fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
         .collect();
     match nodes.last().and_then(|node| node.port.checked_add(BUS)) {
         Some(_) => Ok(nodes),
-        None => Err(format!("each node needs a second port, {BUS} higher; choose a lower --base-port")),
+        None => Err(format!("each node needs a cluster bus port, {BUS} higher; choose a lower --base-port")),
     }
 }
 
@@ -55,10 +55,11 @@ fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
     let mut links = Vec::new();
     let mut picture = Picture::default();
     for (node, files) in nodes.iter().zip(files) {
-        let mut link = facts::connect(node, files).ok_or_else(|| format!("{} does not answer", node.name))?;
-        let known = known_nodes(&mut link).ok_or_else(|| format!("{} is no node of a cluster", node.name))?;
+        let mut link = facts::connect(node, files).ok_or_else(|| format!("{} is unreachable", node.name))?;
+        let known = known_nodes(&mut link).ok_or_else(|| format!("{} is not a cluster node", node.name))?;
         let (myself, others): (Vec<_>, Vec<_>) = known.into_iter().partition(|node| node.has_flag("myself"));
-        let myself = myself.into_iter().next().ok_or_else(|| format!("{} does not know itself", node.name))?;
+        let myself =
+            myself.into_iter().next().ok_or_else(|| format!("{} is missing from its own CLUSTER NODES", node.name))?;
         others.iter().for_each(|other| picture.set_known(&myself.id, &other.id));
         links.push((myself.id.clone(), link));
         picture.nodes.push(cluster_admin::Node { host: "127.0.0.1".to_owned(), port: node.port, ..myself });
@@ -121,7 +122,7 @@ fn lacks(at: usize, _: &[Node], facts: &Answers) -> Option<String> {
     let own = facts[at].as_ref()?;
     match (own.cluster_is_ok, &own.role) {
         (None, _) => Some("is not in cluster mode".to_owned()),
-        (Some(false), _) => Some("waits for the cluster".to_owned()),
+        (Some(false), _) => Some("is waiting for the cluster".to_owned()),
         (_, Role::Replica { link_is_up: false, .. }) => Some("is waiting for its primary".to_owned()),
         _ => None,
     }

@@ -19,7 +19,7 @@ pub const RECIPE: Recipe = Recipe {
 /// Its servers are those of a group that Sentinels watch, too.
 pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
     if sizes.primaries != 1 {
-        return Err("this shape has one primary; choose the number of its replicas with --replicas".to_owned());
+        return Err("this topology has one primary; set the number of replicas with --replicas".to_owned());
     }
     let mut ports = sizes.ports(u32::from(sizes.replicas) + 1)?;
     let primary = ports.next().unwrap_or_default();

@@ -48,11 +48,11 @@ fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
         return primary_replica::lacks(at, &nodes[..servers], &facts[..servers]);
     }
     let Role::Sentinel { replicas, sentinels, is_well, .. } = facts[at].as_ref()?.role else {
-        return Some("is no Sentinel".to_owned());
+        return Some("is not a Sentinel".to_owned());
     };
     let (all_replicas, all_sentinels) = (servers - 1, nodes.len() - servers);
     if !is_well {
-        return Some("does not reach the primary".to_owned());
+        return Some("cannot reach the primary".to_owned());
     }
     (replicas < all_replicas || sentinels < all_sentinels)
         .then(|| format!("knows {replicas} of {all_replicas} replicas, {sentinels} of {all_sentinels} Sentinels"))

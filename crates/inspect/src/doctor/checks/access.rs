@@ -11,8 +11,9 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "open-to-all",
         gravity: Danger,
-        title: "Anybody who reaches the server may read and delete everything",
-        why: "It listens beyond this machine and asks for no password. Such servers are found and emptied within hours.",
+        title: "The server is exposed without authentication",
+        why: "It listens on a non-loopback address and requires no password. Anyone who can connect can read and \
+              delete all data.",
         look: Look::Data(|server| {
             let is_open = has_open_default(server)? && server.config.is("protected-mode", "no");
             let bind = server.config.get("bind")?;
@@ -27,8 +28,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "certificate-expires",
         gravity: Danger,
-        title: "The certificate of TLS has expired, or does soon",
-        why: "From that moment on no client that checks it can connect.",
+        title: "A TLS certificate has expired or expires soon",
+        why: "Clients that verify certificates cannot connect after it expires.",
         look: Look::Data(|server| {
             let names = [("server", "tls_server_cert"), ("client", "tls_client_cert"), ("authority's", "tls_ca_cert")];
             names.into_iter().find_map(|(whose, field)| {
@@ -37,7 +38,7 @@ pub const CHECKS: &[Check] = &[
                 (has && left < SOON).then(|| {
                     let when = if left <= 0 { "has expired".to_owned() } else { format!("expires in {}", span(left)) };
                     Case::new(format!("the {whose} certificate {when}"))
-                        .say("Put a new one into its file; then the server reads it again:")
+                        .say("Replace the certificate file, then reload it:")
                         .tell(server, &format!("CONFIG SET tls-cert-file {}", file(server)))
                 })
             })
@@ -46,21 +47,21 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "wrong-passwords",
         gravity: Warning,
-        title: "Many wrong passwords were tried",
-        why: "Somebody is guessing, or an application has an old password.",
+        title: "Many authentication attempts failed",
+        why: "This may be a brute-force attack, or an application with an outdated password.",
         look: Look::Data(|server| {
             let times = server.info.int("acl_access_denied_auth").filter(|times| *times >= 100)?;
-            Some(Case::new(format!("{times} times since the start")).tell(server, "ACL LOG"))
+            Some(Case::new(format!("{times} times since startup")).tell(server, "ACL LOG"))
         }),
     },
     Check {
         name: "debug-allowed",
         gravity: Advice,
-        title: "DEBUG may be used by every connection",
-        why: "It can stop or crash the server.",
+        title: "DEBUG is enabled for all connections",
+        why: "DEBUG can block or crash the server.",
         look: Look::Data(|server| {
             server.config.is("enable-debug-command", "yes").then(|| {
-                Case::new("enable-debug-command is yes").say("Take it out of the configuration file and restart.")
+                Case::new("enable-debug-command is yes").say("Remove it from the configuration file and restart.")
             })
         }),
     },

@@ -13,13 +13,13 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "clients-refused",
         gravity: Danger,
-        title: "Connections were turned away",
-        why: "All places for clients were taken. Usually an application opens connections and does not close them.",
+        title: "Connections were rejected",
+        why: "The server reached maxclients. The usual cause is a connection leak in an application.",
         look: Look::Data(|server| {
             let refused = server.info.int("rejected_connections").filter(|refused| *refused > 0)?;
             let limit = server.info.int("maxclients").or(server.config.int("maxclients"))?;
             Some(
-                Case::new(format!("{refused} since the start, with room for {limit}"))
+                Case::new(format!("{refused} since startup, maxclients is {limit}"))
                     .tell(server, "CLIENT LIST")
                     .tell(server, &format!("CONFIG SET maxclients {}", limit.saturating_mul(2))),
             )
@@ -28,8 +28,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "clients-near-limit",
         gravity: Warning,
-        title: "The places for clients are nearly taken",
-        why: "The next ones will be turned away.",
+        title: "Connections are close to maxclients",
+        why: "New connections will be rejected at the limit.",
         look: Look::Data(|server| {
             let now = server.info.int("connected_clients")?;
             let limit = server.info.int("maxclients").or(server.config.int("maxclients"))?;
@@ -42,28 +42,29 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "output-limit-hit",
         gravity: Warning,
-        title: "Clients were cut off because they read too slowly",
-        why: "What they were to be sent grew past client-output-buffer-limit. A replica that is cut off so begins again from nothing.",
+        title: "Clients were disconnected for exceeding their output buffer limit",
+        why: "Their pending replies exceeded client-output-buffer-limit. A replica disconnected this way may need a \
+              full sync.",
         look: Look::Data(|server| {
             let times = server.info.int("client_output_buffer_limit_disconnections").filter(|times| *times > 0)?;
-            let case = Case::new(format!("{times} times since the start"));
+            let case = Case::new(format!("{times} times since startup"));
             Some(match server.info.int("connected_slaves") {
                 Some(1..) => case.tell(server, "CONFIG SET client-output-buffer-limit 'replica 1gb 512mb 60'"),
-                _ => case.say("Let subscribers read faster, or ask for less at once."),
+                _ => case.say("Make subscribers read faster, or request less data per command."),
             })
         }),
     },
     Check {
         name: "slow-reader",
         gravity: Warning,
-        title: "A client reads more slowly than it asks",
-        why: "Its replies wait in the server's memory.",
+        title: "A client has a large output buffer",
+        why: "It reads replies too slowly, so they accumulate in the server's memory.",
         look: Look::Data(|server| {
             let is_person = |client: &&Fields| !client.text("flags").contains(['S', 'M']);
             let worst = server.clients.iter().filter(is_person).max_by_key(|client| client.int("omem"))?;
             let waiting = worst.int("omem")?;
             (waiting >= 32 << 20).then(|| {
-                Case::new(format!("{} wait for {}", bytes(waiting), who(worst)))
+                Case::new(format!("{} pending for {}", bytes(waiting), who(worst)))
                     .tell(server, &format!("CLIENT KILL ID {}", worst.int("id").unwrap_or(0)))
             })
         }),
@@ -71,8 +72,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "idle-clients",
         gravity: Advice,
-        title: "Many connections do nothing",
-        why: "Each takes memory and a place. Often they are of programs that are gone.",
+        title: "Many connections are idle",
+        why: "Each uses memory and counts toward maxclients. They are often leaked, or left by clients that crashed.",
         look: Look::Data(|server| {
             let idle = server.clients.iter().filter(|client| client.int("idle") > Some(HOUR)).count() as i64;
             let all = server.clients.len() as i64;
@@ -85,8 +86,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "old-libraries",
         gravity: Advice,
-        title: "Some programs use an old version of their client library",
-        why: "Others here have a newer one: an update was forgotten, and with it corrections of failovers and lost replies.",
+        title: "Some applications use an older version of their client library",
+        why: "Other clients run a newer version. The older one may lack fixes for failover and reconnection handling.",
         look: Look::Data(|server| {
             let mut versions: BTreeMap<&str, BTreeMap<(u32, u32), &Fields>> = BTreeMap::new();
             for client in &server.clients {

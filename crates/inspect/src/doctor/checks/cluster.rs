@@ -11,8 +11,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "slots-uncovered",
         gravity: Danger,
-        title: "Slots belong to nobody",
-        why: "Their keys cannot be asked for; with cluster-require-full-coverage none can.",
+        title: "Slots are not covered",
+        why: "Their keys are unavailable. With cluster-require-full-coverage, the whole cluster is down.",
         look: Look::All(|picture| {
             let covered = picture.cluster()?.covered().len();
             let missing = Slot::all().count() - covered;
@@ -22,8 +22,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "cluster-down",
         gravity: Danger,
-        title: "A node does not serve its part of the cluster",
-        why: "It cannot see most primaries, or slots are missing; clients get CLUSTERDOWN.",
+        title: "A node reports that the cluster is down",
+        why: "It cannot reach a majority of primaries, or some slots have no working primary. Clients get CLUSTERDOWN.",
         look: Look::Data(|server| {
             let state = server.info.get("cluster_state")?;
             (state != "ok")
@@ -33,28 +33,28 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "nodes-failed",
         gravity: Danger,
-        title: "Nodes of the cluster have failed",
-        why: "What they had is served by others, or by nobody, and the next failure may cost data.",
+        title: "Cluster nodes are marked FAIL or PFAIL",
+        why: "A failed primary's slots are unavailable until a replica is promoted, and another failure may lose data.",
         look: Look::All(|picture| {
             let nodes = &picture.data().find(|server| !server.nodes.is_empty())?.nodes;
             let failed: Vec<String> =
                 nodes.iter().filter(|node| node.has_flag("fail") || node.has_flag("fail?")).map(address).collect();
             (!failed.is_empty()).then(|| {
                 Case::new(failed.join(", "))
-                    .say("Start them again. What will not come back is forgotten with `--cluster del-node`.")
+                    .say("Restart them, or remove decommissioned nodes with `--cluster del-node`.")
             })
         }),
     },
     Check {
         name: "moves-interrupted",
         gravity: Warning,
-        title: "Slots are between two nodes",
-        why: "A reshard is going on, or has ended in the middle; until it is finished, commands with several keys may be refused.",
+        title: "Slots are migrating or importing",
+        why: "A reshard is running or was interrupted. Until it finishes, multi-key commands may get TRYAGAIN.",
         look: Look::Data(|server| {
             let own = server.nodes.iter().find(|node| node.has_flag("myself"))?;
             let open = own.migrating.len() + own.importing.len();
             (open > 0).then(|| {
-                Case::new(format!("{open} open slots")).say("If nobody is resharding:").run(manager(server, "fix"))
+                Case::new(format!("{open} open slots")).say("If no reshard is running:").run(manager(server, "fix"))
             })
         }),
     },
@@ -62,7 +62,7 @@ pub const CHECKS: &[Check] = &[
         name: "primary-alone",
         gravity: Warning,
         title: "A primary with slots has no replica",
-        why: "When it fails, its part of the keys is gone until it comes back.",
+        why: "If it fails, its slots are unavailable until it recovers.",
         look: Look::All(|picture| {
             let cluster = picture.cluster()?;
             let has_replica = |id| {
@@ -75,14 +75,14 @@ pub const CHECKS: &[Check] = &[
             let words = "add-node <new-host:port>";
             (!alone.is_empty())
                 .then(|| with_manager(picture, case, words))
-                .map(|case| case.say("With --cluster-replica."))
+                .map(|case| case.say("Add --cluster-replica to that command, or restart a failed node of this shard."))
         }),
     },
     Check {
         name: "few-primaries",
         gravity: Warning,
-        title: "A cluster of fewer than three primaries",
-        why: "After the failure of one there is no majority that could put a replica in its place.",
+        title: "The cluster has fewer than three primaries",
+        why: "If one fails, no majority remains to authorize a failover.",
         look: Look::All(|picture| {
             let primaries = picture.cluster()?.primaries().filter(|node| !node.slots.is_empty()).count();
             let case = Case::new(format!("{primaries} primaries with slots"));
@@ -93,7 +93,7 @@ pub const CHECKS: &[Check] = &[
         name: "one-host",
         gravity: Warning,
         title: "A primary and all of its replicas are on one host",
-        why: "When that host fails, so does this part of the cluster.",
+        why: "If that host fails, the whole shard is unavailable.",
         look: Look::All(|picture| {
             let cluster = picture.cluster()?;
             let shares = |primary: &&Node| {
@@ -102,15 +102,14 @@ pub const CHECKS: &[Check] = &[
                 replicas.peek().is_some() && replicas.all(|replica| replica.host == primary.host)
             };
             let shared: Vec<String> = cluster.primaries().filter(shares).map(address).collect();
-            (!shared.is_empty())
-                .then(|| Case::new(shared.join(", ")).say("Add replicas on other hosts, and remove those."))
+            (!shared.is_empty()).then(|| Case::new(shared.join(", ")).say("Move the replicas to other hosts."))
         }),
     },
     Check {
         name: "keys-aside",
         gravity: Warning,
         title: "Keys of lost slots were set aside",
-        why: "Another node has taken their slots, and does not have them.",
+        why: "Another node now owns their slots but does not have these keys.",
         look: Look::Data(|server| {
             let keys = server.info.int("cluster_keys_set_aside").filter(|keys| *keys > 0)?;
             Some(Case::new(several(keys, "key")).tell(server, "CLUSTER ASIDE HELP"))

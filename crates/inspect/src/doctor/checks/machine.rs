@@ -8,31 +8,32 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "disk-full",
         gravity: Danger,
-        title: "The disk has no room for the next snapshot",
-        why: "Saves and rewrites write a new file before they remove the old one. On a full disk both fail, and then writes are refused.",
+        title: "Not enough disk space for the next snapshot",
+        why: "Saves and AOF rewrites write a new file before deleting the old one. On a full disk both fail, and \
+              writes are then rejected.",
         look: Look::Machine(|server, _| {
             let (free, whole) = (server.process.int("disk_free")?, server.process.int("disk_total")?);
             let needed = server.info.int("used_memory")?;
             let writes = !(server.config.is("save", "") && server.config.is("appendonly", "no"));
             (writes && (free < needed || percent(free, whole) < 3)).then(|| {
                 let folder = server.config.text("dir");
-                Case::new(format!("{} are free in {}, {} are in memory", bytes(free), shown(folder), bytes(needed)))
+                Case::new(format!("{} free in {}, {} used in memory", bytes(free), shown(folder), bytes(needed)))
                     .run(format!("du -xh --max-depth=1 {} | sort -h", crate::text::shell_word(folder)))
-                    .say("Remove what is not needed, or move `dir` to a larger disk.")
+                    .say("Free disk space, or move `dir` to a larger disk.")
             })
         }),
     },
     Check {
         name: "swapped",
         gravity: Danger,
-        title: "Data lie on the disk instead of in memory",
-        why: "Each command that needs them waits for the disk, thousands of times longer.",
+        title: "The server's memory is swapped out",
+        why: "Commands that touch swapped pages wait for the disk, which is thousands of times slower.",
         look: Look::Machine(|server, machine| {
             let swapped = server.process.int("swapped").filter(|swapped| *swapped >= 16 << 20)?;
             Some(
-                Case::new(format!("{} are swapped out", bytes(swapped)))
+                Case::new(format!("{} in swap", bytes(swapped)))
                     .say(format!(
-                        "The machine has {} in all: give the server less, or the machine more.",
+                        "The host has {} of memory: lower maxmemory or add memory.",
                         bytes(machine.int("total")?)
                     ))
                     .run("sudo sysctl vm.swappiness=1"),
@@ -42,8 +43,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "machine-short",
         gravity: Warning,
-        title: "The machine has hardly any memory left",
-        why: "It begins to swap, or ends the process that has most: this one.",
+        title: "The host is low on memory",
+        why: "It will start swapping, or the OOM killer will terminate the largest process, probably this server.",
         look: Look::Machine(|_, machine| {
             let (left, whole) = (machine.int("available")?, machine.int("total")?);
             (percent(left, whole) < 5)
@@ -53,8 +54,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "overcommit",
         gravity: Warning,
-        title: "The system may refuse the memory for a save",
-        why: "Redis and Valkey copy their process to save. Without overcommitment that fails when data fill half of the memory.",
+        title: "Memory overcommit is disabled, so a background save may fail",
+        why: "Redis and Valkey fork to save. Without overcommit, the fork can fail once the data uses half of the memory.",
         look: Look::Machine(|server, machine| {
             let setting = machine.get("overcommit")?;
             (setting != "1" && server.forks()).then(|| {
@@ -67,11 +68,11 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "huge-pages",
         gravity: Warning,
-        title: "Transparent huge pages are on for the server",
-        why: "They cost memory and, while a copy of the process saves, long pauses.",
+        title: "Transparent huge pages are enabled for the server",
+        why: "They increase memory usage and cause latency spikes during a forked save.",
         look: Look::Machine(|server, _| {
             server.process.is("huge_pages", "yes").then(|| {
-                Case::new("the system gives them always")
+                Case::new("transparent_hugepage is always")
                     .run("echo madvise | sudo tee /sys/kernel/mm/transparent_hugepage/enabled")
                     .say("Then restart the server.")
             })
@@ -80,22 +81,23 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "open-files",
         gravity: Warning,
-        title: "The system allows fewer files than clients",
+        title: "The open file limit is lower than maxclients",
         why: "Connections are refused before maxclients is reached.",
         look: Look::Machine(|server, _| {
             let files = server.process.int("open_files")?;
             let clients = server.config.int("maxclients")?;
             (files < clients).then(|| {
-                Case::new(format!("{files} open files, {clients} clients"))
-                    .say("Under systemd: LimitNOFILE=65535 in the unit; else ulimit -n 65535 before the start.")
+                Case::new(format!("{files} open files, {clients} clients")).say(
+                    "Set LimitNOFILE=65535 in the systemd unit, or run ulimit -n 65535 before starting the server.",
+                )
             })
         }),
     },
     Check {
         name: "short-queue",
         gravity: Advice,
-        title: "The system keeps a shorter queue of connections than was asked for",
-        why: "When many clients connect at once, some have to try again.",
+        title: "net.core.somaxconn is lower than tcp-backlog",
+        why: "During a burst of connections, some are dropped and must be retried.",
         look: Look::Machine(|server, machine| {
             let (system, wanted) = (machine.int("somaxconn")?, server.config.int("tcp-backlog")?);
             (system < wanted).then(|| {
@@ -107,14 +109,14 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "slow-clock",
         gravity: Advice,
-        title: "Reading the clock is slow on this machine",
-        why: "Servers read it with every command.",
+        title: "The host uses a slow clock source",
+        why: "The server reads the clock for every command.",
         look: Look::Machine(|_, machine| {
             let source = machine.get("clocksource")?;
             matches!(source, "hpet" | "acpi_pm" | "xen" | "jiffies" | "refined-jiffies").then(|| {
-                Case::new(format!("its clock source is {source}"))
+                Case::new(format!("the clock source is {source}"))
                     .run("cat /sys/devices/system/clocksource/clocksource0/available_clocksource")
-                    .say("Where tsc is among them, write it into current_clocksource beside that file.")
+                    .say("If tsc is listed, write it to current_clocksource in the same directory.")
             })
         }),
     },

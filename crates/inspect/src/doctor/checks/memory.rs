@@ -11,27 +11,27 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "memory-full",
         gravity: Danger,
-        title: "Memory is nearly full, and nothing may be evicted",
-        why: "At the limit every write is refused with an OOM error.",
+        title: "Memory is close to maxmemory and eviction is disabled",
+        why: "At the limit, writes are rejected with an OOM error.",
         look: Look::Data(|server| {
             let (used, limit) = used_of_limit(server)?;
             (server.info.is("maxmemory_policy", "noeviction") && percent(used, limit) >= 90).then(|| {
-                let fact = format!("{} of {} are in use ({} %)", bytes(used), bytes(limit), percent(used, limit));
+                let fact = format!("{} of {} used ({} %)", bytes(used), bytes(limit), percent(used, limit));
                 with_more(server, limit, Case::new(fact))
-                    .say("If these data are a cache: CONFIG SET maxmemory-policy allkeys-lru")
+                    .say("If this server is a cache: CONFIG SET maxmemory-policy allkeys-lru")
             })
         }),
     },
     Check {
         name: "machine-memory",
         gravity: Danger,
-        title: "The data fill the machine's memory",
-        why: "When it is used up, the system ends the server without asking.",
+        title: "The server uses most of the host's memory",
+        why: "When memory runs out, the OOM killer terminates the server.",
         look: Look::Data(|server| {
             let (used, whole) = (server.info.int("used_memory")?, server.info.int("total_system_memory")?);
             (whole > 0 && percent(used, whole) >= 80).then(|| {
-                Case::new(format!("{} of the machine's {} are in use", bytes(used), bytes(whole)))
-                    .say("Take a larger machine, spread the data over a cluster, or set a limit at which it stops growing:")
+                Case::new(format!("{} of the host's {} used", bytes(used), bytes(whole)))
+                    .say("Add memory, shard the data with a cluster, or set a limit:")
                     .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE / 10 * 9))
             })
         }),
@@ -39,44 +39,44 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "nothing-to-evict",
         gravity: Warning,
-        title: "Only keys that expire may be evicted, and few do",
-        why: "When memory is full and none of them is left, writes are refused.",
+        title: "The eviction policy is volatile, but few keys have a TTL",
+        why: "At maxmemory, writes are rejected once no key with a TTL is left to evict.",
         look: Look::Data(|server| {
             let is_volatile = server.info.get("maxmemory_policy")?.starts_with("volatile");
             let expire: i64 = server.info.numbered("db").filter_map(|(_, db)| db.int("expires")).sum();
             let keys = server.keys();
             (is_volatile && keys >= 100 && percent(expire, keys) <= 10).then(|| {
-                Case::new(format!("{expire} of {keys} keys have a time to live"))
+                Case::new(format!("{expire} of {keys} keys have a TTL"))
                     .tell(server, "CONFIG SET maxmemory-policy allkeys-lru")
-                    .say("Or give those keys a time to live that may go.")
+                    .say("Or set a TTL on the keys that may be evicted.")
             })
         }),
     },
     Check {
         name: "evicts",
         gravity: Warning,
-        title: "Keys had to make room for others",
-        why: "What was evicted is gone. A cache that evicts much answers little.",
+        title: "Keys were evicted",
+        why: "Evicted keys are lost. Frequent eviction lowers the cache hit rate.",
         look: Look::Data(|server| {
             let keys = server.info.int("evicted_keys").filter(|keys| *keys > 0)?;
             let (hits, misses) = (server.info.int("keyspace_hits")?, server.info.int("keyspace_misses")?);
             let share = percent(hits, hits + misses);
             // A cache is full by nature; it is too small when much is missed.
             let is_good = server.info.get("maxmemory_policy")?.starts_with("allkeys") && share >= 80;
-            let fact = format!("{} since the start; {share} % of the reads find their key", several(keys, "key"));
+            let fact = format!("{} since startup; hit rate {share} %", several(keys, "key"));
             (!is_good).then_some(with_more(server, limit(server)?, Case::new(fact)))
         }),
     },
     Check {
         name: "no-eviction-policy",
         gravity: Advice,
-        title: "There is a limit for memory, and no policy",
-        why: "At the limit writes are refused instead of old keys being dropped. That is right for data that must not go.",
+        title: "maxmemory is set and the policy is noeviction",
+        why: "At the limit, writes are rejected and no keys are evicted. Keep this setting if the data must not be lost.",
         look: Look::Data(|server| {
             let (used, limit) = used_of_limit(server)?;
             let is_near = (50..90).contains(&percent(used, limit));
             (server.info.is("maxmemory_policy", "noeviction") && is_near).then(|| {
-                Case::new(format!("{} of {} are in use", bytes(used), bytes(limit)))
+                Case::new(format!("{} of {} used", bytes(used), bytes(limit)))
                     .tell(server, "CONFIG SET maxmemory-policy allkeys-lru")
             })
         }),
@@ -84,13 +84,14 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "no-limit",
         gravity: Advice,
-        title: "Memory has no limit",
-        why: "The data may grow until the system ends the server. With a limit, clients get an error that says why.",
+        title: "maxmemory is not set",
+        why: "The dataset can grow until the OOM killer terminates the server. With a limit, clients get an OOM \
+              error instead.",
         look: Look::Data(|server| {
             let whole = server.info.int("total_system_memory").filter(|whole| *whole > 0)?;
             let is_large = percent(server.info.int("used_memory")?, whole) >= 20;
             (limit(server)? == 0 && is_large).then(|| {
-                Case::new(format!("maxmemory is 0, the machine has {}", bytes(whole)))
+                Case::new(format!("maxmemory is 0, the host has {}", bytes(whole)))
                     .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE * 3 / 4))
             })
         }),
@@ -98,21 +99,22 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "fragmented",
         gravity: Advice,
-        title: "Much memory lies between the data",
-        why: "The machine gives more than the data need; usually after many deletions.",
+        title: "Memory fragmentation is high",
+        why: "RSS is much larger than used memory, usually after many deletions.",
         look: Look::Data(|server| {
             let ratio = server.info.float("mem_fragmentation_ratio")?;
             let waste = server.info.int("used_memory_rss")? - server.info.int("used_memory")?;
             (ratio > 1.5 && waste > 256 * MEGABYTE).then(|| {
-                Case::new(format!("{} more than is used ({ratio} times)", bytes(waste))).tell(server, "MEMORY PURGE")
+                Case::new(format!("RSS exceeds used memory by {} (ratio {ratio})", bytes(waste)))
+                    .tell(server, "MEMORY PURGE")
             })
         }),
     },
     Check {
         name: "clients-memory",
         gravity: Warning,
-        title: "Buffers of clients take much memory",
-        why: "Slow readers and long requests take the place of data; keys are evicted for them.",
+        title: "Client buffers use a large share of memory",
+        why: "Buffers of slow readers and large requests count toward maxmemory and can cause eviction.",
         look: Look::Data(|server| {
             let (buffers, used) = (server.info.int("mem_clients_normal")?, server.info.int("used_memory")?);
             (buffers > 64 * MEGABYTE && percent(buffers, used) >= 20).then(|| {
@@ -128,7 +130,7 @@ fn with_more(server: &Server, limit: i64, case: Case) -> Case {
     let better = limit / MEGABYTE * 3 / 2 + 1;
     match server.info.int("total_system_memory") {
         Some(whole) if better > whole / MEGABYTE / 5 * 4 => {
-            case.say("The machine has no more to give: take a larger one, or spread the data over a cluster.")
+            case.say("The host has no spare memory: add memory, or shard the data with a cluster.")
         }
         _ => case.tell(server, &format!("CONFIG SET maxmemory {better}mb")),
     }

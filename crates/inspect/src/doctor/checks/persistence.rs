@@ -10,7 +10,7 @@ pub const CHECKS: &[Check] = &[
         name: "save-failed",
         gravity: Danger,
         title: "The last snapshot failed",
-        why: "What is on disk grows old, and with stop-writes-on-bgsave-error writes are refused.",
+        why: "The RDB file is getting stale, and with stop-writes-on-bgsave-error writes are rejected.",
         look: Look::Data(|server| {
             let failed = server.info.get("rdb_last_bgsave_status")? != "ok";
             failed.then(|| with_log(server, Case::new("rdb_last_bgsave_status is not ok")).tell(server, "BGSAVE"))
@@ -20,7 +20,7 @@ pub const CHECKS: &[Check] = &[
         name: "aof-failed",
         gravity: Danger,
         title: "The append-only file could not be written",
-        why: "What was written since then is lost with the next restart. Usually the disk is full.",
+        why: "Writes since the failure will be lost on restart. The usual cause is a full disk.",
         look: Look::Data(|server| {
             let is_on = !server.config.is("appendonly", "no");
             let names = ["aof_last_write_status", "aof_last_bgrewrite_status"];
@@ -31,8 +31,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "unsaved-keys",
         gravity: Danger,
-        title: "Keys are in no snapshot",
-        why: "The last snapshot had to leave them out; a restart from it loses them.",
+        title: "Keys are missing from the snapshot",
+        why: "The last snapshot had to skip them. Restarting from it loses them.",
         look: Look::Data(|server| {
             let keys = server.info.int("unsaved_keys").filter(|keys| *keys > 0)?;
             Some(with_log(server, Case::new(several(keys, "key"))))
@@ -41,11 +41,11 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "empty-restart",
         gravity: Danger,
-        title: "A primary that keeps nothing on disk has replicas",
-        why: "If it is restarted it comes back empty, and its replicas copy that: all data are gone at once.",
+        title: "A primary without persistence has replicas",
+        why: "If it restarts, it comes back empty and a full sync can erase the data on its replicas too.",
         look: Look::Data(|server| {
             let replicas = server.info.int("connected_slaves").filter(|replicas| *replicas > 0)?;
-            let fact = format!("neither save points nor an append-only file, and {replicas} connected replicas");
+            let fact = format!("RDB and AOF are disabled, {replicas} connected replicas");
             (keeps_nothing(server)? && !server.is_replica())
                 .then(|| Case::new(fact).tell(server, "CONFIG SET appendonly yes"))
         }),
@@ -53,13 +53,13 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "nothing-kept",
         gravity: Warning,
-        title: "Nothing is kept on disk",
-        why: "A restart loses all data. That is right for a cache only, and this one is not set up as a cache.",
+        title: "Persistence is disabled",
+        why: "A restart loses all data. That is acceptable for a cache, but this server is not configured as one.",
         look: Look::Data(|server| {
             let is_cache = server.info.text("maxmemory_policy").starts_with("allkeys");
             let lonely = server.info.int("connected_slaves") == Some(0) && !server.is_replica();
             (keeps_nothing(server)? && !is_cache && lonely && server.keys() > 0).then(|| {
-                Case::new(format!("{}, neither save points nor an append-only file", several(server.keys(), "key")))
+                Case::new(format!("{}, RDB and AOF are disabled", several(server.keys(), "key")))
                     .tell(server, "CONFIG SET appendonly yes")
                     .tell(server, "CONFIG SET save '3600 1 300 100 60 10000'")
             })
@@ -68,8 +68,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "old-snapshot",
         gravity: Warning,
-        title: "The last snapshot is old, and there is no append-only file",
-        why: "A crash takes the data back to that time.",
+        title: "The last snapshot is old and AOF is disabled",
+        why: "A crash loses every write since that snapshot.",
         look: Look::Data(|server| {
             let changes = server.info.int("rdb_changes_since_last_save").filter(|changes| *changes > 0)?;
             let now = server.info.int("server_time_usec")? / 1_000_000;
@@ -83,21 +83,21 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "slow-disk",
         gravity: Warning,
-        title: "The disk does not keep up with the append-only file",
-        why: "Writes had to wait for it, and clients with them.",
+        title: "AOF fsync is slow",
+        why: "Writes were delayed waiting for the disk.",
         look: Look::Data(|server| {
             let times = server.info.int("aof_delayed_fsync").filter(|times| *times > 0)?;
             Some(
-                Case::new(format!("{times} times since the start"))
-                    .say("Put the append-only file on a faster disk, or one that nobody else uses."),
+                Case::new(format!("{times} times since startup"))
+                    .say("Move the append-only file to a faster or dedicated disk."),
             )
         }),
     },
     Check {
         name: "never-synced",
         gravity: Advice,
-        title: "The append-only file is written when the system likes",
-        why: "After a power failure up to half a minute of writes may be missing.",
+        title: "AOF fsync is left to the operating system",
+        why: "A power failure can lose about 30 seconds of writes.",
         look: Look::Data(|server| {
             (server.config.is("appendonly", "yes") && server.config.is("appendfsync", "no"))
                 .then(|| Case::new("appendfsync is no").tell(server, "CONFIG SET appendfsync everysec"))
@@ -113,8 +113,8 @@ fn keeps_nothing(server: &Server) -> Option<bool> {
 /// Where the server says why.
 fn with_log(server: &Server, case: Case) -> Case {
     match server.config.text("logfile") {
-        "" => case.say("The server's log says why."),
-        file => case.say(format!("The server's log says why: {}", crate::text::shown(file))),
+        "" => case.say("See the server log for the cause."),
+        file => case.say(format!("See the server log for the cause: {}", crate::text::shown(file))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Whether copies are whole, near and able to take over.
 
 use super::Gravity::{Advice, Danger, Warning};
-use super::{Case, Check, Look};
+use super::{Case, Check, Look, failover};
 use crate::picture::Server;
 use crate::text::{bytes, shown, span};
 
@@ -15,8 +15,8 @@ pub const CHECKS: &[Check] = &[
         name: "link-down",
         gravity: Danger,
         title: "A replica has lost its primary",
-        why: "It serves old data, if any, and must not take over.",
-        look: Look::Data(|server| {
+        why: "It may serve stale data until the link is restored or a failover completes.",
+        look: Look::Member(|picture, server| {
             let is_down = server.is_replica() && server.info.get("master_link_status")? != "up";
             let loads = server.info.is("master_sync_in_progress", "1");
             is_down.then(|| {
@@ -25,17 +25,18 @@ pub const CHECKS: &[Check] = &[
                 let since = since.map(|since| format!(" for {}", span(since))).unwrap_or_default();
                 let case = Case::new(format!("no link to {host}:{port}{since}"));
                 if loads {
-                    return case.say("It is being given a whole copy now.");
+                    return case.say("A full sync is in progress.");
                 }
-                case.say("Its log says why: the address, the password (masterauth), or the network.")
+                let outlook = failover::of_replica(picture, server);
+                case.say(outlook.unwrap_or("See the replica's log. Check the address, masterauth and the network."))
             })
         }),
     },
     Check {
         name: "replica-late",
         gravity: Warning,
-        title: "A replica is behind",
-        why: "Readers there see old data, and a failover now would lose the difference.",
+        title: "A replica is lagging",
+        why: "Reads from it are stale, and a failover to it would lose the writes it has not received.",
         look: Look::Data(|server| {
             let end = server.info.int("master_repl_offset")?;
             let late = server.info.numbered("slave").find_map(|(_, replica)| {
@@ -45,16 +46,16 @@ pub const CHECKS: &[Check] = &[
                 }
                 let lag = replica.int("lag")?;
                 let missing = end.saturating_sub(replica.int("offset")?);
-                (lag >= LATE).then(|| format!("{place} lacks {} and was last heard {} ago", bytes(missing), span(lag)))
+                (lag >= LATE).then(|| format!("{place} is {} behind, last ACK {} ago", bytes(missing), span(lag)))
             })?;
-            Some(Case::new(late).say("Look at the load and the network of that replica."))
+            Some(Case::new(late).say("Check that replica's load and network."))
         }),
     },
     Check {
         name: "small-backlog",
         gravity: Warning,
-        title: "The backlog is short for this many writes",
-        why: "A replica that was away for longer than it bridges needs a whole copy of the data.",
+        title: "The replication backlog is small for the write rate",
+        why: "A replica that is disconnected for longer than the backlog covers needs a full sync.",
         look: Look::Data(|server| {
             let replicas = server.info.int("connected_slaves").filter(|replicas| *replicas > 0)?;
             let size = server.info.int("repl_backlog_size")?;
@@ -65,7 +66,7 @@ pub const CHECKS: &[Check] = &[
             let bridged = size as f64 / rate.max(1.0);
             (bridged < BRIDGE).then(|| {
                 let better = ((rate * BRIDGE * 5.0) as i64 >> 20) + 1;
-                Case::new(format!("{} hold {} of writes", bytes(size), span(bridged as i64)))
+                Case::new(format!("{} covers {} of writes", bytes(size), span(bridged as i64)))
                     .tell(server, &format!("CONFIG SET repl-backlog-size {better}mb"))
             })
         }),
@@ -73,8 +74,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "full-copies",
         gravity: Warning,
-        title: "Replicas had to copy everything again",
-        why: "They came back too late for the backlog. Each whole copy costs disk, network and time.",
+        title: "Partial resyncs failed repeatedly",
+        why: "The backlog no longer held the replicas' offsets. Each full sync costs CPU, disk I/O and bandwidth.",
         look: Look::Data(|server| {
             let denied = server.info.int("sync_partial_err")?;
             let replicas = server.info.int("connected_slaves")?;
@@ -90,7 +91,7 @@ pub const CHECKS: &[Check] = &[
         name: "replica-takes-writes",
         gravity: Warning,
         title: "A replica accepts writes",
-        why: "They are in no other copy, and disappear with the next whole one.",
+        why: "These writes are not replicated and are lost at the next full sync.",
         look: Look::Data(|server| {
             (server.is_replica() && server.config.is("replica-read-only", "no"))
                 .then(|| Case::new("replica-read-only is no").tell(server, "CONFIG SET replica-read-only yes"))
@@ -99,8 +100,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "no-way-back",
         gravity: Warning,
-        title: "It wants a password, and has none for others",
-        why: "After a failover it could not follow the new primary.",
+        title: "A password is required but masterauth is not set",
+        why: "After a failover, this server could not authenticate to the new primary.",
         look: Look::Data(|server| {
             let has = |name: &str| server.config.get(name).map(|value| !value.is_empty());
             let takes_part = server.info.int("connected_slaves")? > 0 || server.is_replica();
@@ -112,8 +113,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "smaller-replica",
         gravity: Warning,
-        title: "A replica has a smaller limit than its primary",
-        why: "After a failover keys are evicted, or writes refused, that had room before.",
+        title: "A replica has a lower maxmemory than its primary",
+        why: "After a failover, it may evict keys or reject writes.",
         look: Look::All(|picture| {
             let limit =
                 |server: &Server| server.info.int("maxmemory").map(|limit| if limit == 0 { i64::MAX } else { limit });
@@ -132,19 +133,24 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "out-of-reach",
         gravity: Warning,
-        title: "A server that belongs here does not answer",
-        why: "It may be down, or only out of reach from here. Nothing is known about it.",
+        title: "A server is unreachable",
+        why: "No checks were run on it.",
         look: Look::All(|picture| {
             let away: Vec<String> =
                 picture.servers.iter().filter(|server| server.info.is_empty()).map(reason).collect();
-            (!away.is_empty()).then(|| Case::new(away.join("; ")).say("Run this on a machine that reaches it."))
+            let remedy = if away.iter().all(|reason| reason.contains("Connection refused")) {
+                "Nothing listens on that port. Check the server's log and restart it."
+            } else {
+                "Check that the server is running and reachable from this host."
+            };
+            (!away.is_empty()).then(|| Case::new(away.join("; ")).say(remedy))
         }),
     },
     Check {
         name: "clocks-differ",
         gravity: Warning,
-        title: "The clocks of the servers differ",
-        why: "Keys expire at other times after a failover, and logs do not fit together.",
+        title: "Server clocks differ",
+        why: "Keys expire early or late after a failover, and log timestamps do not line up.",
         look: Look::All(|picture| {
             let clocks = || picture.data().filter_map(|server| Some((server.clock?, server)));
             let (first, slow) = clocks().min_by_key(|(clock, _)| *clock)?;
@@ -152,7 +158,7 @@ pub const CHECKS: &[Check] = &[
             (last - first >= 1000).then(|| {
                 let apart = (last - first) as f64 / 1000.0;
                 Case::new(format!("{} is {apart:.1} s ahead of {}", fast.address, slow.address))
-                    .say("On both machines: timedatectl set-ntp true")
+                    .say("On both hosts: timedatectl set-ntp true")
             })
         }),
     },
@@ -160,7 +166,7 @@ pub const CHECKS: &[Check] = &[
         name: "versions-differ",
         gravity: Advice,
         title: "The servers have different versions",
-        why: "An older one may not read what a newer one writes.",
+        why: "An older version may be unable to load data from a newer one.",
         look: Look::All(|picture| {
             let first = picture.data().next()?;
             let other = picture.data().find(|server| server.program() != first.program())?;
@@ -168,7 +174,7 @@ pub const CHECKS: &[Check] = &[
                 let (name, version) = server.program();
                 format!("{} is {name} {}", server.address, shown(version))
             };
-            Some(Case::new(format!("{}, {}", of(first), of(other))).say("Bring the upgrade to its end."))
+            Some(Case::new(format!("{}, {}", of(first), of(other))).say("Finish the upgrade."))
         }),
     },
 ];

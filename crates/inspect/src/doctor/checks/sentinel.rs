@@ -1,7 +1,7 @@
 //! Whether somebody will notice when the primary dies, and be able to agree on it.
 
 use super::Gravity::{Advice, Danger, Warning};
-use super::{Case, Check, Look};
+use super::{Case, Check, Look, failover};
 use crate::hello;
 use crate::text::shown;
 
@@ -9,27 +9,30 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "quorum-unreachable",
         gravity: Danger,
-        title: "The Sentinels cannot agree on a failover",
-        why: "Too few of them see each other: when the primary dies, it stays dead.",
-        look: Look::Watched(|_, primary| {
+        title: "The Sentinels cannot reach quorum",
+        why: "Too few Sentinels are reachable to authorize a failover.",
+        look: Look::Watched(|_, _, primary| {
             let verdict = primary.get("usable")?;
             (verdict != "yes").then(|| {
                 Case::new(format!("{}: {verdict}", shown(primary.text("name"))))
-                    .say("Start the missing Sentinels; forget those that are gone for ever with SENTINEL RESET.")
+                    .say("Start the missing Sentinels, or remove decommissioned ones with SENTINEL RESET.")
             })
         }),
     },
     Check {
         name: "watched-down",
         gravity: Danger,
-        title: "A watched primary is down",
-        why: "Its clients cannot write.",
-        look: Look::Watched(|sentinel, primary| {
+        title: "A monitored primary is down",
+        why: "Clients cannot write until it recovers or a replica is promoted.",
+        look: Look::Watched(|picture, sentinel, primary| {
             let flags = primary.get("flags")?;
             let is_down = flags.split(',').any(|flag| matches!(flag, "s_down" | "o_down" | "disconnected"));
             let name = primary.text("name");
             is_down.then(|| {
-                Case::new(format!("{}: {}", shown(name), shown(flags)))
+                let case = Case::new(format!("{}: {}", shown(name), shown(flags)));
+                failover::of_monitored(picture, primary)
+                    .into_iter()
+                    .fold(case, Case::say)
                     .tell(sentinel, &format!("SENTINEL MASTER {}", crate::text::shell_word(name)))
             })
         }),
@@ -37,22 +40,22 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "few-sentinels",
         gravity: Danger,
-        title: "Fewer than three Sentinels watch a primary",
-        why: "With the failure of one Sentinel, perhaps on the same machine as the primary, nobody can replace the primary.",
-        look: Look::Watched(|_, primary| {
+        title: "Fewer than three Sentinels monitor a primary",
+        why: "If one Sentinel fails, for example with the primary's host, no failover is possible.",
+        look: Look::Watched(|_, _, primary| {
             let all = primary.int("num-other-sentinels")? + 1;
             (all < 3).then(|| {
                 Case::new(format!("{}: {all}", shown(primary.text("name"))))
-                    .say("Start more, on machines of their own: rubellite sentinel /path/to/sentinel.conf")
+                    .say("Start more on separate hosts: rubellite sentinel /path/to/sentinel.conf")
             })
         }),
     },
     Check {
         name: "nobody-to-promote",
         gravity: Warning,
-        title: "A watched primary has no replica",
-        why: "The Sentinels have nobody to put in its place.",
-        look: Look::Watched(|_, primary| {
+        title: "A monitored primary has no replica",
+        why: "The Sentinels have no replica to promote.",
+        look: Look::Watched(|_, _, primary| {
             let replicas = primary.int("num-slaves").or(primary.int("num-replicas"))?;
             (replicas == 0)
                 .then(|| Case::new(shown(primary.text("name"))).say("On another server: REPLICAOF <host> <port>"))
@@ -61,14 +64,14 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "nobody-watches",
         gravity: Advice,
-        title: "Nobody puts a replica in the place of a dead primary",
-        why: "There are replicas and no Sentinels: somebody has to do it by hand.",
+        title: "No automatic failover",
+        why: "The primary has replicas but no Sentinels, so a failover must be done manually.",
         look: Look::Data(|server| {
             let has_replicas = server.info.int("connected_slaves")? > 0 && !server.is_replica();
             let has_looked = !server.clients.is_empty();
             (has_replicas && has_looked && !server.is_in_cluster() && hello::expected(server) == 0).then(|| {
                 Case::new("no Sentinel is connected")
-                    .say("docs/guide/sentinel.md tells how to set them up; `rubellite up sentinel` shows them at work.")
+                    .say("See docs/guide/sentinel.md, or try a local setup with `rubellite up sentinel`.")
             })
         }),
     },

@@ -7,34 +7,34 @@ use crate::text::{count, micros};
 
 /// Commands that go through a whole value or keyspace, and what does the same in steps.
 const WHOLE: &[(&str, &str)] = &[
-    ("KEYS", "SCAN goes through the keys in steps."),
-    ("HGETALL", "HSCAN goes through a hash in steps; HMGET takes the fields that are needed."),
-    ("HKEYS", "HSCAN goes through a hash in steps."),
-    ("HVALS", "HSCAN goes through a hash in steps."),
-    ("SMEMBERS", "SSCAN goes through a set in steps."),
-    ("SINTER", "SINTERCARD with a LIMIT, or smaller sets."),
-    ("SUNION", "Keep the union in a set of its own."),
-    ("SDIFF", "Keep the difference in a set of its own."),
-    ("LRANGE", "Ask for fewer elements at once."),
-    ("ZRANGE", "Ask for fewer elements at once."),
-    ("ZREVRANGE", "Ask for fewer elements at once."),
-    ("ZRANGEBYSCORE", "Ask for fewer elements at once, with LIMIT."),
-    ("XRANGE", "Ask for fewer entries at once, with COUNT."),
+    ("KEYS", "Use SCAN to iterate over the keys incrementally."),
+    ("HGETALL", "Use HSCAN to iterate incrementally, or HMGET to read only the fields you need."),
+    ("HKEYS", "Use HSCAN to iterate incrementally."),
+    ("HVALS", "Use HSCAN to iterate incrementally."),
+    ("SMEMBERS", "Use SSCAN to iterate incrementally."),
+    ("SINTER", "Use SINTERCARD with LIMIT, or smaller sets."),
+    ("SUNION", "Store the union in a separate set."),
+    ("SDIFF", "Store the difference in a separate set."),
+    ("LRANGE", "Request fewer elements per call."),
+    ("ZRANGE", "Request fewer elements per call."),
+    ("ZREVRANGE", "Request fewer elements per call."),
+    ("ZRANGEBYSCORE", "Request fewer elements per call, with LIMIT."),
+    ("XRANGE", "Request fewer entries per call, with COUNT."),
     ("SORT", "Sort in the application, or keep a sorted set."),
     ("DEL", "UNLINK frees large values in the background."),
     ("FLUSHALL", "FLUSHALL ASYNC frees the data in the background."),
     ("FLUSHDB", "FLUSHDB ASYNC frees the data in the background."),
-    ("EVAL", "Let the script do less at once."),
-    ("EVALSHA", "Let the script do less at once."),
-    ("FCALL", "Let the function do less at once."),
+    ("EVAL", "Do less work per script call."),
+    ("EVALSHA", "Do less work per script call."),
+    ("FCALL", "Do less work per function call."),
 ];
 
 pub const CHECKS: &[Check] = &[
     Check {
         name: "big-keys",
         gravity: Warning,
-        title: "Commands go through large values at once",
-        why: "Who waits for the same data, or for a server with one thread, waits for all of it.",
+        title: "Slow commands operate on large values",
+        why: "They block clients that need the same data, and all clients of a single-threaded server.",
         look: Look::Data(|server| {
             let (worst, remedy) = server
                 .slow
@@ -51,44 +51,45 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "keys-used",
         gravity: Warning,
-        title: "A program uses KEYS",
-        why: "It looks at every key there is, each time.",
+        title: "An application uses KEYS",
+        why: "Each call scans the entire keyspace.",
         look: Look::Data(|server| {
             let (_, keys) = server.info.family("cmdstat_keys").find(|(rest, _)| rest.is_empty())?;
             let (calls, each) = (keys.int("calls")?, keys.float("usec_per_call")?);
-            (calls >= 10 && each >= 1000.0)
-                .then(|| Case::new(format!("{calls} times, {} each", micros(each))).say("SCAN does the same in steps."))
+            (calls >= 10 && each >= 1000.0).then(|| {
+                Case::new(format!("{calls} times, {} each", micros(each))).say("Use SCAN to iterate incrementally.")
+            })
         }),
     },
     Check {
         name: "long-pauses",
         gravity: Warning,
-        title: "The server has paused",
-        why: "All clients waited meanwhile.",
+        title: "Latency spikes were recorded",
+        why: "All clients were blocked during each spike.",
         look: Look::Data(|server| {
             // Slow commands have checks of their own.
             let pauses = server.events.iter().filter(|(name, _)| !matches!(name.as_str(), "command" | "fast-command"));
             let (name, worst) = pauses.max_by_key(|(_, worst)| *worst).filter(|(_, worst)| *worst >= 100)?;
-            Some(Case::new(format!("{name} took {worst} ms at worst")).tell(server, "LATENCY DOCTOR"))
+            Some(Case::new(format!("{name} took up to {worst} ms")).tell(server, "LATENCY DOCTOR"))
         }),
     },
     Check {
         name: "slow-fork",
         gravity: Warning,
-        title: "Copying the process takes long",
-        why: "Each save, rewrite and first contact with a replica begins with it, and all clients wait.",
+        title: "Forking is slow",
+        why: "Every BGSAVE, AOF rewrite and full sync starts with a fork, which blocks all clients.",
         look: Look::Data(|server| {
             let took = server.info.int("latest_fork_usec").filter(|took| *took >= 200_000 && server.forks())?;
-            Some(Case::new(format!("{} the last time", micros(took as f64))).say(
-                "Spread the data over more, smaller servers, or take a server that does not fork: docs/guide/moving.md",
+            Some(Case::new(format!("the last fork took {}", micros(took as f64))).say(
+                "Shard the data over smaller servers, or migrate to a server that does not fork: docs/guide/moving.md",
             ))
         }),
     },
     Check {
         name: "many-errors",
         gravity: Advice,
-        title: "Many commands end with an error",
-        why: "A program asks for what it does not get, and may not notice.",
+        title: "The command error rate is high",
+        why: "An application may be failing without noticing.",
         look: Look::Data(|server| {
             let (errors, all) = (server.info.int("total_error_replies")?, server.info.int("total_commands_processed")?);
             let worst = server.info.family("errorstat_").max_by_key(|(_, error)| error.int("count"));
@@ -102,8 +103,8 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "no-slow-log",
         gravity: Advice,
-        title: "Slow commands are not written down",
-        why: "Afterwards nobody can tell what took long.",
+        title: "The slow log is disabled",
+        why: "Slow commands cannot be identified afterwards.",
         look: Look::Data(|server| {
             let is_off = server.config.int("slowlog-log-slower-than")? < 0;
             is_off.then(|| {

@@ -143,3 +143,41 @@ fn the_worst_comes_first() {
     let gravities: Vec<_> = findings.iter().map(|finding| finding.check.gravity).collect();
     assert!(gravities.is_sorted() && gravities[0] == Gravity::Danger, "{gravities:?}");
 }
+
+/// The remedies of a check, with the primary at 10.0.0.1:7000 in the state `primary` and one replica of it.
+fn remedies(check: &str, primary: &str, rest: &str) -> String {
+    let replica = "role:slave; master_link_status:down; master_host:10.0.0.1; master_port:7000";
+    let findings = examine(&picture(&format!("{primary}; another; {replica}; {rest}")));
+    let finding = findings.iter().find(|finding| finding.check.name == check).expect("the check fires");
+    format!("{:?}", finding.cases[0].remedies)
+}
+
+#[test]
+fn a_lost_link_is_explained_by_the_state_of_the_failover() {
+    const DOWN: &str = "away Connection refused";
+    let sentinel = "another; sentinel; watched name=m ip=10.0.0.1 port=7000";
+    let cluster = "cluster_enabled:1; node b 10.0.0.3:1@2 master - 0 0 2 connected 1";
+    let (owner, third) =
+        ("node a 10.0.0.1:7000@2 master,fail - 0 0 1 disconnected", "node c 10.0.0.4:1@2 master - 0 0 3 connected 2");
+    for (primary, rest, expected) in [
+        ("", String::new(), "masterauth"),
+        ("", format!("{sentinel} flags=master"), "masterauth"),
+        ("away WRONGPASS invalid username-password pair", String::new(), "masterauth"),
+        (DOWN, String::new(), "no automatic failover"),
+        (DOWN, "client id=1 name=sentinel-abc-cmd".to_owned(), "failover pending"),
+        (DOWN, format!("{sentinel} flags=master usable=yes"), "failover pending"),
+        (DOWN, format!("{sentinel} flags=master,o_down; {sentinel} flags=failover_in_progress"), "in progress"),
+        (DOWN, format!("{sentinel} flags=master,s_down usable=NOQUORUM"), "too few Sentinels"),
+        (DOWN, format!("slave_priority:0; {sentinel} flags=master,o_down"), "eligible"),
+        (DOWN, "another; sentinel; watched name=m ip=10.0.0.9 port=1 flags=master".to_owned(), "in progress"),
+        (DOWN, format!("{cluster}; {owner} 0; {third}"), "failover pending"),
+        (DOWN, format!("{cluster}; {owner}; {third}"), "in progress"),
+        (DOWN, format!("{cluster}; {owner} 0"), "no majority"),
+    ] {
+        let text = remedies("link-down", primary, &rest);
+        assert!(text.contains(expected), "{primary}; {rest}: {text}");
+    }
+    assert!(remedies("watched-down", DOWN, &format!("{sentinel} flags=master,s_down")).contains("failover pending"));
+    assert!(remedies("out-of-reach", DOWN, "").contains("Nothing listens"));
+    assert!(remedies("out-of-reach", "away timed out", "").contains("reachable from this host"));
+}

@@ -12,7 +12,7 @@ pub(super) const SUBS: &[Sub] = &[
     sub(
         "drop-cluster-packet-filter",
         "<packet-type>",
-        "Drop packets of this type that come in; -1 none, -2 all.",
+        "Drop incoming packets of this type; -1 for none, -2 for all.",
         (3, 3),
         false,
         |call| {
@@ -32,7 +32,7 @@ pub(super) const SUBS: &[Sub] = &[
             set(call, |debug| debug.close_link_on_drop = on)
         },
     ),
-    sub("disable-cluster-reconnection", "<0|1>", "Do not open links again.", (3, 3), false, |call| {
+    sub("disable-cluster-reconnection", "<0|1>", "Disable reconnection of cluster bus links.", (3, 3), false, |call| {
         let on = is_on(call);
         set(call, |debug| debug.no_reconnect = on)
     }),

@@ -10,8 +10,15 @@ use super::{MANY, Sub, sub};
 use crate::commands::{Call, Done};
 
 pub(super) const SUBS: &[Sub] = &[
-    sub("digest", "", "Tell a hash of all data, the same for equal data whatever holds it.", (2, 2), true, digest),
-    sub("digest-value", "<key> [<key> ...]", "Tell a hash of the values of these keys.", (2, MANY), true, digest_value),
+    sub("digest", "", "Return a digest of the dataset, independent of encodings.", (2, 2), true, digest),
+    sub(
+        "digest-value",
+        "<key> [<key> ...]",
+        "Return a digest of the value of each key.",
+        (2, MANY),
+        true,
+        digest_value,
+    ),
 ];
 
 fn add(digest: &mut Digest, payload: Payload<'_, Value>, expires: bool, now: i64) {

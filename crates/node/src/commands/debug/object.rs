@@ -14,11 +14,11 @@ use super::{Sub, sub};
 use crate::commands::{Call, Done};
 
 pub(super) const SUBS: &[Sub] = &[
-    sub("object", "<key> [FAST]", "Tell how the value of a key is stored.", (3, 4), true, object),
+    sub("object", "<key> [FAST]", "Show low-level information about a key's value.", (3, 4), true, object),
     sub("listpack", "<key>", "Write the listpack of a value to the log.", (3, 3), true, listpack),
     sub("quicklist", "<key> [<0|1>]", "Write the nodes of a list to the log.", (3, 4), true, quicklist),
-    sub("htstats", "<db> [FULL]", "Tell the tables of a database.", (3, 4), true, htstats),
-    sub("htstats-key", "<key> [FULL]", "Tell the table of a value.", (3, 4), true, htstats_key),
+    sub("htstats", "<db> [FULL]", "Show hash table statistics of a database.", (3, 4), true, htstats),
+    sub("htstats-key", "<key> [FULL]", "Show hash table statistics of a value.", (3, 4), true, htstats_key),
 ];
 
 /// A type byte before and a seal behind stand around a value that is dumped alone.

@@ -6,8 +6,8 @@ use super::{Sub, sub};
 use crate::commands::{Call, Done};
 
 pub(super) const SUBS: &[Sub] = &[
-    sub("protocol", "<type>", "Answer with a value of this type.", (3, 3), true, protocol),
-    sub("error", "<text>", "Answer with this error.", (3, 3), true, |call| Err(Error::foreign(call.args.at(2)))),
+    sub("protocol", "<type>", "Reply with a test value of this RESP type.", (3, 3), true, protocol),
+    sub("error", "<text>", "Reply with this error.", (3, 3), true, |call| Err(Error::foreign(call.args.at(2)))),
 ];
 
 fn protocol(call: &mut Call<'_, '_>) -> Done {

@@ -16,12 +16,12 @@ pub(super) const SUBS: &[Sub] = &[
     sub(
         "reload",
         "[MERGE] [NOFLUSH] [NOSAVE]",
-        "Save the snapshot file, delete all data, and load the file.",
+        "Save the RDB file, flush the dataset, and reload the file.",
         (2, MANY),
         false,
         reload,
     ),
-    sub("loadaof", "", "Delete all data and load the append-only file.", (2, 2), false, loadaof),
+    sub("loadaof", "", "Flush the dataset and reload the append-only file.", (2, 2), false, loadaof),
 ];
 
 fn reload(call: &mut Call<'_, '_>) -> Done {

@@ -19,28 +19,35 @@ use crate::world::process::Crash;
 use crate::world::replication_id;
 
 pub(super) const SUBS: &[Sub] = &[
-    sub("sleep", "<seconds>", "Stop the whole server for a time.", (3, 3), true, sleep),
+    sub("sleep", "<seconds>", "Block the whole server for the given time.", (3, 3), true, sleep),
     sub("spin", "<milliseconds>", "Keep this thread busy, as a long script does.", (3, 3), false, spin),
-    sub("segfault", "", "Crash the server by an access to memory that is not its own.", (2, 2), true, |call| {
+    sub("segfault", "", "Crash the server with a segmentation fault.", (2, 2), true, |call| {
         call.executor.server.host.crash(Crash::Segfault)
     }),
-    sub("panic", "", "Crash the server by a failed assertion.", (2, 2), false, |call| {
+    sub("panic", "", "Crash the server with a failed assertion.", (2, 2), false, |call| {
         call.executor.server.host.crash(Crash::Assertion)
     }),
     sub("assert", "", "The same as PANIC.", (2, 2), false, |call| call.executor.server.host.crash(Crash::Assertion)),
     sub(
         "restart",
         "[<milliseconds>]",
-        "Write the configuration, end, and start again after a time.",
+        "Rewrite the configuration, shut down, and restart after a delay.",
         (2, 3),
         false,
         restart,
     ),
-    sub("crash-and-recover", "[<milliseconds>]", "End at once, and start again after a time.", (2, 3), false, |call| {
-        let delay = delay(call)?;
-        call.executor.server.host.crash(Crash::Recover(delay))
-    }),
-    sub("populate", "<count> [<prefix>] [<size>]", "Make keys with strings.", (3, 5), false, populate),
+    sub(
+        "crash-and-recover",
+        "[<milliseconds>]",
+        "Exit immediately and restart after a delay.",
+        (2, 3),
+        false,
+        |call| {
+            let delay = delay(call)?;
+            call.executor.server.host.crash(Crash::Recover(delay))
+        },
+    ),
+    sub("populate", "<count> [<prefix>] [<size>]", "Create string keys.", (3, 5), false, populate),
     sub(
         "aof-flush-sleep",
         "<microseconds>",
@@ -57,7 +64,14 @@ pub(super) const SUBS: &[Sub] = &[
     ),
     sub("log", "<text>", "Write a line to the log.", (3, 3), false, log),
     sub("replicate", "<command> [<arg> ...]", "Send a command to the replicas.", (3, MANY), false, replicate),
-    sub("change-repl-id", "", "Go on under a new replication id, without a past.", (2, 2), false, change_repl_id),
+    sub(
+        "change-repl-id",
+        "",
+        "Change the replication ID and discard the replication history.",
+        (2, 2),
+        false,
+        change_repl_id,
+    ),
 ];
 
 fn delay(call: &Call<'_, '_>) -> Result<Duration, Error> {
@@ -153,7 +167,7 @@ fn replicate(call: &mut Call<'_, '_>) -> Done {
 
 fn change_repl_id(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
-    server.host.log(LogLevel::Notice, "The replication id changes by DEBUG CHANGE-REPL-ID");
+    server.host.log(LogLevel::Notice, "Changing the replication ID after DEBUG CHANGE-REPL-ID");
     server.journal.set_history(History::new(replication_id(&*server.host)));
     call.client.out.ok();
     Ok(())

@@ -13,13 +13,13 @@ use crate::commands::{Call, Done};
 use crate::server::Server;
 
 pub(super) const SUBS: &[Sub] = &[
-    sub("set-active-expire", "<0|1>", "Expire keys by the clock, or on access only.", (3, 3), false, |call| {
+    sub("set-active-expire", "<0|1>", "Enable or disable active expiry.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.active_expire)
     }),
-    sub("pause-cron", "<0|1>", "Let periodic work rest.", (3, 3), false, |call| {
+    sub("pause-cron", "<0|1>", "Pause or resume periodic tasks.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.cron_paused)
     }),
-    sub("force-tls-write-error", "<0|1>", "Let connections with TLS take no replies.", (3, 3), false, |call| {
+    sub("force-tls-write-error", "<0|1>", "Stop writing replies to TLS connections.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.tls_is_full)
     }),
     sub(
@@ -33,23 +33,16 @@ pub(super) const SUBS: &[Sub] = &[
     sub("client-enforce-reply-list", "<0|1>", "Count every reply as a large one.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.large_replies)
     }),
-    sub(
-        "set-skip-checksum-validation",
-        "<0|1>",
-        "Let RESTORE take payloads with a wrong checksum.",
-        (3, 3),
-        false,
-        |call| {
-            let on = is_on(call);
-            call.executor.publish_control(|control| control.skip_checksums(on));
-            call.client.out.ok();
-            Ok(())
-        },
-    ),
+    sub("set-skip-checksum-validation", "<0|1>", "Skip checksum validation in RESTORE.", (3, 3), false, |call| {
+        let on = is_on(call);
+        call.executor.publish_control(|control| control.skip_checksums(on));
+        call.client.out.ok();
+        Ok(())
+    }),
     sub(
         "quicklist-packed-threshold",
         "<bytes>",
-        "Accepted; large elements have nodes of their own anyway.",
+        "No effect: large elements always get their own node.",
         (3, 3),
         false,
         |call| {
@@ -58,21 +51,33 @@ pub(super) const SUBS: &[Sub] = &[
             Ok(())
         },
     ),
-    sub("dict-resizing", "<0|1>", "Accepted; tables are resized segment by segment.", (3, 3), false, accept),
-    sub("hashtable-can-abort-shrink", "<0|1>", "Accepted; tables shrink segment by segment.", (3, 3), false, accept),
-    sub("set-disable-deny-scripts", "<0|1>", "Let scripts run commands that they may not.", (3, 3), false, |call| {
-        switch(call, |server| &server.life.switches.scripts_run_all)
-    }),
+    sub("dict-resizing", "<0|1>", "No effect: hash tables resize segment by segment.", (3, 3), false, accept),
     sub(
-        "force-free-primary-async",
+        "hashtable-can-abort-shrink",
         "<0|1>",
-        "Accepted; the end of a link never waits for its thread.",
+        "No effect: hash tables shrink segment by segment.",
         (3, 3),
         false,
         accept,
     ),
-    sub("replybuffer", "<option> <value>", "Accepted; output buffers have no fixed part.", (4, 4), false, accept),
-    sub("stringmatch-len", "<length> <pattern>", "Match a long string of one letter.", (4, 4), true, stringmatch),
+    sub(
+        "set-disable-deny-scripts",
+        "<0|1>",
+        "Allow scripts to run commands that are normally denied.",
+        (3, 3),
+        false,
+        |call| switch(call, |server| &server.life.switches.scripts_run_all),
+    ),
+    sub(
+        "force-free-primary-async",
+        "<0|1>",
+        "No effect: closing a link never waits for its thread.",
+        (3, 3),
+        false,
+        accept,
+    ),
+    sub("replybuffer", "<option> <value>", "No effect: output buffers have no fixed part.", (4, 4), false, accept),
+    sub("stringmatch-len", "<length> <pattern>", "Test glob matching on a long string.", (4, 4), true, stringmatch),
 ];
 
 fn is_on(call: &Call<'_, '_>) -> bool {

@@ -7,21 +7,22 @@ use config::directives::aof::AppendFsync;
 
 use crate::stats::spikes::{Monitor, Spikes};
 
-const SLOW_COMMANDS: &str = "SLOWLOG GET shows which commands take long. Commands over many elements are the usual cause: read large \
-                             collections in parts (SCAN, HSCAN, ranges), and cut very large ones into several keys.";
-const LITTLE_TIME: &str = "Commands that are always quick were held up, so the process got no processor or no memory in time. Look for \
-                           other programs on this machine, for swapping, and for a limit of the container; \
-                           `redis-cli --intrinsic-latency 100` measures what the machine itself adds.";
-const SLOW_DISK: &str = "The disk takes long to write the append-only file. Other programs that write to it, network disks and disks \
-                         that are shared with other machines are the usual causes.";
-const ALWAYS: &str = "`appendfsync always` lets every reply to a write wait for the disk. If the last second may be lost when the machine \
-                      fails, `appendfsync everysec` does not.";
-const MANY_EXPIRE: &str = "Many keys, or very large ones, expire at the same moment. Spread their times, and keep \
-                           `lazyfree-lazy-expire yes`, so that their memory is given back in the background.";
-const EVICTION: &str = "Commands wait until there is room for them. Raise `maxmemory`, give keys an expiry so that less has to be evicted, \
-                        or lower `maxmemory-eviction-tenacity`.";
-const CUTS: &str = "A snapshot begins with a moment in which nothing else runs. It is longer with more databases and more threads; save at \
-                    quiet times.";
+const SLOW_COMMANDS: &str = "Use SLOWLOG GET to find slow commands. The usual cause is O(N) commands on large \
+                        collections: read them incrementally (SCAN, HSCAN, ranges), and split very large ones into \
+                        several keys.";
+const LITTLE_TIME: &str = "Fast commands were delayed, so the process was waiting for CPU or memory. Check for \
+                        other load on this host, swapping and container limits. `redis-cli --intrinsic-latency 100` \
+                        measures the latency of the host itself.";
+const SLOW_DISK: &str = "AOF writes are slow. The usual causes are other processes writing to the same disk, \
+                        network storage and shared disks.";
+const ALWAYS: &str = "With `appendfsync always`, every write waits for an fsync. Use `appendfsync everysec` if \
+                      losing about one second of writes in a power failure is acceptable.";
+const MANY_EXPIRE: &str = "Many keys, or very large ones, expire at the same time. Add jitter to their TTLs, and \
+                        keep `lazyfree-lazy-expire yes` so that memory is freed in the background.";
+const EVICTION: &str = "Commands are waiting for eviction. Raise `maxmemory`, set TTLs so that fewer keys must be \
+                        evicted, or lower `maxmemory-eviction-tenacity`.";
+const CUTS: &str = "Starting a snapshot briefly blocks all commands. The pause grows with the number of databases \
+                    and threads; save during low traffic.";
 
 /// What helps against an event.
 fn advice(event: &str, config: &Config) -> &'static [&'static str] {
@@ -42,15 +43,15 @@ pub(super) fn report(monitor: &Monitor, config: &Config, now: i64) -> String {
     let events = monitor.all();
     if events.is_empty() {
         return match monitor.is_on() {
-            true => "Nothing has taken longer than latency-monitor-threshold since the monitor began.\n".to_owned(),
+            true => "No event has exceeded latency-monitor-threshold since monitoring began.\n".to_owned(),
             false => {
-                "The latency monitor is off. CONFIG SET latency-monitor-threshold 100 lets it note whatever takes 100 \
-                      milliseconds or more.\n"
+                "The latency monitor is off. Run CONFIG SET latency-monitor-threshold 100 to record events of 100 \
+                 milliseconds or more.\n"
                     .to_owned()
             }
         };
     }
-    let mut text = "What has taken longer than latency-monitor-threshold:\n\n".to_owned();
+    let mut text = "Events that exceeded latency-monitor-threshold:\n\n".to_owned();
     let mut helps: Vec<&str> = Vec::new();
     for (at, (name, spikes)) in events.iter().enumerate() {
         let _ = writeln!(text, "{}. {name}: {}", at + 1, describe(spikes, now));

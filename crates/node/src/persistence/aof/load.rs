@@ -57,7 +57,7 @@ impl Failure {
     /// The reason, for the log.
     pub fn text(self) -> String {
         match self {
-            Failure::Over => "The load was given up because the server ends".to_owned(),
+            Failure::Over => "Loading was aborted because the server is shutting down".to_owned(),
             Failure::Fatal(reason) => reason,
         }
     }
@@ -204,7 +204,7 @@ impl<'c, 's> Reader<'c, 's> {
             let (mut read, mut keys) = (0u64, 0);
             while !loader.is_done() {
                 if n == 0 {
-                    let why = "it ends before the snapshot does. Restore a copy of it";
+                    let why = "its RDB preamble is truncated. Restore it from a backup";
                     return Err(Failure::Fatal(log_text::aof::base_refused(&name, why)));
                 }
                 read += n as u64;

@@ -1,0 +1,98 @@
+//! What happens next when a primary is down, for the checks that fire during a failover.
+
+use client::Address;
+
+use crate::fields::Fields;
+use crate::hello;
+use crate::picture::{Picture, Server};
+
+const PENDING: &str = "Primary down, failover pending. Run doctor again in a few seconds.";
+const IN_PROGRESS: &str = "Failover in progress. Run doctor again in a few seconds.";
+const NO_QUORUM: &str =
+    "Primary down, and too few Sentinels are reachable for a failover. Start the missing Sentinels.";
+const NO_MAJORITY: &str = "Primary down, and no majority of primaries is reachable for a failover. Restart the failed \
+                           primaries, or run CLUSTER FAILOVER TAKEOVER on a replica.";
+const NO_CANDIDATE: &str = "Primary down, and no reachable replica is eligible for promotion. Restart the primary.";
+const MANUAL: &str =
+    "Primary down, and there is no automatic failover. Restart it, or promote a replica with REPLICAOF NO ONE.";
+
+/// The outlook for a replica whose link is down; `None` if its primary appears to be up.
+pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
+    let primary = primary_of(replica)?;
+    if replica.is_in_cluster() {
+        return is_unreachable(picture, &primary).then(|| in_cluster(picture, &primary));
+    }
+    let mut monitored = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
+    if let Some(entry) = monitored.find(|entry| address(entry, "ip", "port").as_ref() == Some(&primary)) {
+        return of_monitored(picture, entry);
+    }
+    // Sentinels that already monitor another address have promoted a replica, and will reconfigure this one.
+    let outlook = match (picture.sentinels().next(), hello::expected(replica)) {
+        (Some(_), _) => IN_PROGRESS,
+        (None, 1..) => PENDING,
+        (None, 0) => MANUAL,
+    };
+    is_unreachable(picture, &primary).then_some(outlook)
+}
+
+/// The outlook for an entry of `SENTINEL MASTERS`; `None` if that primary appears to be up.
+pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
+    let primary = address(entry, "ip", "port")?;
+    let has_flag = |entry: &Fields, flags: &[&str]| entry.text("flags").split(',').any(|flag| flags.contains(&flag));
+    // Only the elected leader reports the failover.
+    let all = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
+    let mut views = all.filter(|other| other.text("name") == entry.text("name"));
+    if views.any(|view| has_flag(view, &["failover_in_progress"])) {
+        return Some(IN_PROGRESS);
+    }
+    if !has_flag(entry, &["s_down", "o_down"]) && !is_unreachable(picture, &primary) {
+        return None;
+    }
+    Some(if entry.get("usable").is_some_and(|verdict| verdict != "yes") {
+        NO_QUORUM
+    } else if replicas(picture, &primary).all(|replica| replica.info.is("slave_priority", "0")) {
+        NO_CANDIDATE
+    } else {
+        PENDING
+    })
+}
+
+/// The outlook for a cluster primary that is down.
+fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
+    let Some(cluster) = picture.cluster() else { return PENDING };
+    let owners = cluster.primaries().filter(|node| !node.slots.is_empty());
+    let voters: Vec<Address> = owners.map(|node| Address::tcp(&node.host, node.port)).collect();
+    let reachable = voters.iter().filter(|voter| !is_unreachable(picture, voter)).count();
+    let is_opted_out =
+        |replica: &Server| replica.nodes.iter().any(|node| node.has_flag("myself") && node.has_flag("nofailover"));
+    if !voters.contains(primary) {
+        // Its slots already have a new owner.
+        IN_PROGRESS
+    } else if reachable * 2 <= voters.len() {
+        NO_MAJORITY
+    } else if replicas(picture, primary).all(is_opted_out) {
+        NO_CANDIDATE
+    } else {
+        PENDING
+    }
+}
+
+fn replicas<'p>(picture: &'p Picture, primary: &'p Address) -> impl Iterator<Item = &'p Server> {
+    picture.data().filter(move |server| server.is_replica() && primary_of(server).as_ref() == Some(primary))
+}
+
+fn primary_of(replica: &Server) -> Option<Address> {
+    address(&replica.info, "master_host", "master_port")
+}
+
+fn address(fields: &Fields, host: &str, port: &str) -> Option<Address> {
+    Some(Address::tcp(fields.get(host)?, u16::try_from(fields.int(port)?).ok()?))
+}
+
+/// A server that rejects the password is up, and does not count.
+fn is_unreachable(picture: &Picture, address: &Address) -> bool {
+    let is_refusal = |why: &str| ["WRONGPASS", "NOAUTH", "DENIED"].iter().any(|code| why.contains(code));
+    let is_down =
+        |server: &Server| server.info.is_empty() && server.away.as_deref().is_some_and(|why| !is_refusal(why));
+    picture.servers.iter().any(|server| server.address == *address && is_down(server))
+}
