@@ -65,7 +65,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot write its data to disk"
-          description: Writes may be refused with MISCONF. The log names the file and the reason; most often the disk is full.
+          description: Writes may be rejected with MISCONF. The log names the file and the reason; most often the disk is full.
 
       - alert: RubelliteKeysUnsaved
         expr: redis_unsaved_keys{job="rubellite"} > 0
@@ -82,7 +82,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
-          description: Nothing is evicted, so writes will be refused with OOM. Raise maxmemory, or find large keys with redis-cli --memkeys.
+          description: Nothing is evicted, so writes will be rejected with OOM. Raise maxmemory, or find large keys with redis-cli --memkeys.
 
       - alert: RubelliteClientsNearLimit
         expr: redis_connected_clients{job="rubellite"} / redis_max_clients{job="rubellite"} > 0.9

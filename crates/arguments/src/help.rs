@@ -21,7 +21,7 @@ impl<D> Table<D> {
         let missing: Vec<&str> = missing.flat_map(|flag| flag.names.iter().copied()).collect();
         if !missing.is_empty() {
             text.push('\n');
-            wrap(&mut text, "  Not supported in this release:", &missing.join(" "));
+            wrap(&mut text, "  Not in this release:", &missing.join(" "));
         }
         text
     }

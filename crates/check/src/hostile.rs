@@ -183,7 +183,7 @@ proptest! {
             &["FILE", "--stats", "--format", "csv"]][stats];
         let checked = check("check-rdb", &bytes, words, "");
         prop_assert_eq!(checked.code, i32::from(!server_takes(&bytes)), "{}", checked.text);
-        let refused = ["--- RDB ERROR DETECTED ---", "the server refuses it"].iter().any(|text| checked.text.contains(text));
+        let refused = ["--- RDB ERROR DETECTED ---", "the server will not load it"].iter().any(|text| checked.text.contains(text));
         prop_assert_eq!(refused, checked.code == 1);
         prop_assert_eq!(checked.text.contains("\\o/ RDB looks OK"), checked.code == 0);
         prop_assert!(offsets(&checked.text).iter().all(|offset| *offset <= bytes.len() as u64), "{}", checked.text);
@@ -206,7 +206,7 @@ proptest! {
             prop_assert!(again.code == 0, "{}", again.text);
         } else {
             // What was cut and is sound may still hold a command that no server has.
-            prop_assert!(mended.after == bytes || mended.text.contains("is sound, but the server refuses it"));
+            prop_assert!(mended.after == bytes || mended.text.contains("is well-formed, but the server will not load it"));
         }
         let earlier = check("check-aof", &bytes, &["--truncate-to-timestamp", "1700000050", "FILE"], "");
         prop_assert!(bytes.starts_with(&earlier.after));

@@ -80,7 +80,7 @@ mod tests {
         check(Unmet { protocol: true, ..Unmet::default() }, "HELLO", "get");
         check(Unmet { transaction: true, ..Unmet::default() }, "MULTI", "set EXEC discard");
         let mut lost = Unmet { transaction: true, ..Unmet::default() };
-        assert!(lost.withholds(b"exec").is_some_and(|text| text.contains("nothing of it")));
+        assert!(lost.withholds(b"exec").is_some_and(|text| text.contains("none of its commands")));
         assert_eq!((lost.withholds(b"set"), lost.is_any()), (None, false));
     }
 }

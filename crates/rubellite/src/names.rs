@@ -96,7 +96,7 @@ mod tests {
         };
         let (code, out, err) = run();
         assert_eq!((code, out.lines().count()), (1, 12), "{out}");
-        assert!(err.contains("redis-cli is another file"), "{err}");
+        assert!(err.contains("redis-cli already exists"), "{err}");
         assert_eq!(fs::read(folder.path().join("redis-cli")).unwrap(), b"another program");
         let itself = fs::canonicalize(std::env::current_exe().unwrap()).unwrap();
         assert_eq!(fs::canonicalize(folder.path().join("valkey-server")).unwrap(), itself);

@@ -106,7 +106,7 @@ mod tests {
         }
         assert_eq!(nodes(3, path, None).unwrap()[2].metrics_port, Some(9123));
         assert!(nodes(2, path, Some(9121)).is_ok());
-        assert!(nodes(2, path, Some(9200)).unwrap_err().contains("does not say \"metrics-port 9200\""));
+        assert!(nodes(2, path, Some(9200)).unwrap_err().contains("lacks \"metrics-port 9200\""));
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub fn run(path: &Path) -> Result<(), String> {
     let answers: Vec<_> = nodes.iter().zip(&files).map(|(node, files)| facts::ask(node, files)).collect();
     screen::print(&table(&nodes, &files, &answers))?;
     let lacks = |at: usize| match &answers[at] {
-        None => Some("not running".to_owned()),
+        None => Some("is not running".to_owned()),
         Some(_) => (recipe.lacks)(at, &nodes, &answers),
     };
     let wrong = (0..nodes.len()).filter_map(|at| Some(format!("{} {}", nodes[at].name, lacks(at)?)));

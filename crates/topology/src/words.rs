@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn what_is_wrong_is_one_line() {
         for (line, expect) in [
-            ("", "say which topology: primary-replica, sentinel, cluster"),
-            ("ring", "there is no topology \"ring\"; there are: primary-replica, sentinel, cluster"),
+            ("", "specify a topology: primary-replica, sentinel, cluster"),
+            ("ring", "unknown topology \"ring\"; choose one of: primary-replica, sentinel, cluster"),
             ("cluster x", "unknown argument \"x\"; try rubellite up --help"),
             ("cluster --dir", "--dir needs a value"),
             ("cluster --replicas many", "--replicas needs a number up to 65535, not \"many\""),

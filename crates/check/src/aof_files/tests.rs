@@ -168,7 +168,7 @@ fn what_is_not_understood_is_refused() {
 fn a_mended_file_with_a_command_that_the_server_lacks_is_not_called_good() {
     let log = Log::new(&[("a.aof", &[&command("no-such x"), b"*1"])]);
     let (code, text) = log.check(&["--fix"], "a.aof", "y\n");
-    let told = ["Successfully truncated AOF a.aof\n", "AOF a.aof is sound, but the server refuses it: "];
+    let told = ["Successfully truncated AOF a.aof\n", "AOF a.aof is well-formed, but the server will not load it: "];
     assert!(code == 1 && told.iter().all(|told| text.contains(told)), "{text}");
     let log = Log::new(&[("a.aof", &[&command("set a b"), &command("no-such x"), b"*1"])]);
     let first = command("set a b").len();

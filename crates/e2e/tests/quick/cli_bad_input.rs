@@ -69,7 +69,7 @@ fn words_that_are_no_flags() {
     refused(&["--cluster", "apply", "/nonexistent"], "Can't open file '/nonexistent': No such file or directory");
     refused(
         &["--cluster", "apply", "/dev/null"],
-        "/dev/null: this is no plan: it does not begin with \"rubellite-plan 1\"",
+        "/dev/null: not a plan file: it does not begin with \"rubellite-plan 1\"",
     );
     let mut command = tool("redis-cli");
     command.arg(OsStr::from_bytes(b"--\xff\xfe"));

@@ -11,7 +11,7 @@ fn what_may_not_be_seen_is_told_and_who_cannot_be_seen_at_all() {
     server.run("ACL SETUSER watcher on >secret -@all +info +ping");
     let place = format!("127.0.0.1:{}", server.port());
     let Some((_, text)) = run(&["doctor", &place, "--user", "watcher", "-a", "secret"]) else { return };
-    assert!(text.contains("Not looked at:") && text.contains("CONFIG GET *: NOPERM"), "{text}");
+    assert!(text.contains("Not checked:") && text.contains("CONFIG GET *: NOPERM"), "{text}");
     assert!(!text.contains("secret"));
     let (code, text) = run(&["doctor", &place, "--user", "watcher", "-a", "wrong"]).expect("our program");
     assert!(code == 2 && text.starts_with(&format!("rubellite doctor: {place}: WRONGPASS")), "{text}");
@@ -60,9 +60,9 @@ fn a_server_that_goes_is_away_until_it_is_back() {
     terminal.wait_for(r"SET \x1b[2Jkey");
     terminal.press("1");
     server.kill();
-    terminal.wait_for("looked for again: Connection refused");
+    terminal.wait_for("retrying: Connection refused");
     server.boot();
-    terminal.wait_until("the server", |screen| screen.contains("primary") && !screen.contains("away"));
+    terminal.wait_until("the server", |screen| screen.contains("primary") && !screen.contains("unreachable"));
     terminal.press("q");
     assert_eq!(terminal.end(), Some(0));
 }

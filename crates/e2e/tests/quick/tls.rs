@@ -27,8 +27,8 @@ fn both_sides_say_why_nobody_gets_in() {
     plain.write_all(b"PING\r\n").unwrap();
     let mut answer = String::new();
     plain.read_to_string(&mut answer).unwrap();
-    assert_eq!(answer, "-ERR I/O error: this port speaks TLS, and what has come is plain text\r\n");
-    server.wait_for_log("it does not speak TLS, and this port does");
+    assert_eq!(answer, "-ERR I/O error: plaintext connection to a TLS port\r\n");
+    server.wait_for_log("plaintext connection to a TLS port");
     let refused = call(server.port(), None, &["PING"]);
     assert_eq!(refused, Err("the other side does not speak TLS on this connection".to_owned()));
 }
@@ -143,5 +143,5 @@ fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
     let mut silent: Vec<_> = (0..1200).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
     assert_eq!(call(port, Some("client"), &["PING"]), simple("PONG"));
     silent[0].write_all(b"PING\r\n").unwrap();
-    server.wait_for_log("it does not speak TLS, and this port does");
+    server.wait_for_log("plaintext connection to a TLS port");
 }

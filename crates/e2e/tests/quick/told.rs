@@ -177,9 +177,9 @@ fn a_new_connection_is_the_same_or_sends_nothing() {
     terminal.enter("set b 2");
     terminal.wait_for_line("not connected>");
     terminal.enter("set c 3");
-    terminal.wait_for("Not sent: the transaction was lost with the connection. DISCARD ends it.");
+    terminal.wait_for("Not sent: the transaction was lost with the connection. Use DISCARD to end it.");
     terminal.enter("exec");
-    terminal.wait_for("nothing of it was executed.");
+    terminal.wait_for("none of its commands were executed.");
     terminal.enter("dbsize");
     terminal.wait_for("(integer) 0");
     // The user is gone: nobody else takes his place.
@@ -189,7 +189,7 @@ fn a_new_connection_is_the_same_or_sends_nothing() {
     terminal.enter("flushall");
     terminal.wait_for("AUTH failed: WRONGPASS");
     terminal.enter("flushall");
-    terminal.wait_for("Not sent: the server has not accepted user and password. Use AUTH.");
+    terminal.wait_for("Not sent: authentication failed. Use AUTH.");
     assert_eq!(server.run("EXISTS here").integer(), 1);
 }
 
@@ -248,5 +248,5 @@ fn names_are_made_where_there_is_only_the_program() {
     command.arg("link").arg(folder.path().join("file"));
     let refused = Output::of(command);
     assert_eq!(refused.status.code(), Some(1));
-    assert!(refused.stderr.contains("file cannot be made: "), "{}", refused.stderr);
+    assert!(refused.stderr.contains("cannot create ") && refused.stderr.contains("file: "), "{}", refused.stderr);
 }

@@ -37,7 +37,7 @@ fn a_primary_with_two_replicas_comes_goes_and_comes_back() {
     let status = topology.run(&["status"]);
     assert_eq!(status.status.code(), Some(1), "{status:?}");
     assert!(
-        status.stdout.contains("server-1  down  ") && status.stderr.contains("server-3 does not run"),
+        status.stdout.contains("server-1  down  ") && status.stderr.contains("server-3 is not running"),
         "{status:?}"
     );
     assert!(output.status.success(), "{output:?}");
@@ -94,7 +94,10 @@ fn ctrl_c_leaves_nothing_running() {
     lines.for_each(drop);
     let output = up.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(1));
-    assert_eq!(String::from_utf8_lossy(&output.stderr), "rubellite: interrupted; what was started is stopped\n");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr),
+        "rubellite: interrupted; the nodes started so far were stopped\n"
+    );
     for node in 0..6 {
         assert!(Connection::open(topology.base_port + node).is_err(), "node {node}");
     }
@@ -110,13 +113,13 @@ fn what_cannot_be_done_is_one_line_and_leaves_nothing() {
     let used = format!("port {} of server-3 cannot be used: Address already in use", topology.base_port + 2);
     let base_port = topology.base_port.to_string();
     for (words, expect) in [
-        (&["up", "sentinel", "--primaries", "2"][..], "this shape has one primary"),
-        (&["up", "cluster", "--primaries", "2"], "a cluster has at least 3 primaries"),
-        (&["up", "ring"], "there is no topology \"ring\""),
-        (&["up", "primary-replica", "--base-port", "65535"], "would need ports beyond"),
+        (&["up", "sentinel", "--primaries", "2"][..], "this topology has one primary"),
+        (&["up", "cluster", "--primaries", "2"], "a cluster needs at least 3 primaries"),
+        (&["up", "ring"], "unknown topology \"ring\""),
+        (&["up", "primary-replica", "--base-port", "65535"], "need ports outside"),
         (&["up", "primary-replica", "--base-port", &base_port], &used),
         (&["up", "primary-replica", "--replicas", "-1"], "--replicas needs a number up to 65535, not \"-1\""),
-        (&["up", "cluster", "--primaries", "65535", "--replicas", "65535"], "would need ports beyond"),
+        (&["up", "cluster", "--primaries", "65535", "--replicas", "65535"], "need ports outside"),
         (&["down"], "there is no topology in"),
     ] {
         let output = topology.run(words);

@@ -391,7 +391,7 @@ mod tests {
             "127.0.0.1:7000       primary   12,000",
             "  50%",
             "   3s",
-            "away for 0 s, looked for again: Connection refused",
+            "unreachable for 0 s, retrying: Connection refused",
             "get                     9,000  100%     2 µs",
             "   20 ms        5 s 127.0.0.1:7000       KEYS *",
         ] {

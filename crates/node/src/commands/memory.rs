@@ -235,30 +235,32 @@ mod tests {
     #[test]
     fn what_is_out_of_proportion_is_said() {
         let mb = 1 << 20;
-        assert!(diagnosis(&figures(mb, 90 * mb, 90 * mb), 1, None).contains("too little"));
-        assert!(diagnosis(&figures(50 * mb, 50 * mb, 51 * mb), 1, None).contains("Nothing"));
+        assert!(diagnosis(&figures(mb, 90 * mb, 90 * mb), 1, None).contains("too small"));
+        assert!(diagnosis(&figures(50 * mb, 50 * mb, 51 * mb), 1, None).contains("No memory problems"));
         let text = diagnosis(&figures(50 * mb, 90 * mb, 80 * mb), 1, None);
-        for word in ["Peak", "Fragmentation", "30.00M, is beside the allocator", "Process"] {
+        for word in ["Peak", "Fragmentation", "30.00M, is outside the allocator", "Process"] {
             assert!(text.contains(word), "{word}: {text}");
         }
         assert!(!text.contains("Allocator:") && !text.contains("Clients"), "{text}");
         let busy = Figures { clients: mb, ..figures(50 * mb, 50 * mb, 51 * mb) };
         assert!(diagnosis(&busy, 2, None).contains("Clients"));
-        assert!(diagnosis(&busy, 100, None).contains("Nothing"));
+        assert!(diagnosis(&busy, 100, None).contains("No memory problems"));
     }
 
     #[test]
     fn a_limit_that_is_reached_comes_first() {
         let mut node = Node::start("maxmemory 1000");
         let a = node.connect();
-        assert!(node.say(a, "MEMORY DOCTOR").contains(" * Limit: the data have reached maxmemory, and with"));
+        assert!(
+            node.say(a, "MEMORY DOCTOR").contains(" * Limit: maxmemory is reached and maxmemory-policy is noeviction")
+        );
         node.say(a, "CONFIG SET maxmemory-policy volatile-ttl");
         assert!(node.say(a, "MEMORY DOCTOR").contains("evicted_keys"));
         node.notes.memory.store(2000, std::sync::atomic::Ordering::Relaxed);
         for _ in 0..3 {
             assert!(node.say(a, "SET k v").starts_with("-OOM "));
         }
-        let said = node.notes.log.lock().iter().filter(|line| line.contains("are refused (OOM)")).count();
+        let said = node.notes.log.lock().iter().filter(|line| line.contains("need memory (OOM)")).count();
         assert_eq!(said, 1, "once, however many are refused");
     }
 

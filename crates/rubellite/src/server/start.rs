@@ -176,7 +176,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
     match &file {
         Some(_) => log::notice(log_text::start::CONFIGURATION_LOADED),
-        None => log::warning(log_text::start::default_config(name)),
+        None => log::warning(log_text::start::default_config(&arguments::invocation(&[name.into()], "server"))),
     }
     if let Some(warning) = warning {
         log::warning(warning);

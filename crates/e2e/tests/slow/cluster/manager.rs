@@ -260,7 +260,7 @@ fn what_a_killed_manager_has_left_is_done_by_the_next() {
             assert_eq!(reply.to_string(), "OK");
         }
         let refused = scene.manage(&["apply", "plan", "--cluster-yes"], "");
-        let why = "[ERR] The cluster is not what the plan was made for: slot 10923 belongs to ";
+        let why = "[ERR] The cluster has changed since the plan was made: slot 10923 now belongs to ";
         assert!(refused.out.contains(why) && refused.code == Some(1), "{refused:?}");
     }
 }
@@ -307,7 +307,7 @@ fn a_cluster_that_was_half_made_is_made() {
         child.wait().unwrap();
         permit("+@all");
         let out = scene.must(&["apply", "plan", "--cluster-yes"]);
-        assert!(out.ends_with("[OK] The plan is done.\n"), "{out}");
+        assert!(out.ends_with("[OK] The plan is complete.\n"), "{out}");
         scene.wait_for_agreement(6);
         assert_eq!(scene.servers.iter().filter(|server| server.info("role") == "slave").count(), 3);
         let again = scene.must(&["apply", "plan", "--cluster-yes"]);
@@ -337,7 +337,7 @@ fn plans_of_repairs_and_removals_are_done_once() {
         reshard(0, 1);
         scene.wait_for_agreement(3);
         let refused = apply("fix");
-        let why = "[ERR] The cluster is not what the plan was made for: slot 0 belongs to ";
+        let why = "[ERR] The cluster has changed since the plan was made: slot 0 now belongs to ";
         assert!(refused.out.contains(why) && refused.code == Some(1), "{refused:?}");
 
         // A node that has slots is not expelled.
@@ -348,14 +348,14 @@ fn plans_of_repairs_and_removals_are_done_once() {
         reshard(0, 3);
         scene.wait_for_agreement(4);
         let refused = apply("del");
-        assert!(refused.out.contains(&format!("node {leaver} has slots by now")), "{refused:?}");
+        assert!(refused.out.contains(&format!("node {leaver} now has slots")), "{refused:?}");
         reshard(3, 0);
         scene.wait_for_agreement(4);
 
         // Somebody has begun to remove it: the others forget it, too.
         assert_eq!(scene.servers[0].run(&format!("CLUSTER FORGET {leaver}")).to_string(), "OK");
         let done = apply("del");
-        assert!(done.out.ends_with("[OK] The plan is done.\n"), "{done:?}");
+        assert!(done.out.ends_with("[OK] The plan is complete.\n"), "{done:?}");
         scene.wait_for_agreement(3);
         let again = apply("del");
         assert!(again.out.contains(">>> 0 of the 4 steps"), "{again:?}");

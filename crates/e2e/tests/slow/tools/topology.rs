@@ -98,21 +98,21 @@ fn a_folder_that_is_broken_is_told_of() {
 
     let config = read("server-3/redis.conf");
     write("server-3/redis.conf", &format!("{config}nonsense 1\n"));
-    refused("server-3 does not start:\n");
+    refused("server-3 failed to start:\n");
     write("server-3/redis.conf", &format!("{config}port 1\n"));
-    refused("server-3/redis.conf says port 1, but server-3 has port ");
+    refused("server-3/redis.conf sets port 1, but server-3 should use port ");
     write("server-3/redis.conf", &config);
 
     let description = read("topology");
     write("topology", "garbage");
-    refused("topology: \"garbage\" is not understood");
+    refused("topology: invalid line \"garbage\"");
     write("topology", "");
-    refused("topology: it does not tell shape and sizes");
+    refused("topology: the topology type or node counts are missing");
     // Without it a folder is a new one, whose files are kept as long as they fit.
     std::fs::remove_file(file("topology")).expect("a file of ours");
     let elsewhere = (topology.base_port + 1).to_string();
     let output = topology.run(&["up", "primary-replica", "--base-port", &elsewhere]);
-    assert!(output.stderr.contains("server-1/redis.conf says port "), "{output:?}");
+    assert!(output.stderr.contains("server-1/redis.conf sets port "), "{output:?}");
     assert!(!file("topology").exists());
 
     // A node whose files are gone begins anew.
@@ -125,5 +125,5 @@ fn a_folder_that_is_broken_is_told_of() {
     let base = std::fs::read_dir(file("server-1/appendonlydir")).expect("a folder of ours");
     let base = base.map(|entry| entry.expect("a file").path()).find(|path| path.to_string_lossy().contains(".base."));
     std::fs::write(base.expect("a base file"), "REDIS0011 and nothing else").expect("a file of ours");
-    refused("server-1 has ended. The end of ");
+    refused("server-1 has exited. Last lines of ");
 }
