@@ -74,7 +74,7 @@ pub struct Row {
 
 /// Columns as wide as their widest cell.
 pub fn table(rows: &[Row]) -> String {
-    let head = ["NODE", "ROLE", "ADDRESS", "PROCESS", "FOLDER"].map(str::to_owned);
+    let head = ["NODE", "ROLE", "ADDRESS", "PROCESS", "DIRECTORY"].map(str::to_owned);
     let cells = rows.iter().map(|row| {
         let process = row.process_id.map_or_else(|| "-".to_owned(), |id| id.to_string());
         [row.name.clone(), row.role.to_owned(), row.address.clone(), process, row.folder.clone()]
@@ -120,7 +120,7 @@ mod tests {
         };
         assert_eq!(
             table(&[row("server-1", "primary", Some(1234)), row("sentinel-1", "down", None)]),
-            "NODE        ROLE     ADDRESS         PROCESS  FOLDER\n\
+            "NODE        ROLE     ADDRESS         PROCESS  DIRECTORY\n\
              server-1    primary  127.0.0.1:7000  1234     /d\n\
              sentinel-1  down     127.0.0.1:7000  -        /d\n"
         );
