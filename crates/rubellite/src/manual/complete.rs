@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn the_place_decides_what_may_stand_there() {
         for (line, expect) in [
-            ("rubellite benc", "benchmark=load a server"),
+            ("rubellite benc", "benchmark=benchmark a server"),
             ("rubellite up s", "sentinel="),
             ("rubellite cli --s", "--scan=Keys"),
             ("/usr/bin/redis-cli -", "-h=Host --scan=Keys"),
