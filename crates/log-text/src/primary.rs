@@ -51,13 +51,16 @@ pub fn snapshot_for(target: &str) -> String {
 
 /// `replica` is its address and port.
 pub fn without_type(replica: &str, values: &str) -> String {
-    format!("Replica {replica} does not say that it knows {values}, and would end with the first one: it gets no copy")
+    format!(
+        "Refusing a full sync to replica {replica}: it does not announce support for {values} and could not \
+             load the dataset"
+    )
 }
 
 pub fn without_field_times(replica: &str) -> String {
     format!(
-        "Replica {replica} does not say that it knows hash fields that expire: it is sent them without their time, and \
-         told to delete them when that has come"
+        "Replica {replica} does not announce support for hash field expiration: it receives fields without their \
+         TTL, and a deletion when they expire"
     )
 }
 
@@ -93,8 +96,8 @@ pub fn too_far_behind(replica: &str, bytes: u64) -> String {
 pub fn too_slow(replica: &str, window: u64) -> String {
     let what = timed_out("full sync", replica);
     format!(
-        "{what}. Within repl-timeout it has not taken {window} bytes of a copy that is sent while it is made. A longer \
-         repl-timeout or 'repl-diskless-sync no' leaves it more time"
+        "{what}. It did not read {window} bytes of the diskless sync within repl-timeout. Raise repl-timeout or set \
+         'repl-diskless-sync no'"
     )
 }
 

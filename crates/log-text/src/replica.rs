@@ -10,8 +10,8 @@ pub const SYNC_TIMEOUT: &str = "Timeout receiving bulk data from PRIMARY... If t
 pub const SWAPPING: &str = "MASTER <-> REPLICA sync: Swapping active DB with loaded DB";
 pub const DISCARDING: &str = "MASTER <-> REPLICA sync: Discarding the half-loaded data";
 pub const FILE_REMOVED: &str = "Removing the RDB file obtained from the primary. This replica has persistence disabled";
-pub const PROMOTED_EMPTY: &str = "This server was emptied for a copy of its primary that has not come. What it had \
-                                  before is in its files until the next save: SHUTDOWN NOSAVE and a new start bring it back";
+pub const PROMOTED_EMPTY: &str = "The dataset was flushed for a full sync that did not complete. The previous data \
+                        stays on disk until the next save: run SHUTDOWN NOSAVE and restart to recover it";
 pub const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
 pub const LOADING: &str = "MASTER <-> REPLICA sync: Loading DB in memory";
 pub const FINISHED: &str = "MASTER <-> REPLICA sync: Finished with success";
@@ -49,17 +49,17 @@ pub fn receiving(bytes: u64, target: &str) -> String {
 
 /// A copy that the primary has sent cannot be loaded, and nothing has been given up for it.
 pub fn cannot_read(why: &str) -> String {
-    format!("The copy of the primary's data cannot be read: {why}")
+    format!("Cannot load the RDB received from the primary: {why}")
 }
 
 /// A copy is gathered in a file, and there is no place for it.
 pub fn cannot_store(why: &str) -> String {
-    format!("The copy of the primary's data cannot be stored: {why}. 'repl-diskless-load' takes it without a file")
+    format!("Cannot store the RDB received from the primary: {why}. Set 'repl-diskless-load' to load it without a file")
 }
 
 /// A copy was refused.
 pub fn rests(seconds: u64) -> String {
-    format!("The next copy is asked for in {seconds} seconds, or at once after another REPLICAOF")
+    format!("Retrying the full sync in {seconds} seconds, or immediately after another REPLICAOF")
 }
 
 pub fn cannot_rename(target: &str, dir: &str, why: &str) -> String {
@@ -78,7 +78,7 @@ pub fn auth_refused(reply: &str) -> String {
 }
 
 pub fn auth_missing(reply: &str) -> String {
-    format!("The primary wants a password, and the directive 'primaryauth' (or 'masterauth') is not set: {reply}")
+    format!("The primary requires a password, and the directive 'primaryauth' (or 'masterauth') is not set: {reply}")
 }
 
 pub fn ping_refused(reply: &str) -> String {
@@ -100,23 +100,24 @@ pub fn command_failed(name: &str, reply: &str) -> String {
 /// The primary writes to a database that does not exist here.
 pub fn no_database(number: &str) -> String {
     format!(
-        "The primary uses database {number}, and there are fewer here. This replica stops before it: see 'databases'"
+        "The primary uses database {number}, which does not exist on this replica. Replication stops before that \
+         command: raise 'databases'"
     )
 }
 
 /// The primary's stream has a command that does not exist here.
 pub fn stops_before(name: &str) -> String {
     format!(
-        "The primary uses '{name}', which this server does not have. This replica stops before it: what it has is what \
-         its primary had until then. With 'propagation-error-behavior ignore' it goes on without"
+        "The primary uses '{name}', which this server does not support. Replication stops before that command. Set \
+         'propagation-error-behavior ignore' to skip it"
     )
 }
 
 /// A command of the primary's stream has failed.
 pub fn stops_behind(name: &str, reply: &str) -> String {
     format!(
-        "'{name}' of the primary was answered '{reply}': the data here are not the primary's any more, and a whole copy \
-         is asked for. With 'propagation-error-behavior ignore' this replica goes on without"
+        "Replicated command '{name}' failed with '{reply}': the dataset has diverged from the primary, requesting a \
+         full sync. Set 'propagation-error-behavior ignore' to skip such commands"
     )
 }
 

@@ -2,7 +2,7 @@
 
 /// `sentinel-guard-ms`.
 pub fn guarded(ms: u64) -> String {
-    format!("Writes are refused until REPLICAOF tells this server its role, or for {ms} ms (sentinel-guard-ms)")
+    format!("Rejecting writes until REPLICAOF assigns this server's role, or for {ms} ms (sentinel-guard-ms)")
 }
 
 pub const UNGUARDED: &str = "No other role was assigned to this server: accepting writes";

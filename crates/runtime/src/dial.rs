@@ -146,7 +146,7 @@ impl<'d> Dial<'d> {
                 _ => self.every.min(next_at.saturating_duration_since(Instant::now())),
             };
             let late = match attempts.iter().any(|stream| stream.peer_addr().is_ok()) {
-                true => "the handshake of TLS has taken too long",
+                true => "TLS handshake timed out",
                 false => "connection timed out",
             };
             if !self.goes_on(until, late)? {
@@ -168,7 +168,7 @@ impl<'d> Dial<'d> {
             // The caller may have given up.
             let _ = answer.send(addresses);
         });
-        while self.goes_on(until, "the name server does not answer")? {
+        while self.goes_on(until, "DNS lookup timed out")? {
             if let Ok(addresses) = answered.recv_timeout(self.every) {
                 return Ok(Some(addresses));
             }

@@ -72,14 +72,14 @@ fn a_collector_is_told_of_slow_commands_and_holds_up_nobody() {
     };
     let told = request("SET", "HTTP/1.1 503 Busy\r\n\r\n");
     assert!(told.starts_with("POST /v1/traces HTTP/1.1\r\n") && !told.contains("secret"), "{told}");
-    server.wait_for_log("takes no traces: it answers 503");
+    server.wait_for_log("cannot export traces: HTTP status 503");
     // The same span comes again.
     request("SET", "HTTP/1.1 200 OK\r\n\r\n");
-    server.wait_for_log("takes traces again");
+    server.wait_for_log("trace export has recovered");
     let mut other = Server::prepare(&Program::ours(), &["--otlp-endpoint", "https://h"]);
     other.spawn();
     assert!(!other.wait_for_end().success());
-    assert!(other.log().contains("is no address like http://127.0.0.1:4318"), "{}", other.log());
+    assert!(other.log().contains("is not a URL like http://127.0.0.1:4318"), "{}", other.log());
 }
 
 #[test]

@@ -84,5 +84,5 @@ fn who_does_not_know_arrays_gets_no_copy_of_them() {
     let mut replica = primary.connect();
     replica.expect(&format!("REPLCONF listening-port {} capa vector-sets", primary.port()), "OK");
     replica.send(&["PSYNC", "?", "-1"]).unwrap();
-    primary.wait_for_log("does not say that it knows arrays");
+    primary.wait_for_log("does not announce support for arrays");
 }

@@ -91,7 +91,7 @@ fn a_copy_that_cannot_be_read_costs_the_replica_nothing() {
         let saved = std::fs::read(replica.file("dump.rdb")).expect("a snapshot");
         replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
         assert_eq!(primary.next_sync(), "PSYNC ? -1");
-        replica.wait_for_log("The next copy is asked for in 5 seconds");
+        replica.wait_for_log("Retrying the full sync in 5 seconds");
         let reason = replica.info("master_link_down_reason");
         assert!(reason.contains("points") && reason.contains("module"), "{reason}");
         assert!(replica.log().contains(&reason), "{}", replica.log());
@@ -119,7 +119,7 @@ fn a_replica_without_a_copy_is_not_promoted_when_the_primary_is_gone() {
     let replica = Server::start(&[]);
     replica.run("SET mine 1");
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", link.port()));
-    replica.wait_for_log("The next copy is asked for");
+    replica.wait_for_log("Retrying the full sync");
     link.cut();
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", link.port()));
     wait::until("another reason", || !replica.info("master_link_down_reason").contains("points"));
@@ -137,7 +137,7 @@ fn a_replica_that_was_emptied_replaces_no_file() {
     replica.run("SAVE");
     replica.run("SET mine 2");
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
-    replica.wait_for_log("The next copy is asked for");
+    replica.wait_for_log("Retrying the full sync");
     assert_eq!(replica.run("DBSIZE").to_string(), "(integer) 0", "it was told to flush first");
     replica.shut_down("");
     replica.boot();
@@ -154,7 +154,7 @@ fn a_command_that_nobody_knows_ends_the_link_before_it() {
     let mut replica = Server::start(&["--appendonly", "yes"]);
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     primary.next_sync();
-    replica.wait_for_log("The next copy is asked for");
+    replica.wait_for_log("Retrying the full sync");
     assert_eq!(replica.info("master_link_status"), "down");
     assert!(replica.info("master_link_down_reason").contains("'NOSO'"), "{}", replica.log());
     assert_eq!(replica.info("unexpected_error_replies"), "1");

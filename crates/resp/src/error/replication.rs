@@ -49,8 +49,7 @@ pub const PRIMARY_PORT: Error = Error::fixed("ERR Invalid master port");
 // --- the guard of a server that has just started. Clients that follow a Sentinel know its code: they ask again who the
 // primary is.
 pub const GUARDED: Error = Error::fixed(
-    "READONLY This server has just started and waits to be told its role by REPLICAOF: it takes no writes until then, or \
-     until the time of sentinel-guard-ms is over.",
+    "READONLY This server has just started and rejects writes until REPLICAOF assigns its role or sentinel-guard-ms expires.",
 );
 
 // --- WAIT and WAITAOF

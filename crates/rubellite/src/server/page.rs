@@ -86,7 +86,7 @@ impl Service for Monitoring {
                 None => Response::text(200, "ok\n"),
                 Some(why) => Response::text(503, format!("{why}\n")),
             }),
-            _ => Some(Response::text(404, "there are /metrics, /healthz and /readyz\n")),
+            _ => Some(Response::text(404, "not found; use /metrics, /healthz or /readyz\n")),
         }
     }
 
@@ -100,9 +100,9 @@ impl Service for Monitoring {
 fn unready(server: &Server) -> Option<&'static str> {
     let control = server.control.load();
     match &control.role {
-        _ if control.loading => Some("data are being loaded"),
-        _ if server.is_over() => Some("the server ends"),
-        Role::Replica { online: false, .. } => Some("the link to the primary is down, or its copy is not complete"),
+        _ if control.loading => Some("loading the dataset"),
+        _ if server.is_over() => Some("shutting down"),
+        Role::Replica { online: false, .. } => Some("the link to the primary is down, or a full sync is in progress"),
         _ => None,
     }
 }

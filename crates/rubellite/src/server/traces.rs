@@ -76,11 +76,15 @@ pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
             }
             let told = response.and_then(|status| match status.code {
                 200..300 => Ok(()),
-                code => Err(io::Error::other(format!("it answers {code}"))),
+                code => Err(io::Error::other(format!("HTTP status {code}"))),
             });
             match (&told, is_heard) {
-                (Err(why), true) => log::warning(format!("otlp-endpoint: {} takes no traces: {why}", collector.host)),
-                (Ok(()), false) => log::notice(format!("otlp-endpoint: {} takes traces again", collector.host)),
+                (Err(why), true) => {
+                    log::warning(format!("otlp-endpoint: {}: cannot export traces: {why}", collector.host))
+                }
+                (Ok(()), false) => {
+                    log::notice(format!("otlp-endpoint: {}: trace export has recovered", collector.host))
+                }
                 _ => (),
             }
             is_heard = told.is_ok();
@@ -149,7 +153,7 @@ fn document(name: &str, spans: &[Span]) -> String {
 impl Collector {
     /// An address as `OTEL_EXPORTER_OTLP_ENDPOINT` has it; with a path it is that of traces alone.
     fn parse(text: &str) -> Result<Collector, String> {
-        let wrong = || format!("otlp-endpoint: {text:?} is no address like http://127.0.0.1:4318");
+        let wrong = || format!("otlp-endpoint: {text:?} is not a URL like http://127.0.0.1:4318");
         let rest = text.strip_prefix("http://").ok_or_else(wrong)?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());

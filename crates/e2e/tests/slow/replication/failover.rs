@@ -145,8 +145,8 @@ fn a_sentinels_transaction_changes_role_file_and_clients() {
     let mut other = server.connect();
     other.expect(
         "SET k v",
-        "(error) READONLY This server has just started and waits to be told its role by REPLICAOF: it \
-                             takes no writes until then, or until the time of sentinel-guard-ms is over.",
+        "(error) READONLY This server has just started and rejects writes until REPLICAOF \
+         assigns its role or sentinel-guard-ms expires.",
     );
     reconfigure(&server, &format!("SLAVEOF 127.0.0.1 {}", primary.port()));
     assert!(other.call(&["PING"]).is_err(), "whoever has talked to the former primary must look for the new one");

@@ -157,5 +157,5 @@ fn a_replica_gets_what_it_reads() {
             assert!(found, "{announced}, {timed}: {}", String::from_utf8_lossy(&copy));
         }
     }
-    primary.wait_for_log("it is sent them without their time");
+    primary.wait_for_log("it receives fields without their TTL");
 }

@@ -105,7 +105,7 @@ fn who_does_not_know_vector_sets_gets_no_copy_of_them() {
     primary.run("SET k v");
     primary.run("VADD s VALUES 2 1 0 a");
     replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
-    primary.wait_for_log("does not say that it knows vector sets");
+    primary.wait_for_log("does not announce support for vector sets");
     assert_eq!(replica.run("PING").to_string(), "PONG");
     primary.run("DEL s");
     primary.run("FLUSHALL");

@@ -31,7 +31,7 @@ pub const CHECKS: &[Check] = &[
         title: "A TLS certificate has expired or expires soon",
         why: "Clients that verify certificates cannot connect after it expires.",
         look: Look::Data(|server| {
-            let names = [("server", "tls_server_cert"), ("client", "tls_client_cert"), ("authority's", "tls_ca_cert")];
+            let names = [("server", "tls_server_cert"), ("client", "tls_client_cert"), ("CA", "tls_ca_cert")];
             names.into_iter().find_map(|(whose, field)| {
                 let has = server.info.get(&format!("{field}_serial"))? != "none";
                 let left = server.info.int(&format!("{field}_expires_in_seconds"))?;
