@@ -352,6 +352,10 @@ impl Executor<'_> {
             let sink = self.sink(control);
             let space = self.lease.space(candidate.db);
             let key = Key::hashed(&candidate.name, hash);
+            if only_volatile(policy) && space.glance(&key).is_some_and(|view| view.expire().is_none()) {
+                // It has lost its TTL since it was sampled.
+                continue;
+            }
             let score = space.glance(&key).map(|view| score(policy, &space.clock, &view, Score::MAX));
             if let Some(score) = score.filter(|score| *score < candidate.score)
                 && self.candidates.best.last().is_some_and(|next| next.score > score)
@@ -644,6 +648,22 @@ mod tests {
                 assert!(reply(&mut node, a).ends_with(OK), "{write}");
                 assert_eq!(keys(&node), 51, "{write}");
             }
+        }
+    }
+
+    #[test]
+    fn a_volatile_policy_spares_a_candidate_that_has_lost_its_ttl() {
+        for policy in ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"] {
+            let (mut node, a) = full_cache(policy, 1);
+            (0..50).for_each(|n| drop(node.say(a, &format!("EXPIRE k{n} 100"))));
+            node.notes.memory.store(500, Ordering::Relaxed);
+            node.say(a, "GET k0");
+            (0..50).for_each(|n| drop(node.say(a, &format!("PERSIST k{n}"))));
+            let before = keys(&node);
+            assert!((151..200).contains(&before), "{policy}: {before}");
+            node.notes.memory.store(10_000, Ordering::Relaxed);
+            assert!(node.say(a, "SET x y").starts_with("-OOM "), "{policy}");
+            assert_eq!(keys(&node), before, "{policy}");
         }
     }
 
