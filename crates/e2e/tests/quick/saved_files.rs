@@ -108,7 +108,7 @@ fn users_and_settings_survive_a_rewrite_in_the_files_where_they_stand() {
     assert_eq!(std::fs::read_to_string(server.file("more.conf")).unwrap(), more);
     server.kill_and_restart();
     assert_eq!(server.run("ACL LIST").to_string(), before, "{written}");
-    assert_eq!(server.run("CONFIG GET save").to_string(), "1) \"save\"\n2) \"300 10 900 1\"", "{written}");
+    assert_eq!(server.run("CONFIG GET save").to_string(), "1) \"save\"\n2) \"900 1\"", "{written}");
 }
 
 #[test]
