@@ -69,7 +69,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
             Ok(())
         }),
     ),
-    Flag::new(&["-3"], None, "Speak RESP3.", Switch(|draft| draft.options.resp3 = true)),
+    Flag::new(&["-3"], None, "Use RESP3.", Switch(|draft| draft.options.resp3 = true)),
     Flag::new(
         &["--threads"],
         Some("<count>"),

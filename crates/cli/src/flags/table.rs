@@ -41,7 +41,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
         }),
     ),
     Flag::new(&["-2"], None, "Use RESP2.", Switch(|d| d.resp2 = true)),
-    Flag::new(&["-3"], None, "Speak RESP3.", Switch(|d| d.resp3 = true)),
+    Flag::new(&["-3"], None, "Use RESP3.", Switch(|d| d.resp3 = true)),
     Flag::new(&["-4"], None, "Try the IPv4 addresses of a host name first.", Switch(|d| d.ipv4 = true)),
     Flag::new(&["-6"], None, "Try the IPv6 addresses of a host name first.", Switch(|d| d.ipv6 = true)),
     Flag::new(&["-c"], None, "Cluster mode: follow MOVED and ASK redirections.", Switch(|d| d.options.cluster = true)),
@@ -156,7 +156,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
             Ok(())
         }),
     ),
-    Flag::new(&["--verbose"], None, "Tell more.", Switch(|d| d.options.verbose = true)),
+    Flag::new(&["--verbose"], None, "Print more details.", Switch(|d| d.options.verbose = true)),
     Flag::new(
         &["--eval"],
         Some("<file>"),
@@ -351,7 +351,7 @@ pub const FLAGS: &[Flag<Draft>] = &[
         "Check syntax hints against the input and hint pairs in a file.",
         Value(|d, v| mode(d, Mode::HintFile(path(v)))),
     ),
-    Flag::new(&["--help"], None, "Print this.", Action::Help),
+    Flag::new(&["--help"], None, "Print this help.", Action::Help),
     Flag::new(&["--version", "-v"], None, "Print the version.", Action::Version),
 ];
 

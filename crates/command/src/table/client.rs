@@ -126,10 +126,10 @@ pub static ROWS: &[Row] = &[
             ("2.8.12", "New: filter format."),
             ("2.8.12", "New: `ID` option."),
             ("3.2.0", "New: `master` type in for `TYPE` option."),
-            ("5.0.0", "`TYPE` knows `replica`; `slave` still means the same."),
+            ("5.0.0", "`TYPE` accepts `replica` as an alias of `slave`."),
             ("6.2.0", "New: `LADDR` option."),
             ("8.0.0", "New: `MAXAGE` option."),
-            ("8.0.0", "`TYPE` knows `primary`; `master` still means the same."),
+            ("8.0.0", "`TYPE` accepts `primary` as an alias of `master`."),
             ("8.1.0", "`ID` takes several IDs."),
             (
                 "9.0.0",
@@ -200,7 +200,7 @@ pub static ROWS: &[Row] = &[
             ("6.2.0", "New: `argv-mem`, `tot-mem`, `laddr` and `redir` fields and the optional `ID` filter."),
             ("7.0.0", "New: `resp`, `multi-mem`, `rbs` and `rbp` fields."),
             ("7.0.3", "New: `ssub` field."),
-            ("8.0.0", "`TYPE` knows `primary`; `master` still means the same."),
+            ("8.0.0", "`TYPE` accepts `primary` as an alias of `master`."),
             ("8.1.0", "New: filters USER, ADDR, LADDR, SKIPME, and MAXAGE."),
             (
                 "9.0.0",

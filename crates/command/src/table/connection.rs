@@ -34,7 +34,7 @@ pub static ROWS: &[Row] = &[
         )
         .optional()])
         .history(&[
-            ("8.1.0", "Tells `availability_zone` when it is configured."),
+            ("8.1.0", "Reports `availability_zone` when it is configured."),
             ("6.2.0", "`protover` may be left out."),
         ]),
     Row::new("ping", Group::Connection, "1.0.0", -1)
