@@ -24,6 +24,9 @@ pub enum Origin {
     Loaded,
     /// Keys from an AOF that does not record a replication ID.
     Untracked,
+    /// Keys from a replica's AOF that goes on past its recorded position, as after a power failure. The replica has a new
+    /// replication ID, but its offset still counts bytes of the former one.
+    Unverified,
 }
 
 impl Origin {
@@ -33,6 +36,7 @@ impl Origin {
             Origin::Empty => "empty",
             Origin::Loaded => "loaded",
             Origin::Untracked => "untracked",
+            Origin::Unverified => "unverified",
         }
     }
 }
@@ -97,7 +101,7 @@ impl Dataset {
                 b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
-                    let all = [Origin::Empty, Origin::Loaded, Origin::Untracked];
+                    let all = [Origin::Empty, Origin::Loaded, Origin::Untracked, Origin::Unverified];
                     origin = all.into_iter().find(|origin| origin.name().as_bytes() == value);
                 }
                 _ if name.starts_with(b"sentinel_watcher") && it.watchers.len() < MOST_WATCHERS => {
@@ -136,7 +140,8 @@ impl Dataset {
 
     /// Whether its offset is a position in this history. A replica that restarted has the former ID, and nothing after it.
     fn is_at(&self, id: &Vec<u8>) -> bool {
-        self.history.first() == Some(id) || self.history.get(1) == Some(id) && self.fork == Some(self.end)
+        let has_no_own_writes = self.fork == Some(self.end) || self.origin == Origin::Unverified;
+        self.history.first() == Some(id) || self.history.get(1) == Some(id) && has_no_own_writes
     }
 
     /// Whether the process was certainly running `span_ms` ago. INFO counts whole seconds.
@@ -186,6 +191,16 @@ mod tests {
             assert_eq!((primary.lacks(&running), primary.lacks(&restarted)), (loss, loss), "{primary:?}");
             assert_eq!(primary.lacks(&server("a", -2, 900, 0, "")), None, "a replica without keys has nothing to lose");
         }
+    }
+
+    #[test]
+    fn after_a_power_failure_a_replica_is_compared_by_its_offset() {
+        let replica = server("ea", 300, 900, 10, "master_repl_origin:unverified");
+        assert_eq!(server("a", -2, 950, 10, "").lacks(&replica), None);
+        assert_eq!(server("ba", 400, 950, 10, "").lacks(&replica), None);
+        assert_eq!(server("ba", 400, 800, 10, "").lacks(&replica), Some(Loss::Behind));
+        let promoted = server("ea", 300, 900, 10, "master_repl_origin:loaded");
+        assert_eq!(server("ba", 400, 950, 10, "").lacks(&promoted), Some(Loss::Unrelated));
     }
 
     #[test]

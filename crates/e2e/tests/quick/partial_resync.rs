@@ -126,6 +126,27 @@ fn an_edited_or_restored_aof_causes_a_full_sync() {
 }
 
 #[test]
+fn a_monitored_replica_syncs_after_a_power_failure() {
+    let (primary, mut replica) = pair(&[], &["--appendfsync", "always"]);
+    replica.run(&format!("PUBLISH __sentinel__:hello 127.0.0.1,26379,{:040},0,m,127.0.0.1,{},0", 1, primary.port()));
+    let watchers = replica.file(&format!("sentinels-{}.conf", replica.port()));
+    wait::until("the replica to record its Sentinel", || watchers.exists());
+    // Once it is complete, the AOF of the full sync has a position.
+    rewrite(&replica);
+    // The position file is not fsynced with each write, so a power failure leaves an older one.
+    let position = replica.file("appendonlydir/appendonly.aof.position");
+    let older = std::fs::read(&position).unwrap();
+    write(&primary, "second");
+    settle(&primary, &replica);
+    assert!(replica.shut_down("NOW").success());
+    std::fs::write(&position, older).unwrap();
+    write(&primary, "missed");
+    replica.boot();
+    replica.wait_for_log("start a new replication history");
+    settle(&primary, &replica);
+}
+
+#[test]
 fn local_writes_of_a_writable_replica_do_not_survive_in_a_partial_resync() {
     for rewrites in [false, true] {
         let (primary, mut replica) = pair(&[], &["--replica-read-only", "no"]);

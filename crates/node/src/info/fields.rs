@@ -186,7 +186,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("sentinel_watcher<n>",
             "ID of a Sentinel that monitors this server, its IP address, and the local address of its connection."),
         ("master_repl_origin",
-            "What the process started with: `empty`, `loaded`, or `untracked` for an AOF without a replication ID."),
+            "What the process started with: `empty`, `loaded`, `untracked` (an AOF without a replication ID) or `unverified` (a replica's AOF after a power failure)."),
         ("master_replid master_repl_offset", "Current replication ID and offset."),
         ("master_replid2 second_repl_offset", "Previous replication ID, and the offset up to which it is valid."),
         ("repl_backlog_active repl_backlog_size", "Whether a backlog exists, and its capacity."),

@@ -109,9 +109,19 @@ impl Watched {
     /// The link to a primary is established, so the data have that primary's replication ID.
     pub(crate) fn synced(&self) {
         let mut state = self.state.lock();
-        if state.origin == Origin::Untracked {
+        if matches!(state.origin, Origin::Untracked | Origin::Unverified) {
             state.origin = Origin::Loaded;
         }
+    }
+
+    /// This replica has loaded an AOF that goes on past its recorded position.
+    pub(crate) fn loaded_unverified(&self) {
+        self.state.lock().origin = Origin::Unverified;
+    }
+
+    /// What this server had when its process started.
+    pub(crate) fn origin(&self) -> Origin {
+        self.state.lock().origin
     }
 
     /// `REPLICAOF` has assigned a role.
@@ -176,6 +186,7 @@ pub(crate) fn comes_back(server: &Server, control: &Control) -> bool {
     state.origin = match server.journal.history().second {
         _ if server.engine.counts().is_empty() => Origin::Empty,
         None if control.config.aof.appendonly => Origin::Untracked,
+        _ if state.origin == Origin::Unverified => Origin::Unverified,
         _ => Origin::Loaded,
     };
     if control.cluster.is_some() || server.is_sentinel() {

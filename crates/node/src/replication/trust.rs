@@ -126,6 +126,7 @@ fn own_dataset(server: &Server) -> Dataset {
         fork: history.second.map(|(_, fork)| fork.0),
         end: server.journal.end().0,
         keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
+        origin: server.life.watched.origin(),
         ..Dataset::default()
     }
 }

@@ -121,7 +121,11 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
         Some(recovered) => {
             let (id, offset) = recovered.position();
             world.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
-            recovered.install(&server.journal, reader.executor.control().is_replica(), new_id);
+            let is_replica = reader.executor.control().is_replica();
+            if is_replica && recovered.surplus() > 0 {
+                server.life.watched.loaded_unverified();
+            }
+            recovered.install(&server.journal, is_replica, new_id);
         }
         None => {
             if has_file {
