@@ -64,7 +64,7 @@ section! {
     repl_disable_tcp_nodelay: bool = false => "repl-disable-tcp-nodelay", YES_NO;
     /// Size of the replication backlog, used for partial resynchronization.
     repl_backlog_size: u64 = 10 * MB => "repl-backlog-size", memory(1, SIZE_MAX), takes Backlog;
-    /// Seconds without replicas after which the backlog is freed; 0 never frees it.
+    /// Seconds without replicas after which the backlog is freed; 0 never frees it. It is kept under Sentinel, and in a shard with other nodes.
     repl_backlog_ttl: u64 = 3600 => "repl-backlog-ttl", int(0, LONG_MAX);
     /// Maximum snapshot data buffered for the slowest replica during a diskless sync; at least 1 MB is used.
     repl_spool_limit: u64 = 16 * MB => "repl-spool-limit", memory(0, SIZE_MAX);

@@ -480,6 +480,14 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
     }
 }
 
+/// Whether a replica that returns could be promoted automatically. Such a primary keeps its backlog, because without one its
+/// snapshots record no offset, and after a restart any outdated replica would seem to have more data.
+fn can_be_replaced(server: &Server) -> bool {
+    let Some(node) = &server.cluster else { return server.life.watched.last_heard().is_some() };
+    let view = node.view();
+    view.nodes().iter().any(|other| other.shard == view.me().shard && other.id != view.me().id)
+}
+
 /// What the control thread remembers from tick to tick.
 #[derive(Default)]
 pub struct ReplicationCron {
@@ -545,7 +553,8 @@ impl ReplicationCron {
         let server = executor.server;
         let ttl = control.config.replication.repl_backlog_ttl as i64;
         let alone = server.replication.alone_since.load(Ordering::Relaxed);
-        let forget = alone > 0 && ttl > 0 && control.role == Role::Primary && now - alone > ttl * 1000;
+        let is_unused = alone > 0 && ttl > 0 && control.role == Role::Primary && now - alone > ttl * 1000;
+        let forget = is_unused && !can_be_replaced(server);
         let waiting = waiting(server);
         let cut = !waiting.is_empty()
             && server.persistence.saving.lock().current.is_none()
@@ -573,7 +582,32 @@ impl ReplicationCron {
 mod tests {
     use std::sync::atomic::Ordering;
 
+    use engine::background::Sleeper;
+    use journal::ReplId;
+
+    use super::ReplicationCron;
+    use crate::run::Executor;
     use crate::testing::Node;
+
+    #[test]
+    fn a_monitored_primary_keeps_its_backlog_without_replicas() {
+        for is_monitored in [false, true] {
+            let mut node = Node::start("repl-backlog-ttl 1");
+            let server = node.server;
+            if is_monitored {
+                let sentinel = node.connect();
+                node.say(
+                    sentinel,
+                    &format!("PUBLISH __sentinel__:hello 127.0.0.1,26379,{:040},0,m,127.0.0.1,6379,0", 1),
+                );
+            }
+            server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
+            server.replication.alone_since.store(server.engine.now().0, Ordering::Relaxed);
+            node.pass_idle(2_000);
+            ReplicationCron::default().tick(&mut Executor::with_wake(server, 1, Sleeper::new()));
+            assert_eq!(server.journal.is_awake(), is_monitored);
+        }
+    }
 
     #[test]
     fn an_empty_line_is_a_sign_of_life() {
