@@ -75,6 +75,8 @@ pub struct Dataset {
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
     pub holds_writes: bool,
+    /// It has deleted expired keys while loading a snapshot, and nothing was written since.
+    pub has_only_expired: bool,
     pub watchers: Vec<Watcher>,
 }
 
@@ -86,6 +88,7 @@ impl Dataset {
     pub fn parse(info: &[u8]) -> Dataset {
         let mut it = Dataset::default();
         let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
+        let (mut has_expired, mut has_written) = (false, false);
         let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
         for (name, value) in crate::info::fields(info) {
             match name {
@@ -99,6 +102,8 @@ impl Dataset {
                 b"loading" => it.loading = value == b"1",
                 b"aof_enabled" => has_aof = value == b"1",
                 b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
+                b"rdb_last_load_keys_expired" => has_expired = value != b"0",
+                b"rdb_changes_since_last_save" | b"rdb_saves" => has_written |= value != b"0",
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
                     let all = [Origin::Empty, Origin::Loaded, Origin::Untracked, Origin::Unverified];
@@ -114,6 +119,7 @@ impl Dataset {
                 _ => {}
             }
         }
+        it.has_only_expired = has_expired && !has_written && !has_aof;
         it.origin = origin.unwrap_or(match () {
             () if has_aof && it.keys > 0 => Origin::Untracked,
             () if has_loaded => Origin::Loaded,
@@ -131,7 +137,9 @@ impl Dataset {
         match self.history.get(1).zip(self.fork) {
             Some((former, fork)) if replica.is_at(former) => {
                 // Bytes after the fork count: they survived a power loss, or are writes that a failover would discard.
-                (fork.max(self.end) < replica.end).then_some(Loss::Behind)
+                // Deletions of expired keys are neither.
+                let end = if self.has_only_expired { fork } else { fork.max(self.end) };
+                (end < replica.end).then_some(Loss::Behind)
             }
             None if self.origin == Origin::Untracked && self.keys > replica.keys / 2 => None,
             _ => Some(Loss::Unrelated),
@@ -182,6 +190,9 @@ mod tests {
             (server("ba", 900, 900, 10, ""), None),
             (server("ba", 400, 400, 10, ""), Some(Loss::Behind)),
             (server("ba", 899, 5000, 10, ""), None),
+            (server("ba", 400, 5000, 10, "rdb_last_load_keys_expired:99"), Some(Loss::Behind)),
+            (server("ba", 900, 5000, 10, "rdb_last_load_keys_expired:99"), None),
+            (server("ba", 400, 5000, 10, "rdb_last_load_keys_expired:99\r\nrdb_changes_since_last_save:1"), None),
             (server("c", -2, 0, 0, ""), Some(Loss::Unrelated)),
             (server("c", -2, 5000, 99, ""), Some(Loss::Unrelated)),
             (server("c", -2, 0, 9, "aof_enabled:1"), None),

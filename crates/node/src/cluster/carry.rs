@@ -186,8 +186,12 @@ impl Executor<'_> {
         let Some(node) = &self.server.cluster else { return };
         super::aside::load(self);
         let server = self.server;
-        let offset = server.journal.end().0;
         let is_primary = !self.control().is_replica();
+        // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.
+        let offset = match server.journal.history().second {
+            Some((_, saved)) if is_primary && !self.control().config.aof.appendonly => saved.0,
+            _ => server.journal.end().0,
+        };
         if is_primary && node.aside.slots() > 0 {
             let view = node.view();
             self.bring_back(|slot| view.is_mine(slot));

@@ -67,6 +67,21 @@ fn a_backup_is_restored_with_bumpepoch() {
 }
 
 #[test]
+fn expired_keys_do_not_make_an_old_snapshot_look_new() {
+    let (mut primary, replica) = shard(&Program::ours(), &Program::ours());
+    primary.run("DEBUG SET-ACTIVE-EXPIRE 0");
+    // Its deletion is longer than the write that the snapshot lacks.
+    primary.run(&format!("SET {} 1 PX 1", "k".repeat(1000)));
+    primary.run("SAVE");
+    primary.run("SET second 1");
+    wait::until("the replica to have the key", || replica.run("KEYS second").to_string().contains("second"));
+    primary.kill_and_restart();
+    replica.wait_for_info("role", "master");
+    wait_until_ok(&replica);
+    assert_eq!(replica.run("EXISTS second").integer(), 1);
+}
+
+#[test]
 fn pings_after_the_last_snapshot_cause_no_failover() {
     let (mut primary, replica) = shard(&Program::ours(), &Program::ours());
     primary.run("SAVE");
