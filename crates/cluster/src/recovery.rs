@@ -99,10 +99,11 @@ impl Cluster {
     pub(crate) fn finish_loading(&mut self, t: &mut Turn<'_>, loaded: Loaded<'_>) {
         let Recovery::Loading { synced_at, failed } = std::mem::take(&mut self.recovery) else { return };
         if self.nodes.myself().is_primary() {
+            // Keys without a recorded offset count as 1, like those of a replica with an unknown history.
+            let offset = loaded.offset.max(u64::from(!loaded.slots.is_empty()));
             // Any data set is better than none.
-            let outdated = if loaded.offset == 0 { BTreeSet::new() } else { failed };
-            self.recovery =
-                Recovery::Comparing(Comparison { offset: loaded.offset, outdated, ..Comparison::default() });
+            let outdated = if offset == 0 { BTreeSet::new() } else { failed };
+            self.recovery = Recovery::Comparing(Comparison { offset, outdated, ..Comparison::default() });
         } else if let Some(synced_at) = synced_at {
             self.restore_sync(t, synced_at, loaded);
         }

@@ -1,7 +1,7 @@
 //! Nodes that return with less data, at other addresses, or not at all.
 
 use crate::net::{Net, TIMEOUT};
-use cluster::{Config, FailoverMode};
+use cluster::{Config, FailoverMode, Slot, SlotSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 fn config() -> Config {
@@ -83,6 +83,22 @@ fn a_primary_that_returns_with_all_its_data_stays() {
     net.until(3500, "it serves", |net| serves(net, 0));
     net.run(5000);
     assert!(net.is_primary(0) && net.is_settled());
+}
+
+/// As after an upgrade from a release whose AOF records no offset.
+#[test]
+fn a_replica_with_an_unknown_history_does_not_replace_a_primary_that_has_keys() {
+    let mut net = with_data(6, 3, config());
+    net.kill(3);
+    net.nodes[0].held = SlotSet::full();
+    // With keys of another shard only, its history is unknown.
+    let foreign = (0..16384).find(|slot| net.owner(0, *slot) != Some(0)).and_then(Slot::new).unwrap();
+    net.nodes[3].held.insert(foreign);
+    restart_at(&mut net, 0, 0);
+    net.restart(3, None);
+    net.until(8000, "it serves", |net| serves(net, 0));
+    net.run(5000);
+    assert!(net.is_primary(0) && !net.is_primary(3));
 }
 
 #[test]

@@ -45,6 +45,8 @@ pub struct Sim {
     /// It does nothing, and finds everything that came meanwhile when it does again.
     pub frozen: bool,
     pub offset: u64,
+    /// The slots in which it finds keys when it restarts.
+    pub held: SlotSet,
     pub heard: i64,
     /// A full sync has taken its data and not brought the new.
     pub hollow: bool,
@@ -132,6 +134,7 @@ impl Net {
             up: true,
             frozen: false,
             offset: 1,
+            held: SlotSet::new(),
             heard: self.now,
             hollow: false,
             compares_offsets: true,
@@ -315,7 +318,7 @@ impl Net {
         node.follows = None;
         node.paused = false;
         node.heard = self.now;
-        let loaded = Loaded { offset: node.offset, slots: &SlotSet::new(), saved_at: None };
+        let loaded = Loaded { offset: node.offset, slots: &node.held, saved_at: None };
         node.cluster.loaded(UnixMillis(self.now), loaded, &mut out);
         self.carry_out(at, &mut out);
     }
