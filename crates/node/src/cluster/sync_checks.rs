@@ -4,6 +4,7 @@
 
 use ::cluster::{Event, View, ViewNode};
 use resp::error::{self, Error};
+use sentinel::dataset::{Dataset, Origin};
 use session::ClientCard;
 
 use super::standing;
@@ -11,7 +12,7 @@ use crate::replication::Announced;
 use crate::server::Server;
 
 /// What a replica asks its primary before PSYNC. An ACL may forbid either.
-pub const PROBES: [&[&str]; 2] = [&["CLUSTER", "MYID"], &["INFO", "server", "replication"]];
+pub const PROBES: [&[&str]; 2] = [&["CLUSTER", "MYID"], &["INFO", "server", "persistence", "replication", "keyspace"]];
 
 /// Checks the replies to [`PROBES`]. The error is for the log.
 ///
@@ -21,13 +22,20 @@ pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>]) -> Result<()
     let verdict = node.with(|machine, out| machine.verify_primary(server.engine.now(), id.as_deref(), out));
     server.host.wake_control();
     verdict?;
+    let uptime_ms = comparable_uptime(info.as_deref().unwrap_or_default());
     let info = String::from_utf8_lossy(info.as_deref().unwrap_or_default());
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    let uptime_ms = field("uptime_in_seconds").and_then(|text| text.parse::<i64>().ok()?.checked_mul(1000));
     match field("master_repl_offset").and_then(|text| text.parse().ok()) {
         Some(offset) if field("role") == Some("master") => verify_full_sync(server, offset, uptime_ms),
         _ => Ok(()),
     }
+}
+
+/// The primary's uptime, with which an outdated replica may replace a primary that has just started. `None` if the primary has loaded
+/// keys without an offset, as Redis and Valkey do from an AOF: its low offset then shows no loss.
+fn comparable_uptime(info: &[u8]) -> Option<i64> {
+    let primary = Dataset::parse(info);
+    primary.uptime_ms.filter(|_| primary.origin == Origin::Empty || primary.fork.is_some())
 }
 
 /// Checks whether a primary at this offset may replace the data. The error is for the log.
@@ -67,4 +75,18 @@ fn belongs_elsewhere(view: &View, card: &ClientCard, announced: &Announced) -> b
     };
     let caller = view.nodes().iter().find(is_caller);
     announced.is_unknown_node || caller.is_some_and(|node| !node.is_primary && node.shard != view.me().shard)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::comparable_uptime;
+
+    #[test]
+    fn an_outdated_replica_defers_to_a_primary_that_loaded_keys_without_an_offset() {
+        let uptime = |more: &str| comparable_uptime(format!("uptime_in_seconds:2\r\n{more}\r\n").as_bytes());
+        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1\r\ndb0:keys=6,expires=0"), None);
+        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:-1"), None);
+        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:401"), Some(2000));
+        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1"), Some(2000));
+    }
 }
