@@ -245,7 +245,9 @@ impl Link {
             send(out, &[b"REPLCONF", b"ip-address", ip]);
             replies += 1;
         }
-        send(out, &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2", b"capa", b"vector-sets", b"capa", b"arrays"]);
+        let capabilities = [&b"eof"[..], b"psync2", b"vector-sets", b"arrays", b"verifies-primary"];
+        let words = capabilities.into_iter().flat_map(|name| [&b"capa"[..], name]);
+        send(out, &[&b"REPLCONF"[..]].into_iter().chain(words).collect::<Vec<_>>());
         send(out, &[b"REPLCONF", b"version", self.settings.version.as_bytes()]);
         if let Some(id) = &self.settings.node_id {
             send(out, &[b"REPLCONF", b"set-cluster-node-id", id]);

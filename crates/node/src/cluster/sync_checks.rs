@@ -58,9 +58,8 @@ pub fn may_serve_replica(server: &Server, card: &ClientCard) -> Result<(), Error
         return Err(error::cluster::SYNC_WHILE_RECOVERING);
     }
     let announced = server.replication.announced.lock().get(&card.id).cloned().unwrap_or_default();
-    // Our own replicas verify whom they have reached, and may know of a new primary before it does.
-    let verifies_itself = announced.knows != keyspace::Rare::default();
-    if !verifies_itself && belongs_elsewhere(&view, card, &announced) {
+    // A replica that verifies whom it has reached may know of a new primary before this node does.
+    if !announced.verifies_primary && belongs_elsewhere(&view, card, &announced) {
         return Err(error::cluster::SYNC_OF_OTHER_SHARD);
     }
     Ok(())

@@ -61,6 +61,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"rdb-channel-repl" => announced.rdb_channel = true,
                 b"vector-sets" => announced.knows |= keyspace::Rare::VECTOR_SETS,
                 b"arrays" => announced.knows |= keyspace::Rare::ARRAYS,
+                b"verifies-primary" => announced.verifies_primary = true,
                 NEWER_DATA => watched::claim(server),
                 // Who knows more than we do finds out by what it is answered.
                 _ => {}
@@ -229,9 +230,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if let Role::Replica { online: false, .. } = call.executor.control().role {
         return Err(error::replication::SYNC_WITHOUT_LINK);
     }
-    // Only Rubellite announces this capability, and its replicas verify their primary themselves.
-    let verifies =
-        server.replication.announced.lock().get(&client.id()).is_some_and(|it| it.knows.has(keyspace::Rare::ARRAYS));
+    let verifies = server.replication.announced.lock().get(&client.id()).is_some_and(|it| it.verifies_primary);
     if !watched::admits_sync(server, wish.filter(|_| !verifies)) {
         return Err(error::replication::SYNC_WHILE_STALE);
     }

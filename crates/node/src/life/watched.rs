@@ -394,7 +394,8 @@ mod tests {
     #[test]
     fn a_new_primary_steps_aside_for_a_replica_with_data_until_it_is_told_otherwise() {
         let psync = format!("PSYNC {} 500", "a".repeat(40));
-        for request in ["REPLCONF capa newer-data", &psync] {
+        let previous_release = format!("REPLCONF capa vector-sets capa arrays\r\n{psync}");
+        for request in ["REPLCONF capa newer-data", &psync, &previous_release] {
             let (mut node, sentinel, client) = started();
             let [replica, other] = [node.connect(), node.connect()];
             node.say(replica, request);

@@ -63,6 +63,8 @@ pub struct Announced {
     pub eof: bool,
     /// It understands an id behind `+CONTINUE`.
     pub psync2: bool,
+    /// It checks its primary's identity and offset itself before it accepts a full sync.
+    pub verifies_primary: bool,
     /// It wants the snapshot and no stream.
     pub rdb_only: bool,
     /// What it wants of the snapshot.
