@@ -131,9 +131,9 @@ pub const STACK_TRACE_DONE: &str = "\n------ STACK TRACE DONE ------\n";
 pub const INFO_OUTPUT: &str = "\n------ INFO OUTPUT ------\n";
 /// Raw. Before CLIENT LIST.
 pub const CLIENT_LIST_OUTPUT: &str = "\n------ CLIENT LIST OUTPUT ------\n";
-/// Raw, from SIGALRM that was sent from outside.
+/// Raw, from SIGALRM, before the thread's stack trace.
 pub const SIGALRM: &str = "\nReceived SIGALRM\n";
-/// Raw, from SIGALRM that `watchdog-period` has caused.
+/// Raw. Opens a report of the watchdog.
 pub const WATCHDOG_EXPIRED: &str = "\n--- WATCHDOG TIMER EXPIRED ---\n";
 /// Raw, after the watchdog's stack trace.
 pub const WATCHDOG_HINT: &str = "--------\n";

@@ -89,16 +89,6 @@ pub fn arm_thread() -> io::Result<()> {
     Ok(())
 }
 
-/// `watchdog-period`: unless this is called again before `ms` milliseconds have passed, the log gets a stack trace.
-/// 0 disarms it.
-pub fn arm_watchdog(ms: u64) {
-    let value = libc::timeval { tv_sec: (ms / 1000) as _, tv_usec: ((ms % 1000) * 1000) as _ };
-    let never = libc::timeval { tv_sec: 0, tv_usec: 0 };
-    let timer = libc::itimerval { it_value: value, it_interval: never };
-    // SAFETY: the timer is readable, and what it was before is not asked for.
-    unsafe { libc::setitimer(libc::ITIMER_REAL, &raw const timer, std::ptr::null_mut()) };
-}
-
 /// What DEBUG SEGFAULT does.
 pub fn segfault() -> ! {
     // SAFETY: memory that may not be read is exactly what is wanted; the signal ends the process.
@@ -260,20 +250,13 @@ fn finish(signal: i32) -> ! {
     }
 }
 
-extern "C" fn on_alarm(_signal: libc::c_int, info: *mut libc::siginfo_t, _context: *mut libc::c_void) {
+extern "C" fn on_alarm(_signal: libc::c_int, _info: *mut libc::siginfo_t, _context: *mut libc::c_void) {
     let crash = SIGNAL.load(Ordering::Acquire);
     if crash != 0 {
         raw("\nThe crash report timed out and is incomplete.\n");
         finish(crash);
     }
-    #[cfg(not(target_os = "macos"))]
-    const SI_USER: libc::c_int = libc::SI_USER;
-    // From <sys/signal.h>; `libc` does not declare it.
-    #[cfg(target_os = "macos")]
-    const SI_USER: libc::c_int = 0x10001;
-    // SAFETY: the system gives a valid description of the signal; a timer's has no sender, which reads as 0.
-    let by_timer = unsafe { (*info).si_code != SI_USER && (*info).si_pid() == 0 };
-    raw(if by_timer { process::WATCHDOG_EXPIRED } else { process::SIGALRM });
+    raw(process::SIGALRM);
     raw(process::STACK_TRACE);
     log::with_handler_file(trace_addresses);
     raw(process::STACK_TRACE_DONE);

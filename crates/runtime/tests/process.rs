@@ -147,17 +147,11 @@ fn alarm_from_outside() {
         prepare();
         // SAFETY: a signal to ourselves, handled before the call returns.
         unsafe { libc::raise(libc::SIGALRM) };
-        crash::arm_watchdog(1);
-        // The timer's signal goes to another thread, whose trace an exit would cut short.
-        let has_both = |log: String| log.matches("STACK TRACE DONE").count() == 2;
-        while !std::fs::read_to_string(std::env::var("LOG").unwrap()).is_ok_and(has_both) {
-            std::thread::yield_now();
-        }
         std::process::exit(7);
     }
     let (status, log) = play("alarm_from_outside");
     assert_eq!(status.code(), Some(7), "{log}");
-    assert_in_order(&log, &["Received SIGALRM", "STACK TRACE", "WATCHDOG TIMER EXPIRED", "STACK TRACE"]);
+    assert_in_order(&log, &["Received SIGALRM", "STACK TRACE", "STACK TRACE DONE"]);
 }
 
 #[test]
