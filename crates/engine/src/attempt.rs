@@ -5,7 +5,7 @@
 //!
 //! 1. An [`Attempt`] has at most one place. A unit may need other locks when it is retried (a script that has turned out to
 //!    need the global lock, say); taking the new place gives up the old one, so a unit never waits for itself.
-//! 2. A place is given up when it is dropped: with its client, with its executor, or by [`Attempt::succeed`].
+//! 2. A place is given up when it is dropped: with its client, with its executor, or by [`Attempt::reset`].
 
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ impl Attempt {
 
     /// The unit has run or was given up: it leaves its queue, and the owner's next unit starts afresh.
     #[inline]
-    pub fn succeed(&mut self) {
+    pub fn reset(&mut self) {
         self.leave();
         (self.parked, self.keeper) = (0, 0);
     }

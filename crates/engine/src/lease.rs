@@ -376,12 +376,6 @@ impl<'e> Lease<'e> {
         self.entered = false;
     }
 
-    /// Forgets the places of a unit that will not come back (its client is gone).
-    #[inline]
-    pub fn abandon(&mut self, attempt: &mut Attempt) {
-        attempt.succeed();
-    }
-
     #[inline(always)]
     fn tick(&mut self) {
         self.units += 1;

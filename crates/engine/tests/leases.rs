@@ -20,7 +20,7 @@
 //! | `end_unit` keeps the world | `a_unit_that_wants_the_world_is_alone` |
 //! | `release` does not leave the gate | all |
 //! | `release` leaves the gate before it gives the shards back | `the_world_finds_every_shard_free` |
-//! | `abandon` keeps the turn, the place at the gate, or the wish for the world | `who_has_gone_stands_in_nobodys_way` |
+//! | a dropped `Attempt` keeps the turn, the place at the gate, or the wish for the world | `who_has_gone_stands_in_nobodys_way` |
 //!
 //! And of `background.rs`:
 //!
@@ -183,7 +183,7 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
         let judged = engine.changes.load(Ordering::SeqCst);
         if let Work::Paused(ids) = client.work {
             client.work = Work::Shards(ids);
-            lease.abandon(&mut client.attempt);
+            client.attempt.reset();
             lease.end_unit();
             return After::Paused;
         }
@@ -213,7 +213,7 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
     engine.running.fetch_sub(1, Ordering::SeqCst);
     lease.end_unit();
     assert!(lease.world().is_none(), "the world is given back at once");
-    client.attempt.succeed();
+    client.attempt.reset();
     After::Done
 }
 

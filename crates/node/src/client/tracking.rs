@@ -239,7 +239,7 @@ impl Executor<'_> {
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);
         if self.lease.enter(&mut attempt) != Taken::Yes {
-            return self.lease.abandon(&mut attempt);
+            return;
         }
         self.drop_tracked(max);
         self.lease.release();

@@ -208,8 +208,6 @@ impl Executor<'_> {
             return;
         }
         if self.lease.enter(&mut attempt) != Taken::Yes {
-            // It does not come back under this ticket; a pass that nobody redeems would shut world units out for ever.
-            self.lease.abandon(&mut attempt);
             return;
         }
         let map = self.server.engine.map;
@@ -244,7 +242,7 @@ impl Executor<'_> {
             self.tombstones.push(entry.clone());
         }
         leave(client);
-        self.lease.abandon(&mut client.attempt);
+        client.attempt.reset();
         crate::run::transaction::discard(self, client);
         super::subscriptions::unsubscribe_all(self, client);
         super::monitor::leave(self, client);

@@ -312,7 +312,7 @@ impl<'s> Worker<'s> {
         self.executor.end_migrations();
         let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
         self.expiry.catch_up(&mut self.executor, &mut attempt);
-        self.executor.lease.abandon(&mut attempt);
+        drop(attempt);
         self.executor.flush_and_deliver();
         self.touch_replicas();
         self.executor.make_changes();
@@ -616,7 +616,7 @@ impl<'s> Worker<'s> {
             self.at_work.pop();
             if !matches!(client.waiting, Waiting::Parked(_)) {
                 // Only a parked command is retried when its turn comes.
-                client.attempt.succeed();
+                client.attempt.reset();
             }
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);

@@ -175,7 +175,7 @@ impl Bus {
                         }
                         executor.carry_out();
                         executor.lease.release();
-                        attempt.succeed();
+                        attempt.reset();
                     }
                     Taken::Again => continue,
                     // Its wake brings us back.

@@ -250,7 +250,7 @@ mod tests {
         let mut executor = Executor::new(node.server, 1);
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
-        attempt.succeed();
+        attempt.reset();
         executor
     }
 

@@ -300,9 +300,6 @@ impl Executor<'_> {
                 self.server.host.wake_control();
             }
             self.lease.release();
-        } else {
-            // It tries again by the clock, and perhaps need not: a pass that nobody redeems would shut world units out.
-            self.lease.abandon(&mut attempt);
         }
     }
 
@@ -504,7 +501,7 @@ mod tests {
         node.pass(100);
         node.notes.memory.store(10, Ordering::Relaxed);
         others.release();
-        attempt.succeed();
+        attempt.reset();
         node.pass(100);
         assert_eq!(others.take_world(&mut attempt), Taken::Yes, "nobody is waited for");
     }

@@ -124,17 +124,17 @@ impl Default for Sweep {
 
 impl Sweep {
     /// Sweeps the missed shards for one time slice, if there are any. The executor holds no lock. If the barrier is closed,
-    /// `attempt` stays queued there: the caller abandons it, or calls again when it is woken.
+    /// `attempt` stays queued there: the caller drops it, or calls again when it is woken.
     pub(crate) fn catch_up(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt) {
         let (server, counters, lease) = (executor.server, executor.counters, &mut executor.lease);
         if server.missed_expiry.is_empty() {
             self.caught_up_at = None;
-            return lease.abandon(attempt);
+            return attempt.reset();
         }
         let clock = server.engine.clock();
         let budget = self.caught_up_at.map_or(SHORTEST_SLICE, |at| clock.nanos().saturating_sub(at) / 3);
         if budget < SHORTEST_SLICE {
-            return lease.abandon(attempt);
+            return attempt.reset();
         }
         if lease.enter(attempt) != Taken::Yes {
             return;

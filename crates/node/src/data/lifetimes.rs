@@ -79,7 +79,6 @@ pub fn look(executor: &mut Executor<'_>) {
             continue;
         }
         if executor.lease.enter(&mut attempt) != Taken::Yes {
-            executor.lease.abandon(&mut attempt);
             return;
         }
         let seen = look_at(executor, db);

@@ -121,7 +121,7 @@ impl<'s> ServerCron<'s> {
         if now >= self.next_sync {
             self.next_sync = now + SYNC_MS;
             // A place at the barrier becomes a pass, and the barrier stays closed to all clients until that is used.
-            self.executor.lease.abandon(&mut self.missed.1);
+            self.missed.1.reset();
             self.executor.sync_aof();
             // Clients in WAITAOF wait for that, or for the first base.
             if self.server.replication.waited.load(Ordering::Relaxed) {

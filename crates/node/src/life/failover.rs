@@ -219,12 +219,12 @@ pub(crate) fn succeed(executor: &mut Executor<'_>) {
 pub fn tick(executor: &mut Executor<'_>) {
     let mut attempt = std::mem::take(&mut executor.failover_attempt);
     if decide(executor.server) == Step::Wait {
-        executor.lease.abandon(&mut attempt);
+        attempt.reset();
     } else if executor.lease.take_world(&mut attempt) == Taken::Yes {
         // Behind the gate it may be another decision.
         carry_out(executor);
         executor.lease.release();
-        attempt.succeed();
+        attempt.reset();
     }
     executor.failover_attempt = attempt;
 }

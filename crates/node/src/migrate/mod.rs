@@ -184,11 +184,11 @@ impl Executor<'_> {
                 }
             }
             if self.control().pause != Pause::None && !migration.copies {
-                self.lease.abandon(&mut attempt);
+                attempt.reset();
                 return true;
             }
             self.end_migration(migration, sent);
-            attempt.succeed();
+            attempt.reset();
             thawed |= !migration.copies;
             false
         });

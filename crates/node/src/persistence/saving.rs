@@ -582,7 +582,7 @@ pub fn tick(executor: &mut Executor<'_>) {
     let mut attempt = std::mem::take(&mut executor.save_attempt);
     let Some(due) = due else {
         // Another save may have begun while this one was queued.
-        executor.lease.abandon(&mut attempt);
+        attempt.reset();
         executor.save_attempt = attempt;
         return;
     };
@@ -618,7 +618,7 @@ pub fn tick(executor: &mut Executor<'_>) {
             }
         };
         executor.lease.release();
-        attempt.succeed();
+        attempt.reset();
     }
     executor.save_attempt = attempt;
 }

@@ -412,7 +412,6 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
     }
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
     if server.engine.gate.world_wanted() || executor.lease.enter(&mut attempt) != Taken::Yes {
-        executor.lease.abandon(&mut attempt);
         return false;
     }
     if !executor.control().is_replica() && !frozen(&executor.control()) {

@@ -510,7 +510,7 @@ impl<'s> Applier<'s> {
         while self.executor.lease.take_world(&mut attempt) != Taken::Yes {
             self.sleep();
         }
-        attempt.succeed();
+        attempt.reset();
         self.attempt = attempt;
     }
 
@@ -536,7 +536,7 @@ impl<'s> Applier<'s> {
                 Taken::Again => {}
             }
         }
-        attempt.succeed();
+        attempt.reset();
         self.attempt = attempt;
         self.check()
     }

@@ -131,7 +131,7 @@ impl Executor<'_> {
                 return Outcome::Done;
             }
             if !self.is_unpacked(client, row, &args, &control.env) {
-                self.lease.abandon(&mut client.attempt);
+                client.attempt.reset();
                 self.lease.end_unit();
                 return Outcome::Parked;
             }
@@ -153,7 +153,7 @@ impl Executor<'_> {
         self.lease.end_unit();
         if outcome == Outcome::Done {
             // One that was parked and has ended without what it had waited for gives its place up.
-            self.lease.abandon(&mut client.attempt);
+            client.attempt.reset();
         }
     }
 
@@ -222,7 +222,7 @@ impl Executor<'_> {
             Admission::Run if !room.delays(self.server, client, row, how.flags) => Ok(()),
             // A command that was parked before may have a place in a queue, which it gives up.
             Admission::Run | Admission::Pause => {
-                self.lease.abandon(&mut client.attempt);
+                client.attempt.reset();
                 self.lease.end_unit();
                 Err(Outcome::Parked)
             }
@@ -236,7 +236,7 @@ impl Executor<'_> {
                 Err(self.refuse(client, Some(id), e))
             }
             Admission::Redirect(e) => {
-                self.lease.abandon(&mut client.attempt);
+                client.attempt.reset();
                 self.lease.end_unit();
                 Err(self.redirect(client, id, &e))
             }
@@ -309,7 +309,7 @@ impl Executor<'_> {
     fn waits_for(&mut self, client: &mut Client, keeper: u64) -> bool {
         let goes_on = self.server.busy.keepers.goes_on(keeper);
         if goes_on {
-            self.lease.abandon(&mut client.attempt);
+            client.attempt.reset();
             client.attempt.wait_for(keeper);
         }
         goes_on
@@ -348,7 +348,7 @@ impl Executor<'_> {
         if e.code() == b"OOM" {
             eviction::tell_refusal(self.server, &self.control());
         }
-        self.lease.abandon(&mut client.attempt);
+        client.attempt.reset();
         let is_exec = id.is_some_and(|id| self.server.registry.row(id).is(Traits::RUNS_QUEUE));
         if is_exec {
             // EXEC itself was refused: the transaction is over, and its error says why.

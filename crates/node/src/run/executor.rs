@@ -295,7 +295,7 @@ impl<'s> Executor<'s> {
             let changes = std::mem::take(&mut self.changes);
             self.publish_control(|control| changes.into_iter().for_each(|change| change.apply(control)));
             self.lease.release();
-            attempt.succeed();
+            attempt.reset();
         }
         self.change_attempt = attempt;
     }

@@ -92,14 +92,14 @@ impl Executor<'_> {
     fn mind_others(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.take_wide(client, shards, commands);
         if taken == Taken::Yes && self.meets_frozen(client.db, commands) {
-            self.lease.abandon(&mut client.attempt);
+            client.attempt.reset();
             self.lease.end_unit();
             return Taken::Parked;
         }
         if taken == Taken::Yes
             && let Some(keeper) = self.keeper_of(commands, shards, client.id())
         {
-            self.lease.abandon(&mut client.attempt);
+            client.attempt.reset();
             client.attempt.wait_for(keeper);
             self.lease.end_unit();
             return Taken::Parked;

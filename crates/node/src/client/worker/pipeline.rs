@@ -75,7 +75,7 @@ impl<'s> Worker<'s> {
     /// Answers the parked command of a client in the same way.
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
         if let Waiting::Parked(args) = std::mem::take(&mut client.waiting) {
-            self.executor.lease.abandon(&mut client.attempt);
+            client.attempt.reset();
             client.card.set(Flag::Blocked, false);
             client.card.set(Flag::Paused, false);
             (client.unpacked, client.rerun) = (None, None);

@@ -135,7 +135,7 @@ impl<'c, 's> Reader<'c, 's> {
             while self.executor.lease.take_world(&mut turns.attempt) != Taken::Yes {
                 turns.sleeper.sleep();
             }
-            turns.attempt.succeed();
+            turns.attempt.reset();
         }
     }
 
