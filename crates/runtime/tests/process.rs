@@ -206,6 +206,7 @@ fn daemon() {
         let (session, own) = unsafe { (libc::getsid(0), libc::getpid()) };
         assert_eq!(session, own, "a session of its own");
         let _file = runtime::daemon::PidFile::write(std::env::var_os("LOG").unwrap().as_ref()).unwrap();
+        runtime::daemon::report_started();
         std::process::exit(3);
     }
     let dir = tempfile::tempdir().unwrap();
