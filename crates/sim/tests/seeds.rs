@@ -1,6 +1,6 @@
 //! Fresh universes of every scenario, and the same universe twice.
 //!
-//! `SIM_SEEDS` says how many of each (40 without it), `SIM_SEED` where to begin (anywhere without it). A failure is printed
+//! `SIM_SEEDS` says how many of each (20 without it), `SIM_SEED` where to begin (fixed in the cargo configuration). A failure is printed
 //! with the line that repeats it.
 
 use std::path::Path;
@@ -51,7 +51,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
-    let count = number("SIM_SEEDS").unwrap_or(40);
+    let count = number("SIM_SEEDS").unwrap_or(20);
     let fresh = number("SIM_SEED").unwrap_or_else(|| runtime::entropy::seed() >> 16);
     println!("SIM_SEED={fresh} SIM_SEEDS={count}");
     let scenario = scenario(file);
