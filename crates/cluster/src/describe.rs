@@ -105,7 +105,13 @@ impl Cluster {
 
     fn describe_node(&self, out: &mut Vec<u8>, key: Key, reader: Reader) {
         let node = &self.nodes[key];
-        let (address, announced) = (&node.address, &node.announced);
+        let (mut address, mut flags, announced) = (&node.address, node.flags, &node.announced);
+        // The node may return to the address at which a stranger answered, so a restart tries that again. Without `noaddr`,
+        // which Redis and Valkey clear only when the address changes.
+        if let (Reader::File, Some((former, _))) = (reader, &node.former) {
+            address = former;
+            flags.clear(Flags::NOADDR);
+        }
         let (ip, port) = match reader {
             Reader::File => (&address.ip, if self.config.tls_cluster { address.tls_port } else { address.port }),
             Reader::Client(asker) => (client_ip(node, asker), client_port(node, asker.tls)),
@@ -136,7 +142,7 @@ impl Cluster {
         let linked = self.is_linked(key) || key == self.nodes.me;
         let tail = format!(
             " {} {} {} {} {} {}",
-            node.flags.words(),
+            flags.words(),
             primary.as_ref().map_or("-", NodeId::as_str),
             node.ping_sent,
             node.pong_received,

@@ -245,3 +245,25 @@ fn the_lease_of_a_paused_primary_ends_before_it_is_replaced() {
     net.until(8000, "a primary suspects it", |net| net.nodes[1..3].iter().any(|node| node.text().contains("fail")));
     assert!(net.nodes[0].cluster.lease_until().0 < net.now);
 }
+
+#[test]
+fn a_restart_keeps_the_address_at_which_a_stranger_answered() {
+    let mut net = Net::nameless(3, 3, 34, config());
+    let elsewhere = |n: usize| IpAddr::V4(Ipv4Addr::new(192, 168, 7, n as u8));
+    for at in [1, 2] {
+        net.kill(at);
+        let stranger = net.add();
+        net.nodes[stranger].ip = std::mem::replace(&mut net.nodes[at].ip, elsewhere(at));
+    }
+    net.until(3000, "node 0 has met both strangers", |net| net.nodes[0].text().matches("noaddr").count() == 2);
+    net.run(1000);
+    net.kill(0);
+    // The two return to their addresses. Node 0 moves, so only it can restore contact.
+    for at in [1, 2] {
+        net.kill(at + 2);
+        let home = std::mem::replace(&mut net.nodes[at + 2].ip, elsewhere(at));
+        net.restart(at, Some(home));
+    }
+    net.restart(0, Some(elsewhere(0)));
+    net.until(15_000, "the cluster serves", |net| (0..3).all(|at| serves(net, at)));
+}
