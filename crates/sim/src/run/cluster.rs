@@ -265,6 +265,9 @@ impl World<'_> {
 
     /// A replica has become a primary.
     fn promotion(&mut self, pid: Pid, view: &View) -> Result<(), String> {
+        // A restart of the primary may have lost a write before this election, and then no candidate needs to have it.
+        let promises = self.cluster.iter().flat_map(|watch| &watch.promises);
+        let excused: Vec<bool> = promises.map(|promise| self.is_excused_by_restart(promise)).collect();
         let Some(watch) = &mut self.cluster else { return Ok(()) };
         let (me, now) = (view.me(), self.u.now);
         let epoch = me.config_epoch.0;
@@ -295,7 +298,7 @@ impl World<'_> {
         // Force promotes a replica that has nothing yet, and a restarted one has only what its files held.
         let has_synced = watch.was_in_sync(pid, self.processes[pid.index()].life, me.shard);
         watch.synced[pid.index()] = None;
-        for promise in watch.promises.iter_mut().filter(|promise| promise.in_force) {
+        for (promise, is_excused) in watch.promises.iter_mut().zip(excused).filter(|(promise, _)| promise.in_force) {
             let (key, tag) = (&promise.kept.key, promise.kept.tag);
             let slot = watch.tags[tag].1;
             if !view.is_mine(slot) && view.importing_from(slot).is_none() {
@@ -311,7 +314,7 @@ impl World<'_> {
                 promise.risk = None;
                 continue;
             }
-            if has_synced && promise.everywhere && promise.kept.at > watch.moved_at[tag] {
+            if has_synced && !is_excused && promise.everywhere && promise.kept.at > watch.moved_at[tag] {
                 return Err(format!(
                     "node {} was elected and lacks {key}, which all replicas of {} had at {:.3} s",
                     pid.0,
@@ -326,6 +329,11 @@ impl World<'_> {
             return Err(format!("a planned failover to node {} has lost {}", pid.0, watch.excused));
         }
         Ok(())
+    }
+
+    /// Whether its primary has restarted without a write, and faults have hit every replica that held it.
+    fn is_excused_by_restart(&self, promise: &Promise) -> bool {
+        promise.risk.as_ref().is_some_and(|risk| self.is_excused(risk))
     }
 
     /// The data files of a node are gone.
@@ -530,7 +538,7 @@ impl World<'_> {
             let owner = views.iter().position(|view| view.as_ref().is_some_and(|view| view.is_mine(slot)));
             let Some(owner) = owner else { return Err(format!("slot {slot} has no owner")) };
             let has = self.processes[owner].server_mut().is_some_and(|server| server.glance(key.as_bytes()));
-            if !has && !promise.risk.as_ref().is_some_and(|risk| self.is_excused(risk)) {
+            if !has && !self.is_excused_by_restart(promise) {
                 let holders: Vec<usize> = (0..self.servers)
                     .filter(|n| self.processes[*n].server_mut().is_some_and(|s| s.glance(key.as_bytes())))
                     .collect();
