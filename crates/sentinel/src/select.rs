@@ -107,7 +107,8 @@ impl Sentinel {
             && !is_copy
             && server.data.origin == Origin::Untracked
             && server.data.keys > 0;
-        let is_outside = sharing < 2 && !has_reloaded && group.is_outside(&server.data.history);
+        let beats_primary = group.succession.verdict == Verdict::Stale && self.loss(id, server).is_some();
+        let is_outside = sharing < 2 && !has_reloaded && !beats_primary && group.is_outside(&server.data.history);
         group.has_emptied(newest, end) && !is_fed || is_outside
     }
 

@@ -198,13 +198,17 @@ impl Sentinel {
     }
 
     /// What a full sync from the primary would cost this replica, if its data are the group's.
-    fn loss(&self, id: GroupId, replica: &Instance) -> Option<Loss> {
+    pub(crate) fn loss(&self, id: GroupId, replica: &Instance) -> Option<Loss> {
         let (chain, primary) = (&self.group(id).succession.chain, self.primary_of(id));
         let place = place_in(chain, &replica.data.history);
         // A member that restarted from an AOF without a replication ID is still better than an empty primary.
         let has_reloaded =
             replica.data.origin == Origin::Untracked && (self.follows(replica, primary) || self.lists_us(replica));
-        let is_better = has_reloaded && primary.data.origin == Origin::Empty;
+        // So is any member, if the primary has begun a history from nothing. The chain may have gaps: this Sentinel may have
+        // restarted, and a server shows only its last two IDs.
+        let has_started_over = primary.data.history.len() == 1 && place_in(chain, &primary.data.history).is_none();
+        let is_member = self.lists_us(replica) || self.is_member(replica);
+        let is_better = primary.data.origin == Origin::Empty && (has_reloaded || has_started_over && is_member);
         if !chain.is_empty() && !is_better && (place.is_none() || place < place_in(chain, &primary.data.history)) {
             return None;
         }

@@ -136,3 +136,19 @@ fn a_primary_that_died_during_tilt_is_replaced_afterwards() {
     it.server(2).extra_info = "master_link_down_since_seconds:29\r\n".to_owned();
     it.await_switch("mymaster", 2, 30_000);
 }
+
+#[test]
+fn a_member_with_a_forgotten_history_replaces_the_empty_primary() {
+    let mut it = with_data(FILE, 10);
+    // A former primary that has restarted from its own files, under IDs that no Sentinel has seen.
+    it.stop(2);
+    it.restart(2);
+    let former = it.server(2);
+    (former.primary, former.history) = (None, vec!["e".repeat(40), "d".repeat(40)]);
+    former.extra_info = "master_repl_origin:loaded\r\n".to_owned();
+    it.stop(1);
+    it.server(1).restart_empty();
+    it.await_switch("mymaster", 2, 5_000);
+    it.run(15_000);
+    assert_eq!((it.server(1).keys, it.server(2).keys), (100, 100));
+}
