@@ -187,8 +187,8 @@ impl Cluster {
         }
         self.close_outbound(t, key);
         let node = &mut self.nodes[key];
-        node.address = address;
-        node.former = None;
+        let left = std::mem::replace(&mut node.address, address);
+        self.seek.vacate(&node.former.take().map_or(left, |(former, _)| former));
         node.flags.clear(Flags::NOADDR);
         t.notice(|| format!("Address updated for node {}", self.called(key)));
         self.todo.view = true;
@@ -206,6 +206,7 @@ impl Cluster {
         let ip = plain(local).to_string().into_bytes();
         if self.nodes.myself().address.ip != ip {
             t.notice(|| format!("IP address for this node updated to {}", plain(local)));
+            self.seek.vacate(&self.nodes.myself().address);
             self.nodes.myself_mut().address.ip = ip;
             self.todo.save();
         }

@@ -267,3 +267,19 @@ fn a_restart_keeps_the_address_at_which_a_stranger_answered() {
     net.restart(0, Some(elsewhere(0)));
     net.until(15_000, "the cluster serves", |net| (0..3).all(|at| serves(net, at)));
 }
+
+#[test]
+fn a_node_is_found_at_an_address_that_another_member_has_left() {
+    let mut net = Net::nameless(3, 3, 34, config());
+    let left = net.nodes[2].ip;
+    let elsewhere = |n| Some(IpAddr::V4(Ipv4Addr::new(192, 168, 7, n)));
+    // While node 0 is away the others move, so it knows no current address. It returns at one that they have left.
+    net.kill(0);
+    for at in [1, 2] {
+        net.kill(at);
+        net.restart(at, elsewhere(at as u8));
+        net.run(1000);
+    }
+    net.restart(0, Some(left));
+    net.until(15_000, "the cluster serves", |net| (0..3).all(|at| serves(net, at)));
+}
