@@ -83,12 +83,14 @@ impl Trust {
         let is_foreign = !is_ours && !is_related && !primary.watchers.is_empty() && is_recent;
         // Offsets continue through failovers, of which a server remembers only the last.
         let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
+        // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
+        let fed_until = server.replication.link.lock().fresh_until;
+        let predates = fed_until != 0 && primary.is_older_than(now - fed_until);
+        let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
         let (why, is_restart) = match primary.lacks(&own) {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
             Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
-            Some(Loss::Unrelated) if !is_successor => {
-                (text::PRIMARY_UNRELATED, is_ours || primary.origin == Origin::Empty)
-            }
+            Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
             _ => return Ok(()),
         };
         self.refused.get_or_insert((now, now));
@@ -172,6 +174,20 @@ mod tests {
         assert!(trust.refuses() && trust.applies(node.server), "silence approves nothing");
         hello(&mut node);
         assert!(!trust.applies(node.server));
+    }
+
+    #[test]
+    fn a_stranger_is_refused_without_being_told_that_it_is_stale() {
+        let mut node = replica();
+        let claims = |node: &Node, primary: &Dataset| {
+            Trust::default().judge(node.server, primary).expect_err("it lacks the data").claims
+        };
+        node.pass(RECENT_MS);
+        let watchers = vec![sentinel::dataset::Watcher { id: b"theirs".to_vec(), route: None }];
+        assert!(!claims(&node, &Dataset { watchers, ..empty_primary("x") }), "other Sentinels monitor it");
+        node.server.replication.link.lock().fresh_until = node.server.engine.now().0;
+        assert!(!claims(&node, &Dataset { uptime_ms: Some(5_000), ..empty_primary("x") }), "it ran beside the primary");
+        assert!(claims(&node, &empty_primary("x")));
     }
 
     #[test]
