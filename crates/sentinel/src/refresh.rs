@@ -204,7 +204,9 @@ impl Sentinel {
         let (group, primary) = (self.group_of(id), self.primary_of(self.instance(id).group));
         // An order would make a replica that has more data accept a provisional primary's.
         let keeps_data = match group.succession.verdict {
-            Verdict::Provisional => primary.data.lacks(&self.instance(id).data).is_none(),
+            Verdict::Provisional => {
+                primary.data.lacks(&self.instance(id).data).or(self.loss(group.id, self.instance(id))).is_none()
+            }
             verdict => verdict == Verdict::Verified,
         };
         keeps_data

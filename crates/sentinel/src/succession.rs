@@ -17,7 +17,7 @@
 
 use units::LogLevel;
 
-use crate::dataset::{Loss, Origin};
+use crate::dataset::{Dataset, Loss, Origin};
 use crate::event::Outbox;
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role, place_in};
 use crate::link::Asked;
@@ -67,6 +67,8 @@ pub(crate) struct Succession {
     pub since: Ms,
     /// The group's chain before that.
     chain: Vec<Vec<u8>>,
+    /// A process has started empty here since the last verified one, so an AOF holds only what was written after that.
+    was_wiped: bool,
 }
 
 impl Succession {
@@ -83,7 +85,7 @@ impl Sentinel {
         let group = self.group_mut(id);
         let it = &mut group.succession;
         if runid == it.verified {
-            (it.verdict, it.seen) = (Verdict::Verified, Some(now));
+            (it.verdict, it.seen, it.was_wiped) = (Verdict::Verified, Some(now), false);
         } else if is_new {
             match it.verdict {
                 Verdict::Verified => it.chain = group.chain.clone(),
@@ -115,6 +117,11 @@ impl Sentinel {
         let (runid, role, data) = (instance.runid.clone(), instance.role_reported, instance.data.clone());
         let group = self.group_mut(id);
         group.succession.verdict = verdict;
+        match verdict {
+            Verdict::Stale | Verdict::Provisional => group.succession.was_wiped |= data.origin == Origin::Empty,
+            Verdict::Verified => group.succession.was_wiped = false,
+            Verdict::Checking | Verdict::Stranger => {}
+        }
         match verdict.serves() {
             true if role == Role::Primary => group.extend_chain(&data.history),
             true => {}
@@ -167,7 +174,12 @@ impl Sentinel {
         let is_fresh = |replica: &Instance| replica.info_refresh >= Some(it.since);
         let ahead = || replicas().filter_map(|replica| Some((replica, self.loss(id, replica)?)));
         // Without having seen the restart, a replica that is ahead may be one that the last failover left out.
-        let was_never_promoted = is_outside && primary.data.history.len() == 1;
+        // A Sentinel that has just started knows no history, but its epoch says that the primary was promoted. That leaves a
+        // second ID, which only an old process may have dropped.
+        let is_young = primary.data.uptime_ms.is_some_and(|uptime| uptime < passed + LEAST_WINDOW);
+        let contradicts_epoch =
+            it.chain.is_empty() && group.config_epoch > 0 && is_young && primary.data.origin == Origin::Empty;
+        let was_never_promoted = (is_outside || contradicts_epoch) && primary.data.history.len() == 1;
         let is_certain = |replica: &Instance| {
             it.seen.is_some() || was_never_promoted || replica.refuses_since.is_some() || primary.guard == Guard::Stale
         };
@@ -200,6 +212,10 @@ impl Sentinel {
     /// What a full sync from the primary would cost this replica, if its data are the group's.
     pub(crate) fn loss(&self, id: GroupId, replica: &Instance) -> Option<Loss> {
         let (chain, primary) = (&self.group(id).succession.chain, self.primary_of(id));
+        let origin = match primary.data.origin {
+            Origin::Untracked if self.group(id).succession.was_wiped => Origin::Empty,
+            origin => origin,
+        };
         let place = place_in(chain, &replica.data.history);
         // A member that restarted from an AOF without a replication ID is still better than an empty primary.
         let has_reloaded =
@@ -208,11 +224,11 @@ impl Sentinel {
         // restarted, and a server shows only its last two IDs.
         let has_started_over = primary.data.history.len() == 1 && place_in(chain, &primary.data.history).is_none();
         let is_member = self.lists_us(replica) || self.is_member(replica);
-        let is_better = primary.data.origin == Origin::Empty && (has_reloaded || has_started_over && is_member);
+        let is_better = origin == Origin::Empty && (has_reloaded || has_started_over && is_member);
         if !chain.is_empty() && !is_better && (place.is_none() || place < place_in(chain, &primary.data.history)) {
             return None;
         }
-        primary.data.lacks(&replica.data)
+        Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
     }
 
     /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.

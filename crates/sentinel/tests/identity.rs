@@ -152,3 +152,33 @@ fn a_member_with_a_forgotten_history_replaces_the_empty_primary() {
     it.run(15_000);
     assert_eq!((it.server(1).keys, it.server(2).keys), (100, 100));
 }
+
+#[test]
+fn writes_to_a_primary_that_returned_empty_do_not_pass_for_its_aof() {
+    let mut it = with_data(FILE, 11);
+    it.server(2).hung = true;
+    it.stop(1);
+    it.server(1).restart_empty();
+    it.run(10_000);
+    (it.server(1).keys, it.server(1).extra_info) = (80, "aof_enabled:1\r\n".to_owned());
+    it.run(5_000);
+    it.wake(2);
+    it.await_switch("mymaster", 2, 5_000);
+    assert_eq!(it.server(2).keys, 100);
+}
+
+#[test]
+fn restarted_sentinels_notice_that_a_promoted_primary_has_returned_empty() {
+    let mut it = with_data(FILE, 12);
+    it.kill(1);
+    it.await_switch("mymaster", 2, 10_000);
+    it.run(25_000);
+    (0..3).for_each(|node| it.crash(node));
+    it.stop(2);
+    it.server(2).restart_empty();
+    it.server(2).extra_info = "uptime_in_seconds:1\r\n".to_owned();
+    it.restart(1);
+    it.start_all();
+    it.await_switch("mymaster", 1, 30_000);
+    assert_eq!(it.server(1).keys, 100);
+}
