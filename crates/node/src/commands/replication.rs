@@ -16,7 +16,7 @@ use crate::client::line;
 use crate::control::Role;
 use crate::life::{failover, watched};
 use crate::replication::role::change_role;
-use crate::replication::trust::{NEWER_DATA, Trust};
+use crate::replication::trust::NEWER_DATA;
 use crate::replication::{Announced, Feed, LinkStage, Replica, Stage, Version, Wants, primary, wait};
 use crate::server::{LogLevel, Server};
 use crate::stats::add;
@@ -347,7 +347,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         let is_up = matches!(&control.role, Role::Replica { online: true, .. });
         server.replication.hurry.store(!is_up, Ordering::Relaxed);
         if !is_up {
-            *server.replication.trust.lock() = Trust::ordered(server.engine.now().0);
+            server.replication.trust.lock().repeat_order(server.engine.now().0);
         }
         call.client.out.status("OK Already connected to specified master");
         return Ok(());

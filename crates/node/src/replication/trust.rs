@@ -42,12 +42,19 @@ pub(crate) struct Trust {
     order: Option<(i64, Option<Vec<u8>>)>,
     /// The first refusal, and the last one that followed PSYNC.
     refused: Option<(i64, i64)>,
+    /// The run ID of the process that was refused last.
+    refused_runid: Option<Vec<u8>>,
 }
 
 impl Trust {
     /// After `REPLICAOF`.
     pub fn ordered(now: i64) -> Trust {
-        Trust { order: Some((now, None)), refused: None }
+        Trust { order: Some((now, None)), ..Trust::default() }
+    }
+
+    /// After a `REPLICAOF` that names the current primary again. It overrules the last refusal, and authorizes no later process.
+    pub fn repeat_order(&mut self, now: i64) {
+        *self = Trust { order: Some((now, self.refused_runid.take())), ..Trust::default() };
     }
 
     /// Whether a full sync has been refused since the link was last established.
@@ -94,6 +101,7 @@ impl Trust {
             _ => return Ok(()),
         };
         self.refused.get_or_insert((now, now));
+        self.refused_runid.clone_from(&primary.runid);
         let is_electable = server.control.load().config.replication.replica_priority != 0;
         Err(Refusal { why, claims: is_restart && is_electable })
     }
@@ -199,6 +207,16 @@ mod tests {
         let mut trust = Trust::ordered(node.server.engine.now().0);
         node.pass(5_000);
         assert!(trust.judge(node.server, &empty_primary("x")).is_err());
+    }
+
+    #[test]
+    fn a_repeated_replicaof_authorizes_only_the_process_that_was_refused() {
+        let (node, mut trust) = (replica(), Trust::default());
+        assert!(trust.judge(node.server, &empty_primary("x")).is_err());
+        trust.repeat_order(node.server.engine.now().0);
+        assert!(trust.judge(node.server, &empty_primary("y")).is_err());
+        trust.repeat_order(node.server.engine.now().0);
+        assert!(trust.judge(node.server, &empty_primary("y")).is_ok());
     }
 
     #[test]
