@@ -61,8 +61,9 @@ fn in_step(seed: u64, protocol: u8, commands: usize) {
         let (one, other) = (ours.client.call(&instance.words).unwrap(), theirs.client.call(&instance.words).unwrap());
         let same = match instance.form.comparison {
             Comparison::Unordered => sorted(&one) == sorted(&other),
-            // To the peer's ALPHA a string ends with its first zero byte.
-            _ if line.contains(" ALPHA") && one.to_string().contains("\\x00") => sorted(&one) == sorted(&other),
+            _ if line.contains(" ALPHA") && matches!((&one, &other), (Reply::Array(_), Reply::Array(_))) => {
+                collated(&one) == collated(&other)
+            }
             _ => one == other,
         };
         assert!(same, "command {number}: {line}\nours:\n{one}\ntheirs:\n{other}");
@@ -77,6 +78,12 @@ fn in_step(seed: u64, protocol: u8, commands: usize) {
             assert!(equal, "after {line}:\n{}", dataset::differences(&ours.server, &theirs.server));
         }
     }
+}
+
+/// What Valkey's `SORT ... ALPHA` compares of each element: the bytes before the first zero. It orders equal ones arbitrarily, so
+/// with `LIMIT` it may return another of them.
+fn collated(reply: &Reply) -> Vec<Option<&[u8]>> {
+    reply.items().iter().map(|item| item.bytes()?.split(|byte| *byte == 0).next()).collect()
 }
 
 fn sorted(reply: &Reply) -> Vec<String> {
