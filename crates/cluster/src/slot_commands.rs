@@ -141,6 +141,9 @@ impl Cluster {
         }
         let primary = self.nodes.primary_of(me);
         let was_ours = self.slots.owner(slot) == Some(primary);
+        if to != primary && self.slots.owner(slot) != Some(to) {
+            self.slots.assigned.insert(slot, self.older_packets_end(t));
+        }
         self.slots.give(&mut self.nodes, slot, to);
         if was_ours && to != primary && self.nodes[primary].slot_count == 0 {
             if self.config.allow_replica_migration {
@@ -189,6 +192,26 @@ mod tests {
 
         fn is_empty(&self) -> bool {
             true
+        }
+    }
+
+    #[test]
+    fn a_packet_from_before_the_source_owned_the_slot_does_not_complete_its_import() {
+        let mut out = Outbox::new();
+        let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
+        let random = &mut Random::new(3);
+        let other = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
+        let id = other.id;
+        cluster.nodes.add(other).unwrap();
+        let (source, slot) = (cluster.nodes.find(&id).unwrap(), Slot::new(7).unwrap());
+        for step in [SetSlot::Node(id), SetSlot::Importing(id)] {
+            cluster.set_slot(UnixMillis(2), slot, step, &NoKeys, false, &mut out).unwrap();
+        }
+        for (now, owner) in [(300, source), (100_000, cluster.nodes.me)] {
+            cluster.health.ok = true;
+            let mut t = Turn { now, out: &mut out, verbosity: units::LogLevel::Warning };
+            cluster.claim(&mut t, source, crate::id::Epoch(0), &units::SlotSet::new());
+            assert_eq!(cluster.slots.owner(slot), Some(owner), "at {now} ms");
         }
     }
 

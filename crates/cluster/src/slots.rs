@@ -32,6 +32,8 @@ pub(crate) struct Slots {
     pub importing: BTreeMap<Slot, Key>,
     /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
+    /// Slots that a command has assigned to another node, and until when packets from before it owned them may arrive.
+    pub assigned: BTreeMap<Slot, i64>,
     /// Slots that changed hands in this call: their shard channels lose their subscribers. Few calls move any.
     pub moved: Option<SlotSet>,
 }
@@ -44,6 +46,7 @@ impl Slots {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
+            assigned: BTreeMap::new(),
             moved: None,
         }
     }
@@ -260,7 +263,9 @@ impl Cluster {
         // Not before a majority has been heard: the new epoch is for all slots of this node, and one that has just come back may have
         // been replaced. The slot stays the claimant's meanwhile, so this comes again with its next packet.
         let is_current = self.nodes.myself().is_primary() && self.health.ok;
-        if self.slots.importing.get(&slot) == Some(&claimant) && is_current {
+        // A packet from before the claimant had the slot does not mean that it has released it.
+        let may_be_older = self.slots.assigned.get(&slot).is_some_and(|until| t.now <= *until);
+        if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
             // The giver has let go and this node missed the last step, or took over from a primary that did.
             t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
             self.slots.importing.remove(&slot);

@@ -43,8 +43,13 @@ pub(crate) struct Taken {
 }
 
 impl Cluster {
+    /// When every packet that has been sent so far has arrived or never will.
+    pub(crate) fn older_packets_end(&self, t: &Turn<'_>) -> i64 {
+        t.now + self.config.timeout_ms() * TIMEOUTS
+    }
+
     pub(crate) fn remember_giver(&mut self, t: &Turn<'_>, slot: Slot, from: Key) {
-        let until = t.now + self.config.timeout_ms() * TIMEOUTS;
+        let until = self.older_packets_end(t);
         self.slots.taken.insert(slot, Taken { from, until, bids: 0 });
     }
 
