@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::node::NodeId;
 use crate::picture::Picture;
-use units::{Slot, SlotSet};
+use newtypes::{Slot, SlotSet};
 
 /// What a node believes about everybody's slots, from its `CLUSTER NODES`, in a form in which two nodes can be compared. `None`
 /// when it knows of no slots at all.

@@ -15,7 +15,7 @@ use crate::node::Node;
 use crate::picture::Picture;
 use crate::plan::Plan;
 use crate::step::Step;
-use units::Slot;
+use newtypes::Slot;
 
 /// Exchanges that are tried for each node.
 const EFFORT: usize = 500;

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use crate::node::{Node, NodeId};
 use crate::picture::Picture;
 use crate::step::Step;
-use units::Slot;
+use newtypes::Slot;
 
 /// What is told, or done.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -37,6 +37,7 @@ mod step;
 #[cfg(test)]
 mod testing;
 
+pub use newtypes::{Slot, SlotSet};
 pub use node::{Node, NodeId};
 pub use picture::Picture;
 pub use plan::{Plan, PlanError};
@@ -44,4 +45,3 @@ pub use rebalance::{Balance, Rebalance, Transfer, Weights};
 pub use remaining::Obstacle;
 pub use reshard::{Portion, reshard};
 pub use step::Step;
-pub use units::{Slot, SlotSet};

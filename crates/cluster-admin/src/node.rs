@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use units::{Slot, SlotSet};
+use newtypes::{Slot, SlotSet};
 
 /// The name of a node: 40 hexadecimal digits in small letters, though anything that a node calls itself is kept. Each step of
 /// a plan has one, so copies share their text.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::node::{Node, NodeId};
 use crate::step::Step;
-use units::{Slot, SlotSet};
+use newtypes::{Slot, SlotSet};
 
 /// The nodes, the one that was asked first at the front, and how many keys they hold in the slots that were counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,8 +13,8 @@
 
 use std::fmt;
 
+use newtypes::Slot;
 use plaintext::json::quoted;
-use units::Slot;
 
 use crate::node::NodeId;
 use crate::picture::Picture;

@@ -2,7 +2,7 @@
 
 use crate::node::NodeId;
 use crate::picture::Picture;
-use units::{Slot, SlotSet};
+use newtypes::{Slot, SlotSet};
 
 /// What each primary shall have, and when it is near enough.
 #[derive(Clone, Debug, PartialEq)]

@@ -20,7 +20,7 @@ use crate::node::NodeId;
 use crate::picture::Picture;
 use crate::plan::Plan;
 use crate::step::Step;
-use units::Slot;
+use newtypes::Slot;
 
 /// Why a plan cannot be gone on with: the cluster is no longer the one it was made for.
 #[derive(Clone, Debug, PartialEq, Eq)]

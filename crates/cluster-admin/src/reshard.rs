@@ -1,7 +1,7 @@
 //! Which slots to take from whom.
 
 use crate::node::{Node, NodeId};
-use units::Slot;
+use newtypes::Slot;
 
 /// The slots that one node gives, in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq)]

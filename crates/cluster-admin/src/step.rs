@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::node::NodeId;
-use units::Slot;
+use newtypes::Slot;
 
 /// One step: a few commands to one or two nodes. Each may be repeated without harm.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use crate::node::{Node, NodeId};
 use crate::picture::Picture;
 use crate::step::Step;
-use units::Slot;
+use newtypes::Slot;
 
 pub fn id(n: usize) -> NodeId {
     NodeId::new(&format!("{n:040x}"))

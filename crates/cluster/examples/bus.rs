@@ -11,13 +11,13 @@
 use cluster::{
     Action, Asker, Cluster, Config, Event, FailoverMode, Keys, LinkId, Outbox, PrimaryLink, Replication, Saved, Slot,
 };
+use newtypes::{LogLevel, UnixMillis};
 use std::collections::HashMap;
 use std::io::{BufRead, Read, Write};
 use std::net::{IpAddr, Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use units::{LogLevel, UnixMillis};
 
 enum News {
     Accepted(TcpStream),

@@ -11,10 +11,10 @@
 use crate::id::{LinkId, NodeId};
 use crate::view::View;
 use bytes::Bytes;
+use newtypes::UnixMillis;
+use newtypes::{LogLevel, Slot, SlotSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use units::UnixMillis;
-use units::{LogLevel, Slot, SlotSet};
 
 /// What happened.
 #[derive(Debug)]

@@ -34,10 +34,10 @@ use crate::tick::PERIOD_MS;
 use crate::turn::{Todo, Turn};
 use crate::upstream::Upstream;
 use crate::view::View;
+use newtypes::UnixMillis;
+use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
 use std::sync::Arc;
-use units::UnixMillis;
-use units::{Slot, SlotSet};
 
 /// One node of a cluster.
 pub struct Cluster {

@@ -2,7 +2,7 @@
 //!
 //! A plain value, exchanged whole by [`crate::Cluster::configure`]; its defaults are the published ones.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::node::Announced;
 

@@ -10,8 +10,8 @@ use crate::config::Endpoint;
 use crate::id::{NodeId, ShardId};
 use crate::node::{Key, Node};
 use crate::nodes_conf;
+use newtypes::{Slot, UnixMillis};
 use resp::error::{Error, cluster as error};
-use units::{Slot, UnixMillis};
 
 /// How a client came, which decides the addresses and ports that it is told.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

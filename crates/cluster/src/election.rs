@@ -29,7 +29,7 @@ use crate::node::Key;
 use crate::ping::Audience;
 use crate::turn::Turn;
 use log_text::cluster as text;
-use units::LogLevel;
+use newtypes::LogLevel;
 
 /// The attempt to replace this replica's primary.
 #[derive(Clone, Copy, Default, Debug)]
@@ -317,7 +317,7 @@ impl Cluster {
     }
 
     /// A slot of a packet that is known to belong to somebody else under a newer epoch.
-    pub(crate) fn newer_claim(&self, header: &Header) -> Option<(units::Slot, Key)> {
+    pub(crate) fn newer_claim(&self, header: &Header) -> Option<(newtypes::Slot, Key)> {
         let newer =
             self.nodes.iter().filter(|(_, node)| node.slot_count > 0 && node.config_epoch > header.config_epoch);
         let disputed = newer.filter_map(|(owner, node)| {

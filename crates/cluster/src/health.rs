@@ -24,7 +24,7 @@ use crate::codec::Flags;
 use crate::node::Node;
 use crate::turn::Turn;
 use log_text::cluster as text;
-use units::{LogLevel, Slot};
+use newtypes::{LogLevel, Slot};
 
 /// How long a primary waits after its start.
 const WRITABLE_DELAY_MS: i64 = 2000;

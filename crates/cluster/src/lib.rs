@@ -53,7 +53,7 @@ pub use cluster::{Cluster, Debug, Saved};
 pub use config::{BUS_PORT_STEP, Config, Endpoint};
 pub use describe::{Asker, Link, Shard, ShardNode};
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
+pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
 pub use recovery::Loaded;
-pub use units::{Slot, SlotSet};
 pub use view::{NodeIndex, View, ViewNode};

@@ -20,9 +20,9 @@ use crate::id::LinkId;
 use crate::node::Key;
 use crate::turn::Turn;
 use bytes::Bytes;
+use newtypes::UnixMillis;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use units::UnixMillis;
 
 /// One connection.
 #[derive(Debug)]

@@ -27,8 +27,8 @@ use crate::id::LinkId;
 use crate::node::Key;
 use crate::turn::Turn;
 use log_text::cluster as text;
+use newtypes::UnixMillis;
 use resp::error::{Error, cluster as error};
-use units::UnixMillis;
 
 /// How long a replica waits for an answer before it asks again, in ms.
 const ASK_AGAIN_MS: i64 = 300;

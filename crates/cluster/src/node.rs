@@ -12,9 +12,9 @@
 
 use crate::codec::Flags;
 use crate::id::{Epoch, LinkId, NodeId, ShardId};
+use newtypes::SlotSet;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{Index, IndexMut};
-use units::SlotSet;
 
 /// How many nodes are known at most. The published limit is about a thousand.
 pub(crate) const MOST_NODES: usize = 20_000;

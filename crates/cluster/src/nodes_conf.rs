@@ -20,10 +20,10 @@ use crate::codec::Flags;
 use crate::codec::cursor::{is_address, is_auxiliary};
 use crate::id::{Epoch, NodeId, ShardId};
 use crate::node::{Address, Announced};
+use newtypes::{Slot, SlotSet, UnixMillis};
 use plaintext::Foreign;
 use std::collections::BTreeMap;
 use structures::crc64::crc64;
-use units::{Slot, SlotSet, UnixMillis};
 
 /// A file, understood.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -492,7 +492,7 @@ mod tests {
     use crate::config::Config;
     use crate::node::Node;
     use crate::random::Random;
-    use units::{LogLevel, Slot, UnixMillis};
+    use newtypes::{LogLevel, Slot, UnixMillis};
 
     #[test]
     fn a_smaller_epoch_is_stale_from_who_had_slots_only() {

@@ -20,8 +20,8 @@ use crate::cluster::Cluster;
 use crate::codec::Flags;
 use crate::node::Key;
 use crate::turn::Turn;
+use newtypes::{SlotSet, UnixMillis};
 use std::collections::BTreeSet;
-use units::{SlotSet, UnixMillis};
 
 /// How often a primary that is behind repeats its FAIL message.
 const ANNOUNCE_EVERY_MS: i64 = 500;

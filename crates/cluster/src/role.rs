@@ -12,8 +12,8 @@ use crate::node::Key;
 use crate::recovery::Recovery;
 use crate::turn::Turn;
 use crate::upstream::Upstream;
+use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
-use units::{Slot, SlotSet};
 
 /// What replication was last told.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

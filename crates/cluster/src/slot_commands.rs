@@ -5,8 +5,8 @@ use crate::cluster::Cluster;
 use crate::id::NodeId;
 use crate::node::Key;
 use crate::turn::Turn;
+use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
-use units::{Slot, SlotSet};
 
 impl Cluster {
     /// `ADDSLOTS` (`add`) and `DELSLOTS`, and their siblings with ranges.
@@ -181,7 +181,7 @@ mod tests {
     use crate::config::Config;
     use crate::node::Node;
     use crate::random::Random;
-    use units::UnixMillis;
+    use newtypes::UnixMillis;
 
     struct NoKeys;
 
@@ -209,8 +209,8 @@ mod tests {
         }
         for (now, owner) in [(300, source), (100_000, cluster.nodes.me)] {
             cluster.health.ok = true;
-            let mut t = Turn { now, out: &mut out, verbosity: units::LogLevel::Warning };
-            cluster.claim(&mut t, source, crate::id::Epoch(0), &units::SlotSet::new());
+            let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+            cluster.claim(&mut t, source, crate::id::Epoch(0), &newtypes::SlotSet::new());
             assert_eq!(cluster.slots.owner(slot), Some(owner), "at {now} ms");
         }
     }

@@ -21,8 +21,8 @@ use crate::id::{Epoch, NodeId};
 use crate::node::{Key, Nodes};
 use crate::taken::Taken;
 use crate::turn::Turn;
+use newtypes::{LogLevel, Slot, SlotSet};
 use std::collections::BTreeMap;
-use units::{LogLevel, Slot, SlotSet};
 
 /// The tables of slots.
 pub(crate) struct Slots {

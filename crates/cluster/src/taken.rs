@@ -26,7 +26,7 @@ use crate::cluster::Cluster;
 use crate::id::Epoch;
 use crate::node::Key;
 use crate::turn::Turn;
-use units::{Slot, SlotSet};
+use newtypes::{Slot, SlotSet};
 
 /// No packet is on its way for longer than so many node timeouts: its connection would have been given up.
 const TIMEOUTS: i64 = 2;
@@ -113,7 +113,7 @@ mod tests {
     use crate::id::NodeId;
     use crate::node::Node;
     use crate::random::Random;
-    use units::{LogLevel, UnixMillis};
+    use newtypes::{LogLevel, UnixMillis};
 
     #[test]
     fn a_packet_from_before_the_giver_had_the_slot_does_not_say_that_it_has_let_go() {

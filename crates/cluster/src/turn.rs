@@ -4,7 +4,7 @@
 //! slots). What is expensive or must come in a certain order is therefore only noted, and done once at the end: first the
 //! state, then a failover, then the file, then the picture, then the broadcast.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::action::{Due, Outbox};
 

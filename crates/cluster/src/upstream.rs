@@ -21,7 +21,7 @@ use crate::node::Key;
 use crate::recovery::{Loaded, Recovery};
 use crate::turn::Turn;
 use log_text::cluster as text;
-use units::UnixMillis;
+use newtypes::UnixMillis;
 
 /// How old an answer on the bus may be to prove who is at an address.
 const PROOF_MS: i64 = 1500;

@@ -11,8 +11,8 @@
 
 use crate::config::Endpoint;
 use crate::id::{Epoch, NodeId, ShardId};
+use newtypes::{Slot, SlotSet};
 use std::collections::BTreeMap;
-use units::{Slot, SlotSet};
 
 /// A node within one [`View`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

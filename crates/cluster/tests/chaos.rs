@@ -3,9 +3,9 @@
 use crate::net::{Data, Net, TIMEOUT};
 use bytes::Bytes;
 use cluster::{Cluster, Config, Event, LinkId, Outbox, Saved, Slot};
+use newtypes::UnixMillis;
 use proptest::prelude::*;
 use std::net::{IpAddr, Ipv4Addr};
-use units::UnixMillis;
 
 const SEEDS: u64 = 25;
 

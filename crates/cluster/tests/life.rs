@@ -548,7 +548,7 @@ fn a_damaged_file_gives_way_to_the_copy_before_it() {
     let good = net.nodes[0].file.clone();
     let bad = &good[..good.len() / 2];
     let new = |saved: Saved<'_>, out: &mut Outbox| {
-        cluster::Cluster::new(Config::default(), saved, 1, units::UnixMillis(net.now), out)
+        cluster::Cluster::new(Config::default(), saved, 1, newtypes::UnixMillis(net.now), out)
     };
     let mut out = Outbox::new();
     let node = new(Saved { newest: Some(bad), previous: Some(&good) }, &mut out).unwrap();

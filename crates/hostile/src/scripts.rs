@@ -4,10 +4,10 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use lua::{Globals, Image, Memory, Script, Task};
+use newtypes::LogLevel;
 use rdb::Acceptance;
 use resp::{Args, OwnedArgs, Proto, Reply};
 use script::{Call, Ended, Engine, Host, Libraries, Library, Product, Runner, Scripts};
-use units::LogLevel;
 
 use crate::one_reply;
 

@@ -13,8 +13,8 @@
 //! its second, because up to the promotion both are the same. A restart of a writable server does the same: what it has
 //! recovered may be less than what its replicas have seen.
 
+use newtypes::ReplOffset;
 use std::fmt;
-use units::ReplOffset;
 
 /// The name of a history: forty hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

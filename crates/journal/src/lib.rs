@@ -30,7 +30,7 @@ pub mod watermark;
 
 pub use history::{History, ReplId};
 pub use log::{Backlog, Hold, Journal, Reader};
+pub use newtypes::{DbIndex, ReplOffset};
 pub use tail::{Boundary, Chunk, ReadError};
 pub use unit::{Kind, Unit};
-pub use units::{DbIndex, ReplOffset};
 pub use watermark::{Reached, Watermark};

@@ -25,12 +25,12 @@ use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
 use crate::watermark::Watermark;
 use bytes::Bytes;
+use newtypes::{DbIndex, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use resp::args::SHARE_MIN;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use units::{DbIndex, ReplOffset};
 
 /// The one log.
 pub struct Journal {

@@ -77,7 +77,7 @@ pub fn original_name<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
-    use units::DbIndex;
+    use newtypes::DbIndex;
 
     use super::*;
 

@@ -23,10 +23,10 @@
 
 use crate::unit::{Log, Out};
 use bytes::{Bytes, BytesMut};
+use newtypes::{DbIndex, ReplOffset};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use structures::packed::size_class;
-use units::{DbIndex, ReplOffset};
 
 /// A reader's share of the open block up to this size is copied instead of splitting the block.
 const SPLIT_MIN: usize = 4096;

@@ -18,10 +18,10 @@
 //! is locked.
 
 use bytes::Bytes;
+use newtypes::DbIndex;
 use resp::args::{Args, SHARE_MIN, part_of};
 use resp::encode;
 use structures::trim::Trim;
-use units::DbIndex;
 
 /// What readers do with a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

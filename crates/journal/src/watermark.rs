@@ -15,9 +15,9 @@
 //! Costs: advancing past nobody is an atomic maximum and a load; waiting is a short lock and O(log waiters).
 
 use crate::sync::{AtomicU64, Mutex, Ordering};
+use newtypes::ReplOffset;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use units::ReplOffset;
 
 /// Somebody who waits for a level. Called without locks held, from the thread that advanced; short, and never blocking.
 pub trait Reached: Send + Sync {

@@ -25,8 +25,8 @@ mod sync {
     }
 }
 
+use newtypes::ReplOffset;
 use std::sync::Arc;
-use units::ReplOffset;
 use watermark::{Reached, Watermark};
 
 /// Remembers the tokens it is called with.

@@ -3,7 +3,7 @@
 use structures::entry::{Entry, Payload};
 use value::Value;
 
-use crate::rare::Rare;
+use crate::rdb_features::RdbFeatures;
 use crate::snapshot::word;
 use crate::tables::Tables;
 use crate::timed::TimedHashes;
@@ -22,7 +22,7 @@ pub struct Db {
     /// The hashes among them that have fields with a time.
     pub(crate) timed: TimedHashes,
     /// What has ever been among them that not every reader of a snapshot knows.
-    pub(crate) rare: Rare,
+    pub(crate) features: RdbFeatures,
     /// The number that this database had at the cut of each snapshot that it is part of, until that ends. SWAPDB moves it
     /// along with the tables.
     pub(crate) at_cut: [Option<DbIndex>; 2],
@@ -31,7 +31,12 @@ pub struct Db {
 impl Db {
     /// An empty database of one of `map`'s shards.
     pub fn new(map: ShardMap) -> Self {
-        Db { tables: Tables::new(map), timed: TimedHashes::default(), rare: Rare::default(), at_cut: [None; 2] }
+        Db {
+            tables: Tables::new(map),
+            timed: TimedHashes::default(),
+            features: RdbFeatures::default(),
+            at_cut: [None; 2],
+        }
     }
 
     /// How many keys there are, logically expired ones included.

@@ -13,7 +13,7 @@ use structures::number;
 use structures::table::{FoundMut, Probe};
 use value::{RawString, Value};
 
-use crate::rare::Rare;
+use crate::rdb_features::RdbFeatures;
 use crate::snapshot::Observers;
 use crate::tables::KeyTable;
 use crate::timed::first_due;
@@ -71,8 +71,8 @@ impl Space<'_> {
         }
         // A key of another type must not change the version of files.
         let db = self.db.index();
-        if T::RARE != Rare::NONE && !self.shard(key).dbs[db].rare.has(T::RARE) && !self.alive(key) {
-            self.holds_rare(key, T::RARE);
+        if T::FEATURES != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(T::FEATURES) && !self.alive(key) {
+            self.note_features(key, T::FEATURES);
         }
         let access = self.access(key);
         let (table, mut observers) = self.change(key);
@@ -95,10 +95,10 @@ impl Space<'_> {
     }
 
     /// Remembers what comes into the key's database: who is sent a copy of it must know it.
-    pub fn holds_rare(&mut self, key: &Key<'_>, rare: Rare) {
-        if rare != Rare::NONE {
+    pub fn note_features(&mut self, key: &Key<'_>, features: RdbFeatures) {
+        if features != RdbFeatures::NONE {
             let db = self.db;
-            self.shard(key).dbs[db.index()].rare |= rare;
+            self.shard(key).dbs[db.index()].features |= features;
         }
     }
 
@@ -346,7 +346,7 @@ impl Space<'_> {
         }
         let timed = first_due(entry.payload()).is_some();
         if let Payload::Value(value) = entry.payload() {
-            self.holds_rare(key, Rare::of(value));
+            self.note_features(key, RdbFeatures::of(value));
         }
         let access = self.access(key);
         let (table, mut observers) = self.change(key);
@@ -464,7 +464,7 @@ impl Space<'_> {
         let mut over = false;
         let timed = matches!(&new, New::Value(Value::Hash(hash)) if hash.expiring() > 0);
         if let New::Value(value) = &new {
-            self.holds_rare(key, Rare::of(value));
+            self.note_features(key, RdbFeatures::of(value));
         }
         if self.undo.is_some() {
             self.remember(key, Extent::Whole);

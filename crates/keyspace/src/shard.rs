@@ -133,7 +133,7 @@ impl Shard {
         let mut old = Db::new(self.map);
         old.at_cut = part.at_cut;
         old.timed = part.timed.split_off(&table, map);
-        old.rare = part.rare;
+        old.features = part.features;
         old.tables.put_slot(slot, table);
         self.counts.note(db);
         self.publish_counts();
@@ -155,7 +155,7 @@ impl Shard {
         if let Some(table) = content.tables.take_slot(slot) {
             part.tables.put_slot(slot, table);
             part.timed.join(content.timed, self.map);
-            part.rare |= content.rare;
+            part.features |= content.features;
             self.counts.note(db);
             self.publish_counts();
         }

@@ -12,7 +12,7 @@ use structures::entry::{Entry, Payload};
 use structures::table::Found;
 use value::{Array, Hash, List, Set, Stream, StringRef, Value, VectorSet, Zset};
 
-use crate::rare::Rare;
+use crate::rdb_features::RdbFeatures;
 use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
 
 /// What happens to a key that is met after its time.
@@ -163,7 +163,7 @@ impl std::ops::AddAssign for SpaceStats {
 /// One of the collection types, as [`Space::read`] and [`Space::edit`] are asked for it.
 pub trait Typed: Sized + 'static {
     /// What a reader of snapshots must know for the sake of a new one.
-    const RARE: Rare;
+    const FEATURES: RdbFeatures;
     /// The collection inside a value, if the value is of this type.
     fn of(value: &Value) -> Option<&Self>;
     /// The same, to be changed.
@@ -175,9 +175,9 @@ pub trait Typed: Sized + 'static {
 }
 
 macro_rules! typed {
-    ($($ty:ident: $rare:ident),*) => {$(
+    ($($ty:ident: $features:ident),*) => {$(
         impl Typed for $ty {
-            const RARE: Rare = Rare::$rare;
+            const FEATURES: RdbFeatures = RdbFeatures::$features;
             fn of(value: &Value) -> Option<&Self> {
                 if let Value::$ty(v) = value { Some(v) } else { None }
             }

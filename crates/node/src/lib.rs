@@ -24,7 +24,7 @@
 //! | assembly, periodic tasks, snapshots | `drive/` |
 //!
 //! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through the platform trait
-//! [`world::World`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
+//! [`platform::Platform`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
 #![forbid(unsafe_code)]
 
 pub mod client;
@@ -43,4 +43,3 @@ pub mod sentinel;
 pub mod server;
 pub mod stats;
 pub mod testing;
-pub mod world;

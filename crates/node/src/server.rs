@@ -33,10 +33,10 @@ use crate::run::call::Commands;
 use crate::run::handlers::Handlers;
 use crate::sentinel::SentinelHost;
 use crate::stats::{CommandTotals, Stats, Totals};
-use crate::world::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
-use crate::world::{Disk, Host, World, replication_id};
+use platform::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
+use platform::{Disk, Host, Platform, replication_id};
 
-pub use crate::world::LogLevel;
+pub use platform::LogLevel;
 
 /// Faults that are met again and again, and told now and then.
 #[derive(Default)]
@@ -115,11 +115,11 @@ impl Server {
         io_threads: usize,
         executors: usize,
         shards: usize,
-        world: World,
+        platform: Platform,
         registry: Registry,
         commands: &Commands,
     ) -> Self {
-        let World { disk, clock, host } = world.clone();
+        let Platform { disk, clock, host } = platform.clone();
         let databases = usize::from(control.env.databases);
         let map = if control.env.cluster { ShardMap::by_slot(shards) } else { ShardMap::new(shards) };
         let run_id = (0..3).map(|_| format!("{:016x}", host.entropy())).collect::<String>()[..40].to_owned();
@@ -145,7 +145,7 @@ impl Server {
         let config = control.config.clone();
         let server = Server {
             quiet: NoLog(journal.clone()),
-            persistence: Persistence::new(Aof::new(journal.clone(), world), started),
+            persistence: Persistence::new(Aof::new(journal.clone(), platform), started),
             journal,
             handlers: Handlers::new(&registry, commands),
             registry,

@@ -31,10 +31,10 @@ use crate::cluster::ClusterNode;
 use crate::control::Control;
 use crate::run::busy::{NoTurn, Turn};
 use crate::server::{LogLevel, Server};
-use crate::world::disk::Disk;
-use crate::world::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
-use crate::world::sockets::{Order, Sent};
-use crate::world::{Background, Process, Sockets, World};
+use platform::disk::Disk;
+use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
+use platform::sockets::{Order, Sent};
+use platform::{Background, Platform, Process, Sockets};
 
 mod disk;
 
@@ -250,14 +250,21 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let with_file = ProcessFacts { config_file: Some(CONFIG_FILE.into()), ..ProcessFacts::default() };
     let facts = [ProcessFacts::default(), with_file];
     let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });
-    let world = World { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
+    let platform = Platform { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
     let config = Arc::new(self::config(config));
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
-    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world).expect("a new node"));
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform).expect("a new node"));
     let mut control = Control::new(config, Arc::new(users));
     control.cluster = member.as_ref().map(ClusterNode::view);
-    let mut server =
-        Server::new(control, threads, threads + 1, shards, world, Registry::new(Mode::Server), &crate::commands::ALL);
+    let mut server = Server::new(
+        control,
+        threads,
+        threads + 1,
+        shards,
+        platform,
+        Registry::new(Mode::Server),
+        &crate::commands::ALL,
+    );
     server.cluster = member;
     (server, Machine { notes, disk, clock })
 }

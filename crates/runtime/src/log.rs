@@ -21,8 +21,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU8, Ordering};
 
+use newtypes::LogLevel;
 use parking_lot::RwLock;
-use units::LogLevel;
 
 use crate::{clock, daemon};
 

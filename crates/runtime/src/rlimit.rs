@@ -3,7 +3,7 @@
 use std::io;
 
 use log_text::process;
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::errno;
 

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
+use newtypes::LogLevel;
 use resp::{Args, OwnedArgs, Proto, Reply};
 use script::{Call, Ended, Engine, Host, Product, Runner, Scripts};
-use units::LogLevel;
 
 struct Ready;
 

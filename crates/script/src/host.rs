@@ -1,7 +1,7 @@
 //! What a script asks of the server that runs it.
 
+use newtypes::LogLevel;
 use resp::{Args, Reply};
-use units::LogLevel;
 
 /// One run's way to the server.
 pub trait Host {

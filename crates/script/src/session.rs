@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 use lua::{Arguments, Kind, Run, Thrown, Value, Wish};
+use newtypes::LogLevel;
 use resp::error::{Error, script};
 use resp::{ArgRange, Args, Proto, Reply, double, encode};
-use units::LogLevel;
 
 use crate::debugger::Debugger;
 use crate::host::Host;

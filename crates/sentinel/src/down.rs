@@ -41,9 +41,9 @@ use crate::link::Asked;
 use crate::machine::{DEAD_GRACE, Sentinel};
 use crate::succession::Verdict;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::Value;
 use std::net::SocketAddr;
-use units::LogLevel;
 
 /// How often others are asked about a process that I see dead.
 const ASK_ABOUT_DEAD: Ms = 200;

@@ -1,9 +1,9 @@
 //! Everything that can happen to the machine, and everything that it can want: the page to read before writing a driver.
 
 use config::Generated;
+use newtypes::LogLevel;
 use resp::Value;
 use std::net::IpAddr;
-use units::LogLevel;
 
 /// The time of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

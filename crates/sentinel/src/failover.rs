@@ -26,7 +26,7 @@
 //! draw lots and begin again, where the original lets the whole wait pass. Lots are drawn as well before the first attempt
 //! after a [death](crate::down), which all Sentinels see in the same moment.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::event::{Action, ConnId, ConnKind, Outbox};
 use crate::hand_over::Plan;

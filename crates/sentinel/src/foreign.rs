@@ -24,7 +24,7 @@
 //! but no hellos, which would introduce this Sentinel to another deployment if it turns out to be foreign. A new, empty server at a
 //! member's address cannot be told from that member. The primary's address is judged in [`crate::succession`].
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::address::Addr;
 use crate::dataset::Origin;

@@ -43,8 +43,8 @@ use crate::instance::{GroupId, HandOver, Instance, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::Value;
-use units::LogLevel;
 
 /// What is asked of the primary, and how far that is.
 #[derive(Debug, Default)]

@@ -17,7 +17,7 @@
 //!    another group's, even when that group has the same name.
 //! 3. A primary that another group of ours has, with another history, is not followed.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::address::Addr;
 use crate::event::{Action, Outbox};

@@ -20,10 +20,10 @@ use crate::event::{Action, Broken, ConnId, ConnKind, Outbox};
 use crate::instance::{Credentials, InstanceId, Kind, Ms};
 use crate::machine::Sentinel;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::Value;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
-use units::LogLevel;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LinkId(pub u64);

@@ -23,9 +23,9 @@ use crate::link::Links;
 use crate::scripts::Scripts;
 use crate::text::text;
 use config::{Line, LineError};
+use newtypes::LogLevel;
 use resp::{Args, Reply, error};
 use std::collections::BTreeMap;
-use units::LogLevel;
 
 /// A Sentinel. See the crate's page for the contract with its driver.
 #[derive(Debug)]

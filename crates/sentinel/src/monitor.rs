@@ -19,8 +19,8 @@ use crate::link::{Asked, is_password_error};
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::Value;
-use units::LogLevel;
 
 /// The most commands that may wait for answers on a link, per user of it.
 const MOST_PENDING: usize = 100;

@@ -9,7 +9,7 @@
 //! The names and texts are the original's; scripts and people match on them. Debugging ones are logged only; warnings
 //! run the script.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::event::{Action, Outbox};
 use crate::instance::InstanceId;

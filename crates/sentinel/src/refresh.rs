@@ -12,7 +12,7 @@
 //! Nothing is put right while TILT lasts, while our own picture of the primary is not sane, or on a server that is
 //! [foreign](crate::foreign). The waits give a newer configuration the time to arrive by a hello.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::event::{Action, Outbox};
 use crate::failover::State;

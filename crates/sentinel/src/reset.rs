@@ -1,6 +1,6 @@
 //! Instances come and go: monitoring begins and ends, a group is reset, a group's primary moves to another address.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::address::{Addr, AddrError};
 use crate::event::Outbox;

@@ -9,7 +9,7 @@
 //!
 //! The queue holds 256; the oldest that does not run makes room.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::address::Addr;
 use crate::event::{Action, Outbox, ScriptEnd, ScriptId};

@@ -15,7 +15,7 @@
 //!
 //! Redis Sentinel logs `+reboot` and carries on, and the replicas copy the empty primary.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::dataset::{Dataset, Loss, Origin};
 use crate::event::Outbox;

@@ -18,7 +18,7 @@
 //! Where the original counts votes of the newest epoch that it knows, and asks for votes in it, here both are of the
 //! failover's own epoch: the two differ when somebody else has begun a later one meanwhile.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use crate::event::Outbox;
 use crate::failover::Mode;

@@ -2,8 +2,8 @@
 
 use crate::universe::server::host;
 use crate::universe::{Universe, sentinel_at, server_at};
+use newtypes::LogLevel;
 use sentinel::Event;
-use units::LogLevel;
 
 const FILE: &str = "port 26379\nsentinel monitor mymaster 10.0.0.1 6379 2\n\
                     sentinel down-after-milliseconds mymaster 5000\nsentinel failover-timeout mymaster 60000\n";

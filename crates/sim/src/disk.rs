@@ -20,10 +20,10 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::world::disk::{
+use parking_lot::{Mutex, MutexGuard};
+use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
 };
-use parking_lot::{Mutex, MutexGuard};
 
 use crate::random::Random;
 

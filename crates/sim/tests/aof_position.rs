@@ -8,9 +8,9 @@ use config::Config;
 use journal::{DbIndex, History, Journal, Kind, ReplId, ReplOffset, Unit};
 use node::persistence::aof::Aof;
 use node::persistence::aof::resume::{Found, find};
-use node::world::disk::Disk;
+use platform::disk::Disk;
 use sim::disk::SimDisk;
-use sim::process::host::{Desk, world};
+use sim::process::host::{Desk, platform};
 use sim::random::Random;
 use sim::world::Universe;
 
@@ -60,7 +60,7 @@ impl Primary {
         journal.wake(id(1));
         let aof = Aof::new(
             journal.clone(),
-            world(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock()),
+            platform(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock()),
         );
         aof.resume(&config, Manifest::default(), found(&disk).digest, false).expect("it opens");
         aof.record_position();

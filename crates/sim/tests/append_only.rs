@@ -9,9 +9,9 @@ use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{DbIndex, History, Journal, ReplId, ReplOffset};
 use node::persistence::aof::{Aof, Trouble};
-use node::world::disk::Disk;
+use platform::disk::Disk;
 use sim::disk::SimDisk;
-use sim::process::host::{Desk, world};
+use sim::process::host::{Desk, platform};
 use sim::random::Random;
 use sim::world::Universe;
 
@@ -22,8 +22,8 @@ fn aof(disk: &SimDisk) -> Aof {
 fn with_journal(disk: &SimDisk) -> (Arc<Journal>, Aof) {
     let journal = Arc::new(Journal::new(History::new(ReplId::NONE), ReplOffset(0), 1 << 20));
     journal.wake(ReplId::NONE);
-    let world = world(Desk::new(Random::new(1), false), disk, Universe::new(1, false).new_clock());
-    (journal.clone(), Aof::new(journal, world))
+    let platform = platform(Desk::new(Random::new(1), false), disk, Universe::new(1, false).new_clock());
+    (journal.clone(), Aof::new(journal, platform))
 }
 
 /// An append-only file that is written, with one key in it.

@@ -5,7 +5,7 @@ use std::path::Path;
 use config::Config;
 use node::cluster::ClusterNode;
 use sim::disk::SimDisk;
-use sim::process::host::{Desk, world};
+use sim::process::host::{Desk, platform};
 use sim::random::Random;
 use sim::world::Universe;
 
@@ -15,8 +15,8 @@ fn one_copy_is_whole_whenever_the_power_fails() {
     let mut random = Random::new(7);
     for seed in 0..200 {
         let disk = SimDisk::default();
-        let world = world(Desk::new(random.fork(), false), &disk, Universe::new(seed, false).new_clock());
-        let node = ClusterNode::join(&Config::default(), &world).expect("a new node");
+        let platform = platform(Desk::new(random.fork(), false), &disk, Universe::new(seed, false).new_clock());
+        let node = ClusterNode::join(&Config::default(), &platform).expect("a new node");
         let mut promised = 0;
         for n in 1..=random.between(1, 6) {
             let fsync = random.chance(300);

@@ -12,9 +12,22 @@ use std::path::Path;
 
 /// From the foundations up to the proof.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("foundations", &["plaintext", "structures", "units", "log-text", "resp", "value", "rdb", "aof"]),
+    ("foundations", &["plaintext", "structures", "newtypes", "log-text", "resp", "value", "rdb", "aof"]),
     ("data plane", &["keyspace", "journal", "command", "acl", "config", "commands", "lua", "script", "engine"]),
-    ("control", &["pubsub", "session", "persistence", "replication", "cluster", "sentinel", "cluster-admin", "node"]),
+    (
+        "control",
+        &[
+            "pubsub",
+            "session",
+            "platform",
+            "persistence",
+            "replication",
+            "cluster",
+            "sentinel",
+            "cluster-admin",
+            "node",
+        ],
+    ),
     ("effects", &["tls", "runtime", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
     ("proof", &["sim", "e2e", "conformance", "hostile"]),

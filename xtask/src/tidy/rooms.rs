@@ -8,8 +8,6 @@ use super::{Finding, Member};
 
 /// From the ground up. Rooms of one floor know each other.
 const FLOORS: &[&[&str]] = &[
-    // What the machine gives.
-    &["world"],
     // What may forbid a command.
     &["control"],
     // One server: its state, and what works on it.
@@ -71,7 +69,7 @@ mod tests {
 
     #[test]
     fn nobody_looks_up() {
-        assert!(floor("world") < floor("server") && floor("run") < floor("commands"));
+        assert!(floor("control") < floor("server") && floor("run") < floor("commands"));
         assert_eq!(floor("run"), floor("client"));
         assert_eq!(floor("nowhere"), None);
     }

@@ -3,7 +3,7 @@
 use super::Flags;
 use super::cursor::{Cursor, is_address, put_text, text};
 use crate::id::{Epoch, NodeId};
-use units::SlotSet;
+use newtypes::SlotSet;
 
 /// How long the header is, and with it the shortest full packet.
 pub(crate) const LENGTH: usize = 2256;

@@ -5,7 +5,7 @@ use super::header::{self, HAS_EXTENSIONS, Header, LIGHT, VERSION};
 use super::{Extensions, Flags, Gossip, gossip};
 use crate::id::{Epoch, NodeId};
 use bytes::Bytes;
-use units::SlotSet;
+use newtypes::SlotSet;
 
 /// What a packet is for; the number is the wire's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

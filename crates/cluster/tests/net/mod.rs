@@ -15,9 +15,9 @@ use cluster::{
     Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink, Replication,
     Saved, Slot, SlotSet,
 };
+use newtypes::UnixMillis;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
-use units::UnixMillis;
 
 pub const START: i64 = 1_700_000_000_000;
 pub const TIMEOUT: i64 = 1000;

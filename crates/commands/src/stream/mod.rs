@@ -203,7 +203,7 @@ impl Delivery {
     fn journal(&self, ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8]) {
         let Pending { id, time, count, .. } = self.pending;
         if self.consumer.is_empty() && time == 0 {
-            ctx.space.holds_rare(key, keyspace::Rare::GIVEN_BACK);
+            ctx.space.note_features(key, keyspace::RdbFeatures::GIVEN_BACK);
             if ctx.env.for_redis_8_8 {
                 return xnack::journal(ctx, key, group, self.pending);
             }

@@ -16,7 +16,7 @@ pub(super) fn xack(ctx: &mut Context<'_, '_>) -> Done {
         && let Some(stream) = ctx.space.edit::<Stream>(&key)?
         && heard(stream, args.at(2), id(args.at(3), 0)?, now)
     {
-        ctx.space.holds_rare(&key, keyspace::Rare::PRODUCERS);
+        ctx.space.note_features(&key, keyspace::RdbFeatures::PRODUCERS);
         // Whoever follows us has to hear it, too.
         ctx.changed_quietly(&key, 1);
     }

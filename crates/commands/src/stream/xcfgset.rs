@@ -6,7 +6,7 @@
 //! What is journalled older servers do not take amiss: see [`Told`].
 
 use command::context::{Context, Done};
-use keyspace::{Key, Rare};
+use keyspace::{Key, RdbFeatures};
 use resp::error;
 use structures::number;
 use value::stream::Told;
@@ -103,7 +103,7 @@ pub(super) fn note(stream: &mut Stream, (producer, name): (&[u8], &[u8]), id: St
 
 /// Journals what is to be remembered.
 pub(super) fn journal(ctx: &mut Context<'_, '_>, key: &Key<'_>, told: Told<'_>, id: StreamId) {
-    ctx.space.holds_rare(key, Rare::PRODUCERS);
+    ctx.space.note_features(key, RdbFeatures::PRODUCERS);
     let (db, key) = (ctx.space.db, key.bytes);
     match told {
         _ if !ctx.env.for_redis_8_8 => ctx.effects.rewrite(db, &[b"XACK", key, &told.text(), &id.text()]),

@@ -1,6 +1,6 @@
 //! What every server has: databases, a log, a pid file, a place in the file system.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use super::INT_MAX;
 use crate::kind::{YES_NO, anything, choice, directory, hertz, int, optional_text, text};

@@ -1,6 +1,6 @@
 //! One word out of a few, and sets of such words.
 
-use units::LogLevel;
+use newtypes::LogLevel;
 
 use super::{Given, Kind, RewriteLine, YES_NO, joined, only};
 use crate::reason::{self, Reason};

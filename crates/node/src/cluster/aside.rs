@@ -41,9 +41,9 @@ use crate::persistence::jobs::Job;
 use crate::replication::staging::Staging;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::disk;
-use crate::world::product::COMPATIBLE_VERSION;
-use crate::world::sockets::{Order, Sent};
+use platform::disk;
+use platform::product::COMPATIBLE_VERSION;
+use platform::sockets::{Order, Sent};
 
 /// The field of the file that says whose the slots are.
 const FIELD: &[u8] = b"cluster-set-aside";

@@ -16,7 +16,7 @@ use crate::control::{Pause, PauseReason, Role};
 use crate::replication::role::change_role;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::replication_id;
+use platform::replication_id;
 
 /// What stands between an action and its being carried out.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -53,7 +53,7 @@ pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
 
 use crate::server::Server;
-use crate::world::{LogLevel, World};
+use platform::{LogLevel, Platform};
 
 /// It is told no more often.
 const COMPLAINT_MS: i64 = 30_000;
@@ -101,7 +101,7 @@ impl State {
 
 impl ClusterNode {
     /// Locks the file in which this node keeps what it knows, and makes the machine of what is in it. The error is for the log.
-    pub fn join(config: &Config, world: &World) -> Result<Self, String> {
+    pub fn join(config: &Config, platform: &Platform) -> Result<Self, String> {
         let port = if config.tls.cluster { config.tls.port } else { config.network.port };
         if config.cluster.port == 0 && port > u16::MAX - ::cluster::BUS_PORT_STEP {
             return Err(log_text::cluster_node::PORT_TOO_HIGH.to_owned());
@@ -109,9 +109,9 @@ impl ClusterNode {
         if config.network.bind.is_empty() {
             return Err(log_text::cluster_node::NO_BIND.to_owned());
         }
-        let file = NodesFile::open(world.disk.clone(), config)?;
+        let file = NodesFile::open(platform.disk.clone(), config)?;
         let copies = file.read()?;
-        let (now, seed) = (UnixMillis(world.clock.unix_millis()), world.host.entropy());
+        let (now, seed) = (UnixMillis(platform.clock.unix_millis()), platform.host.entropy());
         let start = |newest: Option<&[u8]>| {
             let mut outbox = Outbox::new();
             let machine = Cluster::new(settings(config), Saved { newest, previous: None }, seed, now, &mut outbox)?;
@@ -130,7 +130,7 @@ impl ClusterNode {
                 let started = start(Some(previous)).map_err(|_| refused(&why))?;
                 let damage = why.rsplit_once("config file: ").map_or(&*why, |(_, damage)| damage);
                 let warning = file.restore(copies.newest.as_deref().unwrap_or_default(), previous, damage)?;
-                world.host.log(LogLevel::Warning, &warning);
+                platform.host.log(LogLevel::Warning, &warning);
                 started
             }
         };

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use config::Config;
 use parking_lot::Mutex;
 
-use crate::world::disk::{self, Disk, DiskError, Lock, Making};
+use platform::disk::{self, Disk, DiskError, Lock, Making};
 
 /// The newest copy and the one before it, as far as there are any.
 pub struct Copies {
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
     use crate::cluster::ClusterNode;
     use crate::testing::{Node, TestClock};
-    use crate::world::World;
+    use platform::Platform;
 
     #[test]
     fn a_node_is_known_by_the_line_about_itself() {
@@ -160,12 +160,12 @@ mod tests {
         let node = Node::start("");
         let (config, disk) = (Config::default(), &node.disk);
         let clock = Arc::new(TestClock::default());
-        let world = World { disk: Arc::new(disk.clone()), clock, host: node.server.host.clone() };
-        let good = ClusterNode::join(&config, &world).unwrap().ask(Cluster::saved_config);
+        let platform = Platform { disk: Arc::new(disk.clone()), clock, host: node.server.host.clone() };
+        let good = ClusterNode::join(&config, &platform).unwrap().ask(Cluster::saved_config);
         for damaged in [&good[..60], b"", &[0; 200]] {
             disk.put("nodes.conf", damaged);
             disk.put("nodes.conf.previous", &good);
-            let member = ClusterNode::join(&config, &world).unwrap();
+            let member = ClusterNode::join(&config, &platform).unwrap();
             let saved = member.ask(Cluster::saved_config);
             assert_eq!(node_name(&saved), node_name(&good));
             member.save(&saved, true).unwrap();
@@ -175,7 +175,7 @@ mod tests {
         }
         disk.put("nodes.conf", &good[..60]);
         disk.put("nodes.conf.previous", &good[..70]);
-        assert!(ClusterNode::join(&config, &world).is_err_and(|why| why.contains("nodes.conf")));
+        assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains("nodes.conf")));
         assert_eq!(disk.get("nodes.conf").unwrap(), &good[..60]);
     }
 }

@@ -1,7 +1,7 @@
 //! CONFIG: what is configured, at run time.
 //!
 //! CONFIG SET makes a whole new [`Config`], lets it take effect outside (sockets, log, limits of the
-//! process: [`Process::config_changed`](crate::world::Process::config_changed)), and publishes it while nothing else runs. When
+//! process: [`Process::config_changed`](platform::Process::config_changed)), and publishes it while nothing else runs. When
 //! any of its directives fails, the former value simply stays: either all are set or none.
 
 use std::sync::Arc;
@@ -95,7 +95,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
 /// Lets an effect happen that is the node's own; what it touches outside has happened before ([`Process::config_changed`]).
 /// The unit has the world.
 ///
-/// [`Process::config_changed`]: crate::world::Process::config_changed
+/// [`Process::config_changed`]: platform::Process::config_changed
 fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
     let server = executor.server;
     match effect {

@@ -146,7 +146,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
     out.bulk(b"server");
     out.bulk(if control.config.general.extended_redis_compatibility { b"redis" } else { &b"rubellite"[..] });
     out.bulk(b"version");
-    out.bulk(crate::world::product::COMPATIBLE_VERSION.as_bytes());
+    out.bulk(platform::product::COMPATIBLE_VERSION.as_bytes());
     out.bulk(b"proto");
     out.integer(out.proto.number());
     out.bulk(b"id");

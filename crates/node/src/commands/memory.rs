@@ -225,7 +225,7 @@ fn purge(call: &mut Call<'_, '_>) -> Done {
 mod tests {
     use super::*;
     use crate::testing::Node;
-    use crate::world::process::MemoryFacts;
+    use platform::process::MemoryFacts;
 
     fn figures(used: u64, peak: u64, rss: u64) -> Figures {
         let facts = MemoryFacts { used, peak, rss, allocated: used, active: used, resident: used };

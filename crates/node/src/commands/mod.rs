@@ -86,6 +86,6 @@ mod tests {
             cells.next().filter(|_| is_command).and_then(|since| RELEASES.iter().position(|release| *release == since))
         });
         let first = missing.min().expect("something is left out");
-        assert_eq!(crate::world::product::COMPATIBLE_VERSION, format!("{}.0", RELEASES[first - 1]));
+        assert_eq!(platform::product::COMPATIBLE_VERSION, format!("{}.0", RELEASES[first - 1]));
     }
 }

@@ -20,7 +20,7 @@ use crate::replication::trust::NEWER_DATA;
 use crate::replication::{Announced, Feed, LinkStage, Replica, Stage, Version, Wants, primary, wait};
 use crate::server::{LogLevel, Server};
 use crate::stats::add;
-use crate::world::replication_id;
+use platform::replication_id;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("wait", wait),
@@ -59,8 +59,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"eof" => announced.eof = true,
                 b"psync2" => announced.psync2 = true,
                 b"rdb-channel-repl" => announced.rdb_channel = true,
-                b"vector-sets" => announced.knows |= keyspace::Rare::VECTOR_SETS,
-                b"arrays" => announced.knows |= keyspace::Rare::ARRAYS,
+                b"vector-sets" => announced.knows |= keyspace::RdbFeatures::VECTOR_SETS,
+                b"arrays" => announced.knows |= keyspace::RdbFeatures::ARRAYS,
                 b"verifies-primary" => announced.verifies_primary = true,
                 NEWER_DATA => watched::claim(server),
                 // Who knows more than we do finds out by what it is answered.

@@ -2,7 +2,7 @@
 
 use super::{Call, ControlBinding, Done, free};
 use crate::info;
-use crate::world::product::COMPATIBLE_VERSION;
+use platform::product::COMPATIBLE_VERSION;
 
 pub(super) const TABLE: &[ControlBinding] =
     &[free("info", information), free("time", time), free("dbsize", dbsize), free("lolwut", lolwut)];

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use session::Flag;
 
 use crate::server::Server;
-use crate::world::process::MemoryFacts;
+use platform::process::MemoryFacts;
 
 /// See the head of this file.
 #[derive(Clone, Copy, Debug)]

@@ -14,7 +14,7 @@ use crate::persistence::aof::load::Failure;
 use crate::persistence::aof::recover;
 use crate::persistence::users;
 use crate::server::Server;
-use crate::world::World;
+use platform::Platform;
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
 pub const LINK: usize = 2;
@@ -44,11 +44,11 @@ pub fn shards_for(threads: usize) -> usize {
 }
 
 /// Puts a server together. It has no data yet. The error is for the log.
-pub fn assemble(parts: Parts, world: World) -> Result<Server, String> {
+pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
     let Parts { config, declared, registry, threads, shards } = parts;
     let has_data = registry.mode() == Mode::Server;
-    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &world)).transpose()?;
-    let users = users::at_start(&config, &declared, &registry, &world)?;
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
+    let users = users::at_start(&config, &declared, &registry, &platform)?;
     let mut control = Control::new(config.clone(), Arc::new(users));
     (control.loading, control.recovering) = (has_data, has_data);
     if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
@@ -56,7 +56,7 @@ pub fn assemble(parts: Parts, world: World) -> Result<Server, String> {
         control.role = Role::Replica { host, port: primary.port, online: false };
     }
     control.cluster = member.as_ref().map(ClusterNode::view);
-    let mut server = Server::new(control, threads, threads + EXECUTORS, shards, world, registry, &commands::ALL);
+    let mut server = Server::new(control, threads, threads + EXECUTORS, shards, platform, registry, &commands::ALL);
     server.cluster = member;
     Ok(server)
 }

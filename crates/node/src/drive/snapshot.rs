@@ -27,8 +27,8 @@ use crate::persistence::jobs::Job;
 use crate::persistence::saving::{self, Cancelled, SaveJob, Target};
 use crate::replication::Sync;
 use crate::server::{LogLevel, Server};
-use crate::world::disk::{self, DiskError, Making, NewFile, Operation, Result as DiskResult};
-use crate::world::process::StandIn;
+use platform::disk::{self, DiskError, Making, NewFile, Operation, Result as DiskResult};
+use platform::process::StandIn;
 
 /// Bytes gathered before they are written.
 const WRITE: usize = 256 * 1024;

@@ -10,7 +10,7 @@
 use persistence::spool::{Drained, Spool};
 
 use crate::server::{LogLevel, Server};
-use crate::world::disk::{Result as DiskResult, ScratchFile};
+use platform::disk::{Result as DiskResult, ScratchFile};
 
 /// Bytes that are read back at a time.
 const READ: usize = 256 * 1024;

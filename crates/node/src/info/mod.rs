@@ -208,7 +208,7 @@ mod tests {
         assert!(!titles(node.say(a, "INFO all")).contains("Debug"));
         assert!(node.say(a, "INFO server").contains(&format!(
             "\r\nredis_version:{}\r\nserver_name:rubellite\r\n",
-            crate::world::product::COMPATIBLE_VERSION
+            platform::product::COMPATIBLE_VERSION
         )));
     }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Page;
-use crate::world::product::COMPATIBLE_VERSION;
+use platform::product::COMPATIBLE_VERSION;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;

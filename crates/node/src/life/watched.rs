@@ -32,7 +32,7 @@ use self::memory::{Memory, Outcome, Watcher};
 use crate::control::{Change, Control, Guard};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::disk;
+use platform::disk;
 
 /// A process that has not run for this long may have been replaced.
 const STALL_MS: i64 = 1_000;

@@ -45,7 +45,7 @@ use crate::control::Pause;
 use crate::run::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 
-pub use crate::world::sockets::{Order, Sent};
+pub use platform::sockets::{Order, Sent};
 
 /// The keys on their way.
 #[derive(Debug, Default)]

@@ -22,8 +22,8 @@ use value::Value;
 use crate::replication::staging::Staging;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::replication_id;
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
+use platform::replication_id;
 use script::Library;
 
 /// Empty keys that are named in the log; the others are only counted.

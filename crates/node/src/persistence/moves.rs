@@ -18,7 +18,7 @@ use std::io::ErrorKind;
 use config::{Config, Reason};
 
 use crate::server::{LogLevel, Server};
-use crate::world::disk;
+use platform::disk;
 
 /// The configuration changes from `old` to `new`, and the process has followed it. The error names the directive at fault.
 pub fn follow(server: &Server, old: &Config, new: &Config) -> Result<(), (&'static str, Reason)> {

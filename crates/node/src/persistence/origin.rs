@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use ::aof::Annotation;
 use config::Config;
 use config::directives::snapshot::RedisVersion;
-use keyspace::Rare;
+use keyspace::RdbFeatures;
 use rdb::Version;
 
 use crate::run::Executor;
@@ -103,16 +103,16 @@ pub(crate) fn inherit(executor: &mut Executor<'_>, writer: Writer) {
 pub struct Warned(AtomicU8);
 
 /// A file with these types is being written: warns, once for each, about those that the origin cannot read.
-pub(super) fn warn(server: &Server, config: &Config, rare: Rare) {
-    const TYPES: [(Rare, &str, RedisVersion); 3] = [
-        (Rare::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4)),
-        (Rare::VECTOR_SETS, "vector sets", RedisVersion(8, 0)),
-        (Rare::ARRAYS, "arrays", RedisVersion(8, 8)),
+pub(super) fn warn(server: &Server, config: &Config, features: RdbFeatures) {
+    const TYPES: [(RdbFeatures, &str, RedisVersion); 3] = [
+        (RdbFeatures::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4)),
+        (RdbFeatures::VECTOR_SETS, "vector sets", RedisVersion(8, 0)),
+        (RdbFeatures::ARRAYS, "arrays", RedisVersion(8, 8)),
     ];
     let Some(redis) = config.snapshot.rdb_compatible_with.inherited() else { return };
     for (bit, (kind, name, since)) in TYPES.into_iter().enumerate() {
         let warned = &server.persistence.warned.0;
-        if rare.has(kind) && redis < since && warned.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
+        if features.has(kind) && redis < since && warned.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
             server.host.log(LogLevel::Warning, &log_text::snapshot::origin_lacks(&redis.to_string(), name));
         }
     }

@@ -31,8 +31,8 @@ use crate::persistence::snapshot_version;
 use crate::replication::Sync;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::disk::{self, Disk, ReadFile};
-use crate::world::product::COMPATIBLE_VERSION;
+use platform::disk::{self, Disk, ReadFile};
+use platform::product::COMPATIBLE_VERSION;
 
 mod rewrites;
 

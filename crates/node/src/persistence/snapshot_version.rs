@@ -17,7 +17,7 @@
 
 use config::Config;
 use config::directives::snapshot::{RdbCompatibility, RdbCompatibleWith};
-use keyspace::{Rare, Shard};
+use keyspace::{RdbFeatures, Shard};
 use rdb::Version;
 
 use super::origin;
@@ -26,14 +26,16 @@ use crate::replication::Announced;
 use crate::server::Server;
 
 /// The oldest version that holds these things for one who reads up to `newest`.
-fn oldest(rare: Rare, newest: Version) -> Version {
-    if rare.has(Rare::ARRAYS) || rare.has(Rare::GIVEN_BACK) && newest.is_redis_since(Version::REDIS_8_8) {
+fn oldest(features: RdbFeatures, newest: Version) -> Version {
+    if features.has(RdbFeatures::ARRAYS)
+        || features.has(RdbFeatures::GIVEN_BACK) && newest.is_redis_since(Version::REDIS_8_8)
+    {
         Version::REDIS_8_8
-    } else if rare.has(Rare::PRODUCERS) && newest.is_redis_since(Version::REDIS_8_6) {
+    } else if features.has(RdbFeatures::PRODUCERS) && newest.is_redis_since(Version::REDIS_8_6) {
         Version::REDIS_8_6
-    } else if rare.has(Rare::FIELD_TIMES) {
+    } else if features.has(RdbFeatures::FIELD_TIMES) {
         if newest.is_foreign() { Version::REDIS_FIELD_EXPIRY } else { newest }
-    } else if rare.has(Rare::STREAMS) {
+    } else if features.has(RdbFeatures::STREAMS) {
         newest.min(Version::ACTIVE_TIMES)
     } else {
         Version::COMMON
@@ -42,27 +44,27 @@ fn oldest(rare: Rare, newest: Version) -> Version {
 
 /// The version of a file that holds what is in these shards.
 pub(crate) fn of_file<'s>(server: &Server, config: &Config, shards: impl Iterator<Item = &'s mut Shard>) -> Version {
-    let rare = Rare::among(shards);
-    origin::warn(server, config, rare);
-    in_file(rare, config.snapshot.rdb_compatible_with)
+    let features = RdbFeatures::among(shards);
+    origin::warn(server, config, features);
+    in_file(features, config.snapshot.rdb_compatible_with)
 }
 
 /// A file never goes without the times of fields, whoever is to read it.
-fn in_file(rare: Rare, with: RdbCompatibility) -> Version {
-    let has_times = rare.has(Rare::FIELD_TIMES);
+fn in_file(features: RdbFeatures, with: RdbCompatibility) -> Version {
+    let has_times = features.has(RdbFeatures::FIELD_TIMES);
     let newest = match with.inherited().map(origin::newest_format) {
         Some(newest) if has_times => newest.max(Version::REDIS_FIELD_EXPIRY),
         Some(newest) => newest,
         None if with.reader() == RdbCompatibleWith::Redis70 && !has_times => Version::COMMON,
         None => newest_rdb(with.reader()),
     };
-    oldest(rare, newest)
+    oldest(features, newest)
 }
 
 /// Neither does a backup: no stream follows that would tell of their end.
-fn in_copy(rare: Rare, announced: &Announced, with: RdbCompatibility) -> Version {
-    let is_file = announced.rdb_only && rare.has(Rare::FIELD_TIMES);
-    if is_file { in_file(rare, with) } else { oldest(rare, reads(announced, with.reader())) }
+fn in_copy(features: RdbFeatures, announced: &Announced, with: RdbCompatibility) -> Version {
+    let is_file = announced.rdb_only && features.has(RdbFeatures::FIELD_TIMES);
+    if is_file { in_file(features, with) } else { oldest(features, reads(announced, with.reader())) }
 }
 
 /// The version of a copy for replicas.
@@ -70,34 +72,34 @@ fn in_copy(rare: Rare, announced: &Announced, with: RdbCompatibility) -> Version
 pub struct Written {
     /// The version. Who would get another one for itself gets another copy.
     pub version: Version,
-    rare: Rare,
+    features: RdbFeatures,
     with: RdbCompatibility,
 }
 
 impl Written {
     /// What every replica reads whole.
     pub(crate) const FOR_ALL: Self =
-        Written { version: Version::COMMON, rare: Rare::NONE, with: RdbCompatibility::DEFAULT };
+        Written { version: Version::COMMON, features: RdbFeatures::NONE, with: RdbCompatibility::DEFAULT };
 
     /// As this replica reads these things.
-    pub(crate) fn for_replica(config: &Config, announced: &Announced, rare: Rare) -> Self {
+    pub(crate) fn for_replica(config: &Config, announced: &Announced, features: RdbFeatures) -> Self {
         let with = config.snapshot.rdb_compatible_with;
-        Written { version: in_copy(rare, announced, with), rare, with }
+        Written { version: in_copy(features, announced, with), features, with }
     }
 
     /// Whether it is what this replica would get for itself.
     pub(crate) fn suits(self, announced: &Announced) -> bool {
-        announced.lacks(self.rare).is_none() && in_copy(self.rare, announced, self.with) == self.version
+        announced.lacks(self.features).is_none() && in_copy(self.features, announced, self.with) == self.version
     }
 
     /// Whether fields come without the time that they have.
     pub(crate) fn lacks_times(self) -> bool {
-        self.rare.has(Rare::FIELD_TIMES) && self.version == Version::COMMON
+        self.features.has(RdbFeatures::FIELD_TIMES) && self.version == Version::COMMON
     }
 
     /// Whether a file of the same data would be written like this.
     pub(crate) fn is_that_of_files(self, config: &Config) -> bool {
-        self.version == in_file(self.rare, config.snapshot.rdb_compatible_with)
+        self.version == in_file(self.features, config.snapshot.rdb_compatible_with)
     }
 }
 

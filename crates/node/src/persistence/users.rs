@@ -8,8 +8,8 @@ use config::directives::security::PubsubDefault;
 use config::{Config, Generated, Line, LineError, Reason};
 use resp::{error, inline};
 
-use crate::world::World;
-use crate::world::disk::{self, Disk};
+use platform::Platform;
+use platform::disk::{self, Disk};
 
 /// The text of a file of users, or why there is none.
 pub(crate) fn read(disk: &dyn Disk, path: &[u8]) -> Result<Vec<u8>, Vec<u8>> {
@@ -54,7 +54,12 @@ pub(crate) fn config_lines(users: &Users, config: &Config, registry: &Registry) 
 
 /// The users with which a server starts: those of its configuration file, or those of the ACL file. The error is
 /// for the log; what else there is to say is logged before.
-pub fn at_start(config: &Config, declared: &[Declared], registry: &Registry, world: &World) -> Result<Users, String> {
+pub fn at_start(
+    config: &Config,
+    declared: &[Declared],
+    registry: &Registry,
+    platform: &Platform,
+) -> Result<Users, String> {
     let words = vocabulary(config, registry);
     let security = &config.security;
     if !security.aclfile.is_empty() && !declared.is_empty() {
@@ -62,7 +67,7 @@ pub fn at_start(config: &Config, declared: &[Declared], registry: &Registry, wor
     }
     let users = Users::with_password(security.requirepass.as_deref().unwrap_or_default());
     let users = users.declare(declared, words).map_err(|wrong| {
-        world.warning(match wrong {
+        platform.warning(match wrong {
             Misdeclared::Name => log_text::acl::SPACES.to_owned(),
             Misdeclared::Rule { rule, user, why } => log_text::acl::bad_rule(&text(&rule), &text(&user), why.text()),
         });
@@ -70,14 +75,14 @@ pub fn at_start(config: &Config, declared: &[Declared], registry: &Registry, wor
     })?;
     for user in declared {
         if users.named(&user.name).is_some_and(|user| !user.on) {
-            world.notice(log_text::acl::disabled(&text(&user.name)));
+            platform.notice(log_text::acl::disabled(&text(&user.name)));
         }
     }
     if security.aclfile.is_empty() {
         return Ok(users);
     }
     let path = &security.aclfile;
-    let loaded = read(&*world.disk, path).and_then(|text| users.load(&text, path, words));
+    let loaded = read(&*platform.disk, path).and_then(|text| users.load(&text, path, words));
     loaded.map_err(|errors| log_text::acl::aborting(&text(&errors)))
 }
 

@@ -29,7 +29,7 @@ use engine::background::Sleeper;
 use engine::unit::Sink;
 use journal::Journal;
 use keyspace::DbIndex;
-use keyspace::Rare;
+use keyspace::RdbFeatures;
 use parking_lot::Mutex;
 use session::{ClientCard, Flag, Letter};
 
@@ -80,7 +80,7 @@ pub struct Announced {
     /// It can take a snapshot over a second connection. Only Redis 8 and later say so: it reads what they write.
     pub rdb_channel: bool,
     /// The types of Redis 8 that it says it knows. Only we say so.
-    pub knows: Rare,
+    pub knows: RdbFeatures,
 }
 
 /// What a replica wants of a snapshot (`REPLCONF rdb-filter-only`).
@@ -104,12 +104,12 @@ const TAKES_OVER_SINCE: Version = (9, 0, 0);
 impl Announced {
     /// The name of a type among these that it cannot be sent: another server would end when it meets one. Redis 8 has them, or
     /// refuses the copy by its version and lives. Who names no port keeps what it gets, as a backup.
-    pub fn lacks(&self, rare: Rare) -> Option<&'static str> {
+    pub fn lacks(&self, features: RdbFeatures) -> Option<&'static str> {
         if self.rdb_channel || self.port == 0 {
             return None;
         }
-        let types = [(Rare::VECTOR_SETS, "vector sets"), (Rare::ARRAYS, "arrays")];
-        types.into_iter().find(|(kind, _)| rare.has(*kind) && !self.knows.has(*kind)).map(|(_, name)| name)
+        let types = [(RdbFeatures::VECTOR_SETS, "vector sets"), (RdbFeatures::ARRAYS, "arrays")];
+        types.into_iter().find(|(kind, _)| features.has(*kind) && !self.knows.has(*kind)).map(|(_, name)| name)
     }
 
     /// Whether it obeys a primary that is shut down and names it.

@@ -21,7 +21,7 @@ use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use journal::watermark::Reached;
 use journal::{Hold, Journal, Reader, ReplOffset};
-use keyspace::Rare;
+use keyspace::RdbFeatures;
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
 use resp::encode;
@@ -303,8 +303,8 @@ impl Feeds {
 pub fn begin_sync(executor: &mut Executor<'_>) {
     let server = executor.server;
     let control = executor.control();
-    let rare = Rare::among(executor.lease.all_shards());
-    let waiting = readers(server, rare);
+    let features = RdbFeatures::among(executor.lease.all_shards());
+    let waiting = readers(server, features);
     if waiting.is_empty() {
         return;
     }
@@ -320,7 +320,7 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     }
     let streamed = is_streamed(&control, &waiting);
     let snapshot = &control.config.snapshot;
-    let written = Written::for_replica(&control.config, &waiting[0].announced, rare);
+    let written = Written::for_replica(&control.config, &waiting[0].announced, features);
     if written.lacks_times() {
         server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
     }
@@ -369,10 +369,10 @@ fn waiting(server: &Server) -> Vec<Arc<Replica>> {
 }
 
 /// Those who wait and can read what there is. The others are told in the log, and sent away.
-fn readers(server: &Server, rare: Rare) -> Vec<Arc<Replica>> {
+fn readers(server: &Server, features: RdbFeatures) -> Vec<Arc<Replica>> {
     let mut waiting = waiting(server);
     waiting.retain(|replica| {
-        let Some(lacked) = replica.announced.lacks(rare) else { return true };
+        let Some(lacked) = replica.announced.lacks(features) else { return true };
         server.host.log(LogLevel::Warning, &log_text::primary::without_type(&replica.name(), lacked));
         server.kill(&replica.card);
         false

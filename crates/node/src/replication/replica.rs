@@ -40,8 +40,8 @@ use crate::control::{Control, Pause, PauseReason, Role};
 use crate::run::busy::Nobody;
 use crate::run::{Executor, OwnTask, Purpose, Shards};
 use crate::server::{LogLevel, Server};
-use crate::world::process::Crash;
-use crate::world::replication_id;
+use platform::process::Crash;
+use platform::replication_id;
 
 /// The primary to follow, as of one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]

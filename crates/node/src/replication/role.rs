@@ -15,7 +15,7 @@ use crate::control::{Control, Role};
 use crate::life::failover;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::world::replication_id;
+use platform::replication_id;
 
 /// Follows another primary, or none. The lease has the world.
 pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {

@@ -27,8 +27,8 @@ use super::Replica;
 use crate::persistence::saving::Current;
 use crate::persistence::snapshot_version::Written;
 use crate::server::{LogLevel, Server};
-use crate::world::disk::ReadFile;
-use crate::world::replication_id;
+use platform::disk::ReadFile;
+use platform::replication_id;
 
 /// The length of the mark behind a streamed payload.
 const MARK: usize = 40;

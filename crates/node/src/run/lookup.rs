@@ -2,9 +2,9 @@
 
 use command::registry::{Lookup, RowId};
 use command::row::Group;
+use newtypes::LogLevel;
 use resp::args::Args;
 use resp::error::{self, Error};
-use units::LogLevel;
 
 use crate::run::Executor;
 

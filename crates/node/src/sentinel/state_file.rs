@@ -16,7 +16,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::world::disk::{Disk, Result};
+use platform::disk::{Disk, Result};
 
 /// How long one of the two writes may take, on a busy disk.
 const ONE_BREATH: Duration = Duration::from_secs(2);

@@ -22,6 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use config::Config;
+use newtypes::LogLevel;
 use node::sentinel::{Driver, SentinelHost};
 use node::server::Server;
 use parking_lot::Mutex;
@@ -33,7 +34,6 @@ use runtime::reactor::MAX_SLICES;
 use runtime::script::{self, End, Running};
 use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, files, log, resolve};
 use sentinel::{Action, Broken, ConnId, Event, Now, REPLY_LIMITS, ScriptEnd, ScriptId, World};
-use units::LogLevel;
 
 use super::settings;
 use super::tls::keys;

@@ -20,8 +20,8 @@ use node::persistence::aof::load::Failure;
 use node::persistence::users;
 use node::sentinel::{SentinelHost, state_file};
 use node::server::Server;
-use node::world::World;
-use node::world::disk::{Disk, NOT_THERE};
+use platform::Platform;
+use platform::disk::{Disk, NOT_THERE};
 use runtime::accept::Acceptor;
 use runtime::daemon::{PidFile, Supervisor};
 use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files, log, signals, source, title};
@@ -230,9 +230,9 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     let config = Arc::new(config);
     let mut control_reactor = Reactor::new().map_err(during(EVENT_LOOP))?;
     let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file);
-    let world = World { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
+    let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
     let parts = Parts { config: config.clone(), declared, registry, threads, shards: assemble::shards_for(threads) };
-    let server = match assemble::assemble(parts, world) {
+    let server = match assemble::assemble(parts, platform) {
         Ok(server) => server,
         Err(why) => {
             log::warning(why);
@@ -323,7 +323,7 @@ fn introduce(server: &Server, config: &Config) {
     };
     if config.general.always_show_logo {
         let logo = log_text::start::logo(VERSION, mode, config.main_port(), std::process::id());
-        log::raw(units::LogLevel::Notice, &logo);
+        log::raw(newtypes::LogLevel::Notice, &logo);
     } else {
         log::notice(log_text::start::mode(mode, config.main_port()));
     }

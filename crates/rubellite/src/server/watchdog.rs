@@ -40,7 +40,7 @@ pub fn begin(server: &'static Server, period: Arc<Period>) -> Result<(), String>
         loop {
             let period_ms = period.wait();
             let Some(stall) = watchdog.look(server, u64::from(period_ms)) else { continue };
-            log::raw(units::LogLevel::Warning, log_text::process::WATCHDOG_EXPIRED);
+            log::raw(newtypes::LogLevel::Warning, log_text::process::WATCHDOG_EXPIRED);
             log::warning(format!("No progress for {period_ms} ms (watchdog-period). Threads and lock queues:"));
             stall.lines.into_iter().for_each(log::warning);
             stall.stuck.into_iter().for_each(trace::request);

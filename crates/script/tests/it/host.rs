@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ::script::{Call, Ended, Engine, Host, Outcome, Product, Runner, Script};
+use newtypes::LogLevel;
 use resp::error::{common, script as text};
 use resp::{Args, OwnedArgs, Proto, Reply};
-use units::LogLevel;
 
 #[derive(Clone, Debug)]
 pub enum Value {

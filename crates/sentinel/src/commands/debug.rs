@@ -2,8 +2,8 @@
 
 use super::{Call, span};
 use crate::machine::{Periods, Sentinel, Simulate};
+use newtypes::LogLevel;
 use resp::{Error, error};
-use units::LogLevel;
 
 /// Where a timing is kept.
 type Place = fn(&mut Periods) -> &mut i64;

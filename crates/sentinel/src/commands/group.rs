@@ -8,8 +8,8 @@ use crate::instance::HandOver;
 use crate::machine::Sentinel;
 use crate::reset::CreateError;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::{Error, error};
-use units::LogLevel;
 
 /// `IS-MASTER-DOWN-BY-ADDR ip port epoch runid`: what others ask, and how they ask for a vote.
 pub(super) fn is_down_by_addr(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {

@@ -5,8 +5,8 @@ use crate::event::Action;
 use crate::machine::{DEAD_GRACE, Sentinel};
 use crate::settings::yes;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::{Error, error};
-use units::LogLevel;
 
 /// In the order in which they are shown.
 const OPTIONS: &[&str] = &[

@@ -7,8 +7,8 @@ use super::{Call, named_group, refuse_control_characters, span};
 use crate::instance::GroupId;
 use crate::machine::Sentinel;
 use crate::text::text;
+use newtypes::LogLevel;
 use resp::{Error, error};
-use units::LogLevel;
 
 /// One setting, understood.
 enum Change {

@@ -8,12 +8,12 @@
 pub mod server;
 
 use config::{Mode, Surroundings};
+use newtypes::LogLevel;
 use resp::{Args, Decoder, OwnedArgs, Proto, Reply, Value};
 use sentinel::{Action, Broken, ConnId, ConnKind, Event, Now, Outbox, Own, ScriptEnd, Sentinel, World};
 use server::Server;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
-use units::LogLevel;
 
 pub type Place = (IpAddr, u16);
 

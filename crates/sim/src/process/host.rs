@@ -1,4 +1,4 @@
-//! What a simulated machine does for its server: `node::world::Host` without a world.
+//! What a simulated machine does for its server: `platform::Host`.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use std::time::Duration;
 use config::{Config, Directive, Reason};
 use engine::ticket::Wake;
 use keyspace::Db;
-use node::world::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
-use node::world::sockets::{Order, Sent};
-use node::world::{Background, LogLevel, Process, Sockets, World};
 use parking_lot::Mutex;
+use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
+use platform::sockets::{Order, Sent};
+use platform::{Background, LogLevel, Platform, Process, Sockets};
 use value::Value;
 
 use super::migrator::Done;
@@ -109,8 +109,8 @@ impl SimHost {
 }
 
 /// What a server has of its machine.
-pub fn world(desk: Arc<Desk>, disk: &SimDisk, clock: Arc<Clock>) -> World {
-    World {
+pub fn platform(desk: Arc<Desk>, disk: &SimDisk, clock: Arc<Clock>) -> Platform {
+    Platform {
         disk: Arc::new(disk.clone()),
         clock: clock.clone(),
         host: Arc::new(SimHost::new(desk, disk.clone(), clock)),

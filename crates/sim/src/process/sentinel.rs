@@ -18,7 +18,7 @@ use node::drive::assemble::{Parts, assemble};
 use node::persistence::users;
 use node::sentinel::{Driver, SentinelHost, own, state_file};
 use node::server::Server;
-use node::world::disk::NOT_THERE;
+use platform::disk::NOT_THERE;
 use resp::encode;
 use resp::value::Decoder;
 use sentinel::{Action, Broken, Event, Now, REPLY_LIMITS, Sentinel, World};
@@ -71,7 +71,7 @@ impl World for Surroundings {
 struct Process;
 
 impl Driver for Process {
-    fn set_log_level(&self, _: units::LogLevel) {}
+    fn set_log_level(&self, _: newtypes::LogLevel) {}
 
     fn resolve(&self, name: &[u8]) -> Option<IpAddr> {
         Surroundings.resolve(name)
@@ -99,7 +99,7 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let registry = template.sentinels.clone();
     let declared = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
     let parts = Parts { config: Arc::new(loaded.config.clone()), declared, registry, threads: 1, shards: 1 };
-    let server = assemble(parts, host::world(desk, disk, clock))?;
+    let server = assemble(parts, host::platform(desk, disk, clock))?;
     let _ = server.sentinel.set(SentinelHost::new(machine, loaded.config, Box::new(Process)));
     Ok(server)
 }

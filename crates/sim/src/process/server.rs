@@ -128,7 +128,7 @@ pub fn build(
         let endpoint = Endpoint { host: address(primary).to_string().into_bytes(), port: PORT };
         Arc::make_mut(&mut config).replication.replicaof = Some(endpoint);
     }
-    let world = host::world(desk, disk, clock);
+    let world = host::platform(desk, disk, clock);
     let threads = config.threads.count((1 + world.host.entropy() % threads::MOST) as u32) as usize;
     let shards = if threads == 1 { 1 } else { threads::SHARDS };
     assemble(Parts { config, declared, registry, threads, shards }, world)

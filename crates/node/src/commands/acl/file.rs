@@ -5,7 +5,7 @@ use resp::error;
 use crate::commands::{Call, Done};
 use crate::persistence::users;
 use crate::server::LogLevel;
-use crate::world::disk;
+use platform::disk;
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();

@@ -15,8 +15,8 @@ use crate::commands::{Call, Done, config};
 use crate::life::shutdown::{self, Wish};
 use crate::run::busy::{About, Stopwatch};
 use crate::server::LogLevel;
-use crate::world::process::Crash;
-use crate::world::replication_id;
+use platform::process::Crash;
+use platform::replication_id;
 
 pub(super) const SUBS: &[Sub] = &[
     sub("sleep", "<seconds>", "Block the whole server for the given time.", (3, 3), true, sleep),

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64_with_seed};
 
-use crate::world::disk::{Disk, DiskError};
+use platform::disk::{Disk, DiskError};
 
 const READ: usize = 1 << 20;
 

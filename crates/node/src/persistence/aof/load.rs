@@ -25,8 +25,8 @@ use crate::run::Executor;
 use crate::run::busy::Meanwhile;
 use crate::run::replay::{Refused, Replay};
 use crate::server::Server;
-use crate::world::World;
-use crate::world::disk::{self, DiskError};
+use platform::Platform;
+use platform::disk::{self, DiskError};
 
 const READ: usize = 1 << 20;
 /// How often a delay looks whether it is still wanted.
@@ -68,7 +68,7 @@ pub struct Reader<'c, 's> {
     /// The executor; between two calls it has the world.
     pub executor: &'c mut Executor<'s>,
     /// Where the files are.
-    pub world: &'c World,
+    pub platform: &'c Platform,
     turns: Option<Turns>,
     piece: usize,
     /// A command has failed, or a key was left out: the data are not those that the files' writer had.
@@ -85,17 +85,17 @@ struct Turns {
 impl<'c, 's> Reader<'c, 's> {
     /// Loads under the world that the executor has.
     pub fn alone(executor: &'c mut Executor<'s>) -> Self {
-        let world = &executor.server.persistence.aof.world;
-        Reader { executor, world, turns: None, piece: READ, is_incomplete: false, meanwhile: None }
+        let platform = &executor.server.persistence.aof.platform;
+        Reader { executor, platform, turns: None, piece: READ, is_incomplete: false, meanwhile: None }
     }
 
     /// Loads in turns. The executor's wakes go to `sleeper`; `attempt` is its own.
     pub fn in_turns(executor: &'c mut Executor<'s>, sleeper: Arc<Sleeper>, attempt: Attempt) -> Self {
-        let world = &executor.server.persistence.aof.world;
+        let platform = &executor.server.persistence.aof.platform;
         let interval = executor.control().config.snapshot.loading_process_events_interval_bytes as usize;
         let mut reader = Reader {
             executor,
-            world,
+            platform,
             turns: Some(Turns { sleeper, attempt }),
             piece: interval.min(READ),
             is_incomplete: false,
@@ -114,17 +114,17 @@ impl<'c, 's> Reader<'c, 's> {
         }
         self.executor.lease.release();
         // Tests slow loading down. A delay that is taken back ends at once.
-        let began = self.world.micros();
+        let began = self.platform.micros();
         loop {
             if server.is_over() {
                 return Err(Failure::Over);
             }
             let micros = delay_micros(server.control.load().config.snapshot.key_load_delay, keys);
-            let passed = u128::from(self.world.micros() - began);
+            let passed = u128::from(self.platform.micros() - began);
             if passed >= micros {
                 break;
             }
-            self.world.disk.pause(STEP.min(Duration::from_micros((micros - passed).min(1 << 30) as u64)));
+            self.platform.disk.pause(STEP.min(Duration::from_micros((micros - passed).min(1 << 30) as u64)));
         }
         self.take_world();
         Ok(())
@@ -141,11 +141,11 @@ impl<'c, 's> Reader<'c, 's> {
 
     /// Loads one snapshot file; `None` when there is none.
     pub fn snapshot(&mut self, path: &Path, how: How) -> Result<Option<Told>, Failure> {
-        let opened = self.world.disk.open(path);
+        let opened = self.platform.disk.open(path);
         let opened = opened.map_err(|e| log_text::snapshot::cannot_open(&path.display().to_string(), &e.text))?;
         let Some(mut file) = opened else { return Ok(None) };
         let mut loader = Loader::new(self.executor, how);
-        loader.expect(self.world.disk.len(path).unwrap_or(0));
+        loader.expect(self.platform.disk.len(path).unwrap_or(0));
         let mut buffer = vec![0; self.piece];
         let mut keys = 0;
         loop {
@@ -167,17 +167,17 @@ impl<'c, 's> Reader<'c, 's> {
         let mut total = 0;
         for file in &files {
             let path = dir.join(disk::path(&file.name));
-            total += self.world.disk.len(&path).unwrap_or(0);
+            total += self.platform.disk.len(&path).unwrap_or(0);
         }
-        self.executor.server.persistence.loading.begin(self.world.clock.unix_millis() / 1000, total);
+        self.executor.server.persistence.loading.begin(self.platform.clock.unix_millis() / 1000, total);
         for (index, file) in files.iter().enumerate() {
-            let began = self.world.micros();
+            let began = self.platform.micros();
             let is_base = file.role == Role::Base;
             let is_last = index + 1 == files.len();
             self.log_file(&dir.join(disk::path(&file.name)), config, is_last)?;
             let name = String::from_utf8_lossy(&file.name);
-            let seconds = (self.world.micros() - began) as f64 / 1e6;
-            self.world.notice(match is_base {
+            let seconds = (self.platform.micros() - began) as f64 / 1e6;
+            self.platform.notice(match is_base {
                 true => log_text::aof::base_loaded(&name, seconds),
                 false => log_text::aof::increment_loaded(&name, seconds),
             });
@@ -190,7 +190,7 @@ impl<'c, 's> Reader<'c, 's> {
     pub fn log_file(&mut self, path: &Path, config: &Config, may_be_cut: bool) -> Result<(), Failure> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let fail = |e: DiskError| Failure::Fatal(log_text::aof::cannot_open(&name, &e.text));
-        let Some(mut file) = self.world.disk.open(path).map_err(fail)? else {
+        let Some(mut file) = self.platform.disk.open(path).map_err(fail)? else {
             return Err(Failure::Fatal(log_text::aof::missing(&name, disk::NOT_THERE)));
         };
         let mut buffer = vec![0; self.piece];
@@ -198,9 +198,9 @@ impl<'c, 's> Reader<'c, 's> {
         let mut scanner = Scanner::new(0);
         let mut rest: Option<Vec<u8>> = None;
         if begins_with_snapshot(&buffer[..n]) {
-            self.world.notice(log_text::aof::BASE);
+            self.platform.notice(log_text::aof::BASE);
             let mut loader = Loader::new(self.executor, How { keep_expired: true, ..How::default() });
-            loader.expect(self.world.disk.len(path).unwrap_or(0));
+            loader.expect(self.platform.disk.len(path).unwrap_or(0));
             let (mut read, mut keys) = (0u64, 0);
             while !loader.is_done() {
                 if n == 0 {
@@ -256,12 +256,12 @@ impl<'c, 's> Reader<'c, 's> {
                         let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
                         if may_be_cut
                             && let Tail::CutOff { good_up_to, .. } = scanner.tail()
-                            && let Some(lost) = self.world.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
+                            && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
                             && allowed.contains(&lost)
                         {
-                            self.world.warning(log_text::aof::truncating(&name, good_up_to));
-                            self.world.disk.cut(path, good_up_to).map_err(fail)?;
-                            self.world.warning(log_text::aof::damaged_tail(&name, lost));
+                            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
+                            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+                            self.platform.warning(log_text::aof::damaged_tail(&name, lost));
                             return Ok(());
                         }
                         return Err(Failure::Fatal(log_text::aof::bad_format(&name, &e.to_string(), may_be_cut)));
@@ -273,15 +273,15 @@ impl<'c, 's> Reader<'c, 's> {
         }
         if let Tail::CutOff { good_up_to, in_multi } = scanner.tail() {
             if in_multi {
-                self.world.warning(log_text::aof::reverted(&name));
+                self.platform.warning(log_text::aof::reverted(&name));
             }
             if !(may_be_cut && config.aof.aof_load_truncated) {
                 return Err(Failure::Fatal(log_text::aof::unexpected_end(&name, good_up_to, may_be_cut)));
             }
-            self.world.warning(log_text::aof::short_read(&name));
-            self.world.warning(log_text::aof::truncating(&name, good_up_to));
-            self.world.disk.cut(path, good_up_to).map_err(fail)?;
-            self.world.warning(log_text::aof::truncated(&name));
+            self.platform.warning(log_text::aof::short_read(&name));
+            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
+            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+            self.platform.warning(log_text::aof::truncated(&name));
         }
         Ok(())
     }
@@ -302,7 +302,7 @@ impl<'c, 's> Reader<'c, 's> {
                 Err(Failure::Fatal(log_text::aof::unreadable(name, at, &String::from_utf8_lossy(&error))))
             }
             Refused::Unknown(error) | Refused::Failed(error) => {
-                self.world.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
+                self.platform.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
                 Ok(())
             }
         }
@@ -327,7 +327,7 @@ pub fn load_log(executor: &mut Executor<'_>, meanwhile: &mut dyn Meanwhile) -> R
     let _files = server.persistence.aof.files.lock();
     // It may be where `dir` was before.
     let dir = server.persistence.aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
-    let manifest = read_manifest(&server.persistence.aof.world, &dir, &Names::new(&config.aof.appendfilename))?
+    let manifest = read_manifest(&server.persistence.aof.platform, &dir, &Names::new(&config.aof.appendfilename))?
         .unwrap_or_default();
     let mut reader = Reader { meanwhile: Some(meanwhile), ..Reader::alone(executor) };
     reader.log(&dir, &manifest, &config).map(|_| ()).map_err(Failure::text)

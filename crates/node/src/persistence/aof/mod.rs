@@ -31,8 +31,8 @@ use config::directives::aof::AppendFsync;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 
-use crate::world::disk::{self, Disk, DiskError};
-use crate::world::{World, replication_id};
+use platform::disk::{self, Disk, DiskError};
+use platform::{Platform, replication_id};
 
 mod digest;
 pub mod load;
@@ -48,7 +48,7 @@ use writer::{Writer, place};
 
 /// The files, and how far they are.
 pub struct Aof {
-    world: World,
+    platform: Platform,
     journal: Arc<Journal>,
     state: Mutex<Option<State>>,
     /// Whether there is one: every turn of every thread asks.
@@ -101,9 +101,9 @@ pub enum Trouble {
 
 impl Aof {
     /// Off.
-    pub fn new(journal: Arc<Journal>, world: World) -> Self {
+    pub fn new(journal: Arc<Journal>, platform: Platform) -> Self {
         Aof {
-            world,
+            platform,
             journal,
             state: Mutex::new(None),
             on: AtomicBool::new(false),
@@ -124,7 +124,7 @@ impl Aof {
     pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), String> {
         let log = self.writer(config, manifest, first_base)?;
         if !first_base {
-            write_manifest(&*self.world.disk, &log.dir, &log.names, &log.manifest)?;
+            write_manifest(&*self.platform.disk, &log.dir, &log.names, &log.manifest)?;
             self.measure(&log);
         }
         self.has_failed.store(false, Ordering::Release);
@@ -134,7 +134,7 @@ impl Aof {
     }
 
     fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, String> {
-        let mut log = Writer::open(&self.world, &self.journal, config, manifest, first_base)?;
+        let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base)?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
         Ok(log)
     }
@@ -184,9 +184,9 @@ impl Aof {
     /// Begins while the server runs, behind whatever an earlier append-only file has left: its files are in force until the
     /// base of the rewrite that must follow replaces them. The world is held.
     pub fn begin(&self, config: &Config) -> Result<(), String> {
-        let (dir, names) = place(&*self.world.disk, config)?;
-        let manifest = read_manifest(&self.world, &dir, &names)?.unwrap_or_default();
-        self.journal.wake(replication_id(&*self.world.host));
+        let (dir, names) = place(&*self.platform.disk, config)?;
+        let manifest = read_manifest(&self.platform, &dir, &names)?.unwrap_or_default();
+        self.journal.wake(replication_id(&*self.platform.host));
         self.open(config, manifest, true)
     }
 
@@ -198,13 +198,13 @@ impl Aof {
         self.abandon_next(state);
         state.fault = None;
         self.has_failed.store(false, Ordering::Release);
-        state.log.restart(&self.journal, &*self.world.disk)
+        state.log.restart(&self.journal, &*self.platform.disk)
     }
 
     /// The same. A failure is only logged.
     pub fn follow_restart(&self) {
         if let Err(why) = self.restart() {
-            self.world.warning(why);
+            self.platform.warning(why);
         }
     }
 
@@ -247,7 +247,7 @@ impl Aof {
     fn trouble_of(&self, log: &Writer, config: &Config) -> Option<Trouble> {
         match () {
             () if log.home != config.general.dir => Some(Trouble::Elsewhere),
-            () if log.is_gone(&*self.world.disk) => Some(Trouble::Gone),
+            () if log.is_gone(&*self.platform.disk) => Some(Trouble::Gone),
             () if log.needs_base() => Some(Trouble::Lost),
             () => None,
         }
@@ -293,10 +293,10 @@ impl Aof {
         let (log, end) = (&mut state.log, self.journal.end());
         let micros = self.flush_sleep.load(Ordering::Relaxed);
         if micros > 0 && end > log.at {
-            self.world.disk.pause(Duration::from_micros(micros));
+            self.platform.disk.pause(Duration::from_micros(micros));
         }
         let from = log.at;
-        let result = log.write(&self.world, &self.journal, config);
+        let result = log.write(&self.platform, &self.journal, config);
         self.current_size.fetch_add(log.at.0 - from.0, Ordering::Relaxed);
         self.tell_durable(log);
         if result.is_ok() {
@@ -304,7 +304,7 @@ impl Aof {
         }
         if let Some(next) = &mut state.next {
             // What fails here is made up for when it is to take over, or it does not.
-            let _ = next.write(&self.world, &self.journal, config);
+            let _ = next.write(&self.platform, &self.journal, config);
         }
         result
     }
@@ -351,11 +351,11 @@ impl Aof {
     /// new base is to be written.
     pub fn begin_rewrite(&self, offset: u64, config: &Config) -> Result<PathBuf, String> {
         let mut state = self.state.lock();
-        let disk = &*self.world.disk;
+        let disk = &*self.platform.disk;
         let (dir, names) = place(disk, config)?;
-        let path = dir.join(format!("temp-rewriteaof-bg-{}.aof", self.world.host.process().pid));
+        let path = dir.join(format!("temp-rewriteaof-bg-{}.aof", self.platform.host.process().pid));
         let Some(state) = state.as_mut() else {
-            let manifest = read_manifest(&self.world, &dir, &names)?.unwrap_or_default();
+            let manifest = read_manifest(&self.platform, &dir, &names)?.unwrap_or_default();
             *self.offline.lock() = Some(Offline { dir, names, manifest });
             return Ok(path);
         };
@@ -366,7 +366,7 @@ impl Aof {
             // Numbers that are taken in that folder are not given again.
             let manifest = match log.dir == dir {
                 true => log.manifest.clone(),
-                false => read_manifest(&self.world, &dir, &names)?.unwrap_or_default(),
+                false => read_manifest(&self.platform, &dir, &names)?.unwrap_or_default(),
             };
             let mut next = self.writer(config, manifest, true)?;
             next.rewriting = next.manifest.increments().last().map(|file| file.seq);
@@ -398,7 +398,7 @@ impl Aof {
     pub fn finish_rewrite(&self, path: &Path, snapshot: bool, config: &Config) -> Result<(), String> {
         // Most of it while others write; what they write meanwhile is synced below.
         self.sync_one(|state| state.next.as_mut())?;
-        let digest = digest::of_base(&*self.world.disk, path, snapshot)?;
+        let digest = digest::of_base(&*self.platform.disk, path, snapshot)?;
         let _files = self.files.lock();
         let mut state = self.state.lock();
         let offline = self.offline.lock().take();
@@ -408,12 +408,12 @@ impl Aof {
                 return Err(log_text::aof::TURNED_OFF.to_owned());
             };
             let new = NewBase { path, snapshot, seq: u64::MAX };
-            return finish(&self.world, &dir, &names, &mut manifest, &new, config).map(drop);
+            return finish(&self.platform, &dir, &names, &mut manifest, &new, config).map(drop);
         };
         let log = match &mut state.next {
             Some(next) if next.home != config.general.dir => return Err(log_text::aof::MOVED_AGAIN.to_owned()),
             Some(next) => {
-                next.write(&self.world, &self.journal, config)?;
+                next.write(&self.platform, &self.journal, config)?;
                 // What the former log has on the disk must be there in this one, too.
                 next.settle(&self.journal)?;
                 next
@@ -431,7 +431,7 @@ impl Aof {
             let former = std::mem::replace(&mut state.log, next);
             if former.dir != state.log.dir {
                 let (from, to) = (former.dir.display().to_string(), state.log.dir.display().to_string());
-                self.world.notice(log_text::aof::moved(&from, &to));
+                self.platform.notice(log_text::aof::moved(&from, &to));
             }
             state.fault = None;
             self.has_failed.store(false, Ordering::Release);
@@ -451,7 +451,7 @@ impl Aof {
         config: &Config,
     ) -> Result<PathBuf, String> {
         log.recorder(&self.journal).prepare_base(&self.journal, digest);
-        let name = finish(&self.world, &log.dir, &log.names, &mut log.manifest, new, config)?;
+        let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
         log.first_base = false;
         Ok(name)
@@ -460,7 +460,7 @@ impl Aof {
     /// The rewrite under way has failed; its increment stays in use. True if there is no base without another rewrite.
     pub fn fail_rewrite(&self) -> bool {
         *self.offline.lock() = None;
-        self.world.warning(log_text::aof::REWRITE_FAILED);
+        self.platform.warning(log_text::aof::REWRITE_FAILED);
         match &mut *self.state.lock() {
             Some(state) => {
                 self.abandon_next(state);
@@ -469,7 +469,7 @@ impl Aof {
                 log.rewriting = None;
                 if let (true, Some(file)) = (log.first_base, log.manifest.increments().last()) {
                     // The next rewrite begins it anew.
-                    self.world.notice(log_text::aof::removing_temporary(&String::from_utf8_lossy(&file.name)));
+                    self.platform.notice(log_text::aof::removing_temporary(&String::from_utf8_lossy(&file.name)));
                 }
                 log.first_base
             }
@@ -480,19 +480,19 @@ impl Aof {
     /// Removes what is not needed any more (`aof-disable-auto-gc` was turned off).
     pub fn collect(&self) -> Result<(), String> {
         match &mut *self.state.lock() {
-            Some(State { log, .. }) => collect(&self.world, &log.dir, &log.names, &mut log.manifest),
+            Some(State { log, .. }) => collect(&self.platform, &log.dir, &log.names, &mut log.manifest),
             None => Ok(()),
         }
     }
 
     fn abandon_next(&self, state: &mut State) {
         if let Some(next) = state.next.take() {
-            next.abandon(&*self.world.disk);
+            next.abandon(&*self.platform.disk);
         }
     }
 
     fn measure(&self, log: &Writer) {
-        let total = size_of(&*self.world.disk, &log.dir, &log.manifest);
+        let total = size_of(&*self.platform.disk, &log.dir, &log.manifest);
         self.base_size.store(total, Ordering::Relaxed);
         self.current_size.store(total, Ordering::Relaxed);
     }
@@ -521,7 +521,7 @@ fn size_of(disk: &dyn Disk, dir: &Path, manifest: &Manifest) -> u64 {
 
 /// Puts a new base in force, removes what it replaces, and answers its name. After an error everything is in force that was before.
 fn finish(
-    world: &World,
+    platform: &Platform,
     dir: &Path,
     names: &Names,
     manifest: &mut Manifest,
@@ -531,26 +531,26 @@ fn finish(
     let mut next = manifest.clone();
     let base = next.add_base(names, new.snapshot).name.clone();
     next.retire_increments_before(new.seq);
-    world.disk.rename(new.path, &dir.join(disk::path(&base)))?;
-    write_manifest(&*world.disk, dir, names, &next)?;
+    platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
+    write_manifest(&*platform.disk, dir, names, &next)?;
     *manifest = next;
     if !config.aof.aof_disable_auto_gc
-        && let Err(why) = collect(world, dir, names, manifest)
+        && let Err(why) = collect(platform, dir, names, manifest)
     {
         // The manifest on the disk still names what is gone, as something that nobody needs.
-        world.warning(why);
+        platform.warning(why);
     }
     Ok(disk::path(&base).to_owned())
 }
 
-fn collect(world: &World, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), String> {
+fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), String> {
     let history = manifest.take_history();
     if history.is_empty() {
         return Ok(());
     }
     for file in history {
-        world.notice(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
-        world.disk.remove(&dir.join(disk::path(&file.name)));
+        platform.notice(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
+        platform.disk.remove(&dir.join(disk::path(&file.name)));
     }
-    Ok(write_manifest(&*world.disk, dir, names, manifest)?)
+    Ok(write_manifest(&*platform.disk, dir, names, manifest)?)
 }

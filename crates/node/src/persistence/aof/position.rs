@@ -18,8 +18,8 @@ use ::aof::position::{Checkpoint, Position, Stream};
 use journal::{History, Journal, ReplOffset};
 
 use super::digest::{Digest, combine};
-use crate::world::World;
-use crate::world::disk::{DiskError, FixedFile};
+use platform::Platform;
+use platform::disk::{DiskError, FixedFile};
 
 /// A place between two transactions in the current increment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,7 +32,7 @@ pub(super) struct Point {
 
 /// See the head of this file.
 pub(super) struct Recorder {
-    world: World,
+    platform: Platform,
     path: PathBuf,
     file: Option<Box<dyn FixedFile>>,
     digest: Digest,
@@ -53,9 +53,9 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// Records nothing until it knows the files: by [`Recorder::resume`], or by a new base.
-    pub(super) fn new(world: &World, path: PathBuf) -> Self {
+    pub(super) fn new(platform: &Platform, path: PathBuf) -> Self {
         Recorder {
-            world: world.clone(),
+            platform: platform.clone(),
             path,
             file: None,
             digest: Digest::default(),
@@ -192,8 +192,8 @@ impl Recorder {
         let file = match self.file.take() {
             Some(file) => file,
             None => {
-                let file = self.world.disk.overwrite(&self.path)?;
-                self.path.parent().map_or(Ok(()), |dir| self.world.disk.sync_folder(dir))?;
+                let file = self.platform.disk.overwrite(&self.path)?;
+                self.path.parent().map_or(Ok(()), |dir| self.platform.disk.sync_folder(dir))?;
                 file
             }
         };
@@ -205,7 +205,7 @@ impl Recorder {
         if let Err(error) = result
             && !std::mem::replace(&mut self.has_complained, true)
         {
-            self.world.warning(log_text::aof::position_not_written(&self.path.display().to_string(), &error.text));
+            self.platform.warning(log_text::aof::position_not_written(&self.path.display().to_string(), &error.text));
         }
     }
 }

@@ -15,7 +15,7 @@ use config::Config;
 
 use super::writer::place;
 use super::{Aof, NewBase, digest};
-use crate::world::disk::{Disk, Making, NewFile};
+use platform::disk::{Disk, Making, NewFile};
 
 /// The file while the copy comes. One that is dropped leaves nothing.
 pub struct Receiving {
@@ -58,9 +58,9 @@ impl Aof {
         if !self.is_on() || !config.aof.aof_use_rdb_preamble {
             return Ok(None);
         }
-        let disk = self.world.disk.clone();
+        let disk = self.platform.disk.clone();
         let (dir, _) = place(&*disk, config)?;
-        let path = dir.join(format!("temp-received-{}.rdb", self.world.host.process().pid));
+        let path = dir.join(format!("temp-received-{}.rdb", self.platform.host.process().pid));
         let base = self.base();
         let how = Making { temporary: None, in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref() };
         Ok(Some(Receiving { file: disk.create(&path, how)?, received: Received { disk, path, digest: 0 } }))

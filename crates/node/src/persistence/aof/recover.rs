@@ -25,8 +25,8 @@ use crate::life::watched;
 use crate::persistence::loading::{How, Told};
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
-use crate::world::disk::{self, DiskError};
-use crate::world::{World, replication_id};
+use platform::disk::{self, DiskError};
+use platform::{Platform, replication_id};
 
 /// Loads what the working directory holds, begins to write the append-only file if there is to be one, and lets the
 /// clients at the data. The error is for the log; the server must not go on with less than its data. `executor` is this
@@ -35,16 +35,16 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, executor, sleeper.clone());
     let attempt = executor.new_attempt(OwnTask::Load);
-    let world = &server.persistence.aof.world;
+    let platform = &server.persistence.aof.platform;
     let mut reader = Reader::in_turns(&mut executor, sleeper, attempt);
     let config = reader.executor.control().config.clone();
-    let began = world.micros();
+    let began = platform.micros();
     match config.aof.appendonly {
         true => recover_log(&mut reader, &config, began)?,
         false => {
             let dump = disk::path(&config.snapshot.dbfilename);
             if recover_snapshot(&mut reader, dump, true)?.is_some() {
-                world.notice(log_text::snapshot::loaded_in((world.micros() - began) as f64 / 1e6));
+                platform.notice(log_text::snapshot::loaded_in((platform.micros() - began) as f64 / 1e6));
             }
         }
     }
@@ -55,8 +55,8 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
         control.start_guard(now, waits);
     });
     match reader.executor.control().guard {
-        Some(Guard::Refuses(_)) => world.notice(log_text::start::guarded(config.replication.sentinel_guard_ms)),
-        Some(Guard::Waits | Guard::Stale) => world.notice(log_text::start::WAITS_FOR_SENTINELS),
+        Some(Guard::Refuses(_)) => platform.notice(log_text::start::guarded(config.replication.sentinel_guard_ms)),
+        Some(Guard::Waits | Guard::Stale) => platform.notice(log_text::start::WAITS_FOR_SENTINELS),
         None => {}
     }
     reader.executor.lease.release();
@@ -65,16 +65,16 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
 
 /// `goes_on`: replicas may go on from the position that the file names.
 fn recover_snapshot(reader: &mut Reader<'_, '_>, dump: &Path, goes_on: bool) -> Result<Option<Told>, Failure> {
-    let world = reader.world;
-    let size = world.disk.len(dump).unwrap_or(0);
+    let platform = reader.platform;
+    let size = platform.disk.len(dump).unwrap_or(0);
     let server = reader.executor.server;
-    server.persistence.loading.begin(world.clock.unix_millis() / 1000, size);
+    server.persistence.loading.begin(platform.clock.unix_millis() / 1000, size);
     // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
     let keep_expired = reader.executor.control().is_replica() || !goes_on;
     match reader.snapshot(dump, How { keep_expired, ends_fields: !keep_expired, goes_on, ..How::default() }) {
         Err(Failure::Fatal(reason)) => {
             if reason.starts_with(log_text::snapshot::DAMAGED) {
-                world.warning(log_text::snapshot::TERMINATING);
+                platform.warning(log_text::snapshot::TERMINATING);
             }
             let config = &reader.executor.control().config;
             let path = disk::path(&config.general.dir).join(dump);
@@ -85,34 +85,34 @@ fn recover_snapshot(reader: &mut Reader<'_, '_>, dump: &Path, goes_on: bool) -> 
 }
 
 fn recover_log(reader: &mut Reader<'_, '_>, config: &Config, began: u64) -> Result<(), Failure> {
-    let world = reader.world;
+    let platform = reader.platform;
     let dir = PathBuf::from(disk::path(&config.aof.appenddirname));
     let names = Names::new(&config.aof.appendfilename);
     let old = disk::path(&config.aof.appendfilename);
-    let manifest = match read_manifest(world, &dir, &names)? {
+    let manifest = match read_manifest(platform, &dir, &names)? {
         Some(manifest) => {
             // An upgrade that a crash has interrupted between its two steps.
             let adopted = dir.join(disk::path(names.stem()));
             let unmoved =
-                manifest.base().is_some_and(|base| base.name == names.stem()) && world.disk.len(&adopted).is_none();
-            if unmoved && manifest.increments().is_empty() && world.disk.len(old).is_some() {
+                manifest.base().is_some_and(|base| base.name == names.stem()) && platform.disk.len(&adopted).is_none();
+            if unmoved && manifest.increments().is_empty() && platform.disk.len(old).is_some() {
                 read_old(reader, old, config)?;
-                adopt_file(world, old, &adopted)?;
+                adopt_file(platform, old, &adopted)?;
             } else if reader.log(&dir, &manifest, config)? {
-                world.notice(log_text::aof::loaded_in((world.micros() - began) as f64 / 1e6));
+                platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
             }
             manifest
         }
         None => first_base(reader, &dir, &names, config)?,
     };
     let size = config.replication.repl_backlog_size;
-    let found = resume::find(&*world.disk, (&dir, &names, &manifest), size, &mut || reader.pause(0, 0))?;
+    let found = resume::find(&*platform.disk, (&dir, &names, &manifest), size, &mut || reader.pause(0, 0))?;
     continue_log(reader, manifest, found, config)
 }
 
 /// Starts the journal where the loaded files end, and goes on writing them.
 fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, config: &Config) -> Result<(), Failure> {
-    let (server, world) = (reader.executor.server, reader.world);
+    let (server, platform) = (reader.executor.server, reader.platform);
     let Found { digest, has_file, recovered } = found;
     let new_id = replication_id(&*server.host);
     // A cluster node may have been sent to another shard during the load.
@@ -120,7 +120,7 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
     match recovered.filter(|_| is_usable) {
         Some(recovered) => {
             let (id, offset) = recovered.position();
-            world.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
+            platform.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
             let is_replica = reader.executor.control().is_replica();
             if is_replica && recovered.surplus() > 0 {
                 server.life.watched.loaded_unverified();
@@ -129,7 +129,7 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
         }
         None => {
             if has_file {
-                world.notice(log_text::aof::POSITION_UNUSABLE);
+                platform.notice(log_text::aof::POSITION_UNUSABLE);
             }
             server.journal.wake(new_id);
         }
@@ -138,76 +138,76 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
 }
 
 /// The manifest of a log; `None` when there is none. Faults are logged line by line.
-pub fn read_manifest(world: &World, dir: &Path, names: &Names) -> Result<Option<Manifest>, String> {
+pub fn read_manifest(platform: &Platform, dir: &Path, names: &Names) -> Result<Option<Manifest>, String> {
     let path = dir.join(disk::path(&names.manifest()));
     let fail = |e: DiskError| log_text::aof::cannot_open_manifest(&path.display().to_string(), &e.text);
-    let Some(mut file) = world.disk.open(&path).map_err(fail)? else { return Ok(None) };
+    let Some(mut file) = platform.disk.open(&path).map_err(fail)? else { return Ok(None) };
     let text = disk::read_whole(&mut *file).map_err(fail)?;
     Manifest::parse(&text).map(Some).map_err(|e| {
-        world.warning(log_text::aof::MANIFEST_FAULT);
+        platform.warning(log_text::aof::MANIFEST_FAULT);
         let text = e.to_string();
         let mut lines: Vec<&str> = text.lines().collect();
         let last = lines.pop().unwrap_or_default().to_owned();
-        lines.into_iter().for_each(|line| world.warning(line));
+        lines.into_iter().for_each(|line| platform.warning(line));
         log_text::aof::manifest_refused(&path.display().to_string(), &last)
     })
 }
 
 /// No append-only file yet: its first base is the file of a version before 7, the snapshot file, or an empty one.
 fn first_base(reader: &mut Reader<'_, '_>, dir: &Path, names: &Names, config: &Config) -> Result<Manifest, Failure> {
-    let world = reader.world;
+    let platform = reader.platform;
     let made = |e: DiskError| log_text::aof::cannot_make(&dir.display().to_string(), &e.text);
     let mut manifest = Manifest::default();
     let old = disk::path(&config.aof.appendfilename);
-    if world.disk.len(old).is_some() {
+    if platform.disk.len(old).is_some() {
         // A file of before Redis 7: it becomes the base as it is, once it has been read to its end. Whoever goes back to his
         // former server before that finds it where it was.
         read_old(reader, old, config)?;
-        world.disk.make_folder(dir).map_err(made)?;
+        platform.disk.make_folder(dir).map_err(made)?;
         let target = dir.join(disk::path(&manifest.adopt_base(names.stem()).name));
-        write_manifest(&*world.disk, dir, names, &manifest)?;
-        adopt_file(world, old, &target)?;
+        write_manifest(&*platform.disk, dir, names, &manifest)?;
+        adopt_file(platform, old, &target)?;
         return Ok(manifest);
     }
     let dump = disk::path(&config.snapshot.dbfilename);
     let target = dir.join(disk::path(&manifest.add_base(names, config.aof.aof_use_rdb_preamble).name));
     let told = recover_snapshot(reader, dump, false)?;
-    world.disk.make_folder(dir).map_err(made)?;
+    platform.disk.make_folder(dir).map_err(made)?;
     match told {
         Some(told) => {
             // The file is a snapshot, whatever a new base would be.
             manifest = Manifest::default();
             let target = dir.join(disk::path(&manifest.add_base(names, true).name));
-            world.warning(log_text::aof::base_of_snapshot(told.keys, &dump.display().to_string()));
-            world.disk.copy(dump, &target)?;
+            platform.warning(log_text::aof::base_of_snapshot(told.keys, &dump.display().to_string()));
+            platform.disk.copy(dump, &target)?;
         }
         None => {
             let bytes = if config.aof.aof_use_rdb_preamble { empty_snapshot(config) } else { Vec::new() };
-            world.disk.replace(&target, &bytes)?;
+            platform.disk.replace(&target, &bytes)?;
             let name = target.file_name().unwrap_or_default().to_string_lossy();
-            world.notice(log_text::aof::creating_base(&name, "on server start"));
+            platform.notice(log_text::aof::creating_base(&name, "on server start"));
         }
     }
-    world.disk.sync_folder(dir)?;
+    platform.disk.sync_folder(dir)?;
     Ok(manifest)
 }
 
 /// Loads a file of before Redis 7 where it is.
 fn read_old(reader: &mut Reader<'_, '_>, old: &Path, config: &Config) -> Result<(), Failure> {
-    let (server, world) = (reader.executor.server, reader.world);
-    server.persistence.loading.begin(world.clock.unix_millis() / 1000, world.disk.len(old).unwrap_or(0));
-    let began = world.micros();
+    let (server, platform) = (reader.executor.server, reader.platform);
+    server.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(old).unwrap_or(0));
+    let began = platform.micros();
     reader.log_file(old, config, true)?;
-    world.notice(log_text::aof::loaded_in((world.micros() - began) as f64 / 1e6));
+    platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
     Ok(())
 }
 
 /// Moves a file of before Redis 7 to where its manifest names it.
-fn adopt_file(world: &World, old: &Path, target: &Path) -> Result<(), String> {
-    world.disk.rename(old, target)?;
+fn adopt_file(platform: &Platform, old: &Path, target: &Path) -> Result<(), String> {
+    platform.disk.rename(old, target)?;
     let dir = target.parent().unwrap_or(Path::new("."));
-    world.disk.sync_folder(dir)?;
-    world.notice(log_text::aof::upgraded(&old.display().to_string(), &dir.display().to_string()));
+    platform.disk.sync_folder(dir)?;
+    platform.notice(log_text::aof::upgraded(&old.display().to_string(), &dir.display().to_string()));
     Ok(())
 }
 

@@ -23,7 +23,7 @@ use structures::number;
 
 use super::digest::{self, Digest};
 use super::load::Failure;
-use crate::world::disk::{self, Disk};
+use platform::disk::{self, Disk};
 
 const READ: usize = 1 << 20;
 /// The backlog is collected in pieces of about this size.

@@ -26,8 +26,8 @@ use journal::{Chunk, Hold, Journal, ReplOffset};
 
 use super::position::{Point, Recorder};
 use super::write_manifest;
-use crate::world::World;
-use crate::world::disk::{self, AppendFile, Disk, DiskError, Syncer};
+use platform::Platform;
+use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
 
 /// How much is read from the journal at a time.
 const PIECE: usize = 1 << 20;
@@ -120,19 +120,19 @@ pub(super) struct Writer {
 impl Writer {
     /// Goes on behind what `manifest` names: in its last increment, or with `first_base` in a new one.
     pub(super) fn open(
-        world: &World,
+        platform: &Platform,
         journal: &Arc<Journal>,
         config: &Config,
         mut manifest: Manifest,
         first_base: bool,
     ) -> Result<Self, String> {
-        let disk = &*world.disk;
+        let disk = &*platform.disk;
         let (dir, names) = place(disk, config)?;
         let at = journal.end();
         let file = match manifest.increments().last() {
             Some(last) if !first_base => {
                 let name = String::from_utf8_lossy(&last.name).into_owned();
-                world.notice(log_text::aof::opening_increment(&name));
+                platform.notice(log_text::aof::opening_increment(&name));
                 disk.append(&dir.join(disk::path(&last.name)))
                     .map_err(|e| log_text::aof::cannot_append(&name, &e.text))?
             }
@@ -140,7 +140,7 @@ impl Writer {
         };
         let whole = file.len();
         Ok(Writer {
-            position: Recorder::new(world, dir.join(disk::path(&names.position()))),
+            position: Recorder::new(platform, dir.join(disk::path(&names.position()))),
             is_between: true,
             dir,
             names,
@@ -182,9 +182,9 @@ impl Writer {
     }
 
     /// Writes everything that the journal has. After an error the next call goes on where this one has stopped.
-    pub(super) fn write(&mut self, world: &World, journal: &Arc<Journal>, config: &Config) -> Result<(), String> {
+    pub(super) fn write(&mut self, platform: &Platform, journal: &Arc<Journal>, config: &Config) -> Result<(), String> {
         if self.is_over {
-            self.begin_increment(&*world.disk)?;
+            self.begin_increment(&*platform.disk)?;
         }
         loop {
             let max = match self.cut {
@@ -197,7 +197,7 @@ impl Writer {
                     log_text::aof::TRIMMED.to_owned()
                 })?;
                 if chunk.end > self.at {
-                    let head = if self.is_between { self.head(world, journal, config) } else { Vec::new() };
+                    let head = if self.is_between { self.head(platform, journal, config) } else { Vec::new() };
                     // The journal ends between two units, and so does a cut.
                     let is_whole = chunk.end.0 - chunk.start.0 < PIECE as u64;
                     self.append(journal, &chunk, head, is_whole)?;
@@ -217,7 +217,7 @@ impl Writer {
                 true => self.begin_again()?,
                 false => {
                     self.settle(journal)?;
-                    self.begin_increment(&*world.disk)?;
+                    self.begin_increment(&*platform.disk)?;
                 }
             }
             self.cut = None;
@@ -290,9 +290,9 @@ impl Writer {
 
     /// What is written before the next unit: the time, if it is wanted and has changed; behind what is of another moment the
     /// database that the stream is in.
-    fn head(&mut self, world: &World, journal: &Journal, config: &Config) -> Vec<u8> {
+    fn head(&mut self, platform: &Platform, journal: &Journal, config: &Config) -> Vec<u8> {
         let mut out = Vec::new();
-        let now = world.clock.unix_millis() / 1000;
+        let now = platform.clock.unix_millis() / 1000;
         if config.aof.aof_timestamp_enabled && (self.begins || now != self.stamped) {
             self.stamped = now;
             Annotation::Timestamp(now).write(&mut out);

@@ -15,7 +15,7 @@ use crate::replication::LinkStage;
 use crate::replication::staging::Staging;
 use crate::run::Purpose;
 use crate::server::{LogLevel, Server};
-use crate::world::replication_id;
+use platform::replication_id;
 
 /// A snapshot on its way in.
 pub(super) struct Load {

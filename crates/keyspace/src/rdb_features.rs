@@ -11,9 +11,9 @@ use crate::Shard;
 
 /// A set of such things.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rare(u8);
+pub struct RdbFeatures(u8);
 
-impl Rare {
+impl RdbFeatures {
     /// Only what everybody knows.
     pub const NONE: Self = Self(0);
     /// Fields of hashes with a time. These are known exactly.
@@ -34,7 +34,7 @@ impl Rare {
         let mut all = Self::NONE;
         for shard in shards {
             all |= Self::FIELD_TIMES.when(shard.has_times());
-            shard.dbs.iter().for_each(|(_, db)| all |= db.rare.when(!db.is_empty()));
+            shard.dbs.iter().for_each(|(_, db)| all |= db.features.when(!db.is_empty()));
         }
         all
     }
@@ -62,7 +62,7 @@ impl Rare {
     }
 }
 
-impl BitOr for Rare {
+impl BitOr for RdbFeatures {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {
@@ -70,7 +70,7 @@ impl BitOr for Rare {
     }
 }
 
-impl BitOrAssign for Rare {
+impl BitOrAssign for RdbFeatures {
     fn bitor_assign(&mut self, other: Self) {
         self.0 |= other.0;
     }

@@ -1,12 +1,13 @@
-//! What a server needs of the machine, as traits and plain facts: the runtime and the simulator give it.
+//! What a server needs from the operating system, as traits. `rubellite` and the simulator implement them.
 //!
-//! | trait | what |
+//! | Trait | Provides |
 //! |---|---|
-//! | [`Disk`] | all files, by one door |
-//! | [`Process`] | the process: its log, its memory, chance, its end |
-//! | [`Background`] | what is done where nobody waits for it |
-//! | [`Sockets`] | connections that this thread does not have, and those to other servers |
-//! | [`Clock`] | the time |
+//! | [`Disk`] | Files |
+//! | [`Process`] | The log, memory figures, entropy, exit |
+//! | [`Background`] | Work on background threads |
+//! | [`Sockets`] | Sockets of other threads, and connections to other servers |
+//! | [`Clock`] | The time |
+#![forbid(unsafe_code)]
 
 use std::sync::Arc;
 
@@ -21,18 +22,18 @@ pub mod sockets;
 
 pub use background::Background;
 pub use disk::{Disk, DiskError};
+pub use newtypes::LogLevel;
 pub use process::Process;
 pub use sockets::Sockets;
-pub use units::LogLevel;
 
-/// Everything of the machine but files and the time.
+/// The platform without its files and clock.
 pub trait Host: Process + Background + Sockets {}
 
 impl<T: Process + Background + Sockets> Host for T {}
 
-/// What a server has of the machine. Copies speak of the same one.
+/// Shared handles to the operating system, real or simulated.
 #[derive(Clone)]
-pub struct World {
+pub struct Platform {
     /// The files.
     pub disk: Arc<dyn Disk>,
     /// The time.
@@ -41,7 +42,7 @@ pub struct World {
     pub host: Arc<dyn Host>,
 }
 
-impl World {
+impl Platform {
     /// Writes a log line.
     pub fn notice(&self, text: impl AsRef<str>) {
         self.host.log(LogLevel::Notice, text.as_ref());
