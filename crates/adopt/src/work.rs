@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use client::{Address, Client, Value};
+use inspect::Fields;
 use inspect::access::Access;
-use inspect::fields::Fields;
 use inspect::text::{shown, shown_bytes};
 use topology::interrupt::Interrupt;
 

@@ -10,9 +10,8 @@ use resp::{Decoder, Value, encode};
 use runtime::Stream;
 use tls::Caller;
 
-use crate::address::{Address, Family};
 use crate::error::Error;
-use crate::{relay, stream};
+use crate::{Address, relay, stream};
 
 /// Bytes asked of the socket at once.
 const READ_SIZE: usize = 64 * 1024;
@@ -23,6 +22,13 @@ const PIPELINE_WINDOW: usize = 512;
 
 /// Pushes kept for a caller that does not take them; older ones are dropped.
 const MAX_PUSHES: usize = 65_536;
+
+/// The preferred address family when a host name is resolved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    V4,
+    V6,
+}
 
 /// How to connect and how patient to be. The default waits for ever.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! A minimal blocking client: one connection, RESP2 and RESP3, over TCP, TLS or a Unix socket.
 //!
-//! The command-line tools and the tests use it. It has no pool, topology awareness or retries.
+//! The command-line tools and the tests use it. It has no pool or retries; `discovery` parses topology replies.
 //!
 //! ```text
 //!   queue ──► output ──flush──► socket ──► input ──Decoder──► Value ──┬── reply() : answers, in order
@@ -17,14 +17,13 @@
 
 #![forbid(unsafe_code)]
 
-mod address;
 mod connection;
 mod error;
 mod relay;
 mod stream;
 
-pub use address::{Address, Family};
-pub use connection::{Client, Options};
+pub use connection::{Client, Family, Options};
+pub use discovery::Address;
 pub use error::{Error, os_text};
 pub use resp::Value;
 pub use runtime::Stream;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::node::NodeId;
+use crate::NodeId;
 use crate::picture::Picture;
 use newtypes::{Slot, SlotSet};
 

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::node::Node;
+use crate::Node;
 use crate::picture::Picture;
 use crate::plan::Plan;
 use crate::step::Step;

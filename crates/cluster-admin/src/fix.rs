@@ -16,9 +16,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::node::{Node, NodeId};
 use crate::picture::Picture;
 use crate::step::Step;
+use crate::{Node, NodeId};
 use newtypes::Slot;
 
 /// What is told, or done.

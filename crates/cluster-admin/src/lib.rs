@@ -27,7 +27,6 @@
 pub mod check;
 pub mod create;
 pub mod fix;
-mod node;
 mod picture;
 mod plan;
 mod rebalance;
@@ -37,8 +36,8 @@ mod step;
 #[cfg(test)]
 mod testing;
 
+pub use discovery::{Node, NodeId};
 pub use newtypes::{Slot, SlotSet};
-pub use node::{Node, NodeId};
 pub use picture::Picture;
 pub use plan::{Plan, PlanError};
 pub use rebalance::{Balance, Rebalance, Transfer, Weights};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::node::{Node, NodeId};
 use crate::step::Step;
+use crate::{Node, NodeId};
 use newtypes::{Slot, SlotSet};
 
 /// The nodes, the one that was asked first at the front, and how many keys they hold in the slots that were counted.

@@ -16,7 +16,7 @@ use std::fmt;
 use newtypes::Slot;
 use plaintext::json::quoted;
 
-use crate::node::NodeId;
+use crate::NodeId;
 use crate::picture::Picture;
 use crate::step::Step;
 

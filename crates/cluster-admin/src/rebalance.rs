@@ -1,6 +1,6 @@
 //! As many slots for each primary as its weight says.
 
-use crate::node::NodeId;
+use crate::NodeId;
 use crate::picture::Picture;
 use newtypes::{Slot, SlotSet};
 

@@ -16,7 +16,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::node::NodeId;
+use crate::NodeId;
 use crate::picture::Picture;
 use crate::plan::Plan;
 use crate::step::Step;

@@ -1,6 +1,6 @@
 //! Which slots to take from whom.
 
-use crate::node::{Node, NodeId};
+use crate::{Node, NodeId};
 use newtypes::Slot;
 
 /// The slots that one node gives, in ascending order.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::node::NodeId;
+use crate::NodeId;
 use newtypes::Slot;
 
 /// One step: a few commands to one or two nodes. Each may be repeated without harm.

@@ -1,8 +1,8 @@
 //! Clusters for tests.
 
-use crate::node::{Node, NodeId};
 use crate::picture::Picture;
 use crate::step::Step;
+use crate::{Node, NodeId};
 use newtypes::Slot;
 
 pub fn id(n: usize) -> NodeId {

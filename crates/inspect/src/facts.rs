@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use command::Flags;
 use resp::Value;
 
-use crate::fields::Fields;
+use crate::Fields;
 use crate::text::{shortened, shown_bytes};
 
 /// Bytes of a slow command that are kept.

@@ -51,7 +51,7 @@ fn greeting(message: &Value) -> Option<Address> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fields::Fields;
+    use crate::Fields;
 
     #[test]
     fn greetings_name_a_place() {

@@ -21,7 +21,6 @@ pub mod access;
 mod doctor;
 pub mod draft;
 pub mod facts;
-pub mod fields;
 mod hello;
 pub mod machine;
 pub mod picture;
@@ -34,7 +33,7 @@ mod words;
 use std::ffi::OsString;
 use std::io::Write;
 
-pub use fields::Fields;
+pub use discovery::Fields;
 
 /// Runs `rubellite doctor`: `args` begins with the program's name. The result is the exit code: 0 when nothing was found, 1 when
 /// something was, 2 when nobody could look.

@@ -3,8 +3,8 @@
 use client::Address;
 use cluster_admin::{Node, Picture as Cluster};
 
+use crate::Fields;
 use crate::facts::Slow;
-use crate::fields::Fields;
 use crate::text::{shell_word, shown};
 
 /// The servers that belong together, the one that was named first.

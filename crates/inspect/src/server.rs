@@ -6,9 +6,9 @@ use client::{Address, Client, Error, Value};
 use cluster_admin::Node;
 use runtime::clock::unix_ms;
 
+use crate::Fields;
 use crate::access::Access;
 use crate::facts;
-use crate::fields::Fields;
 use crate::picture::Server;
 use crate::text::shown_bytes;
 

@@ -91,7 +91,7 @@ pub fn neighbours(server: &Server) -> Vec<Address> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fields::Fields;
+    use crate::Fields;
     use cluster_admin::Node;
 
     #[test]

@@ -24,6 +24,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
             "cluster",
             "sentinel",
+            "discovery",
             "cluster-admin",
             "node",
         ],

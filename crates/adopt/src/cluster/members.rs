@@ -4,7 +4,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 
 use client::Address;
 use cluster_admin::{Node, NodeId, Slot, SlotSet};
-use inspect::fields::Fields;
+use inspect::Fields;
 
 use crate::recipe::Pair;
 use crate::work::{Link, Work};

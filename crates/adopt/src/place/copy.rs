@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use inspect::fields::Fields;
+use inspect::Fields;
 use inspect::text;
 
 use super::doors::{self, Door};

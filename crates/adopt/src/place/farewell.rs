@@ -2,7 +2,7 @@
 //! Sentinels forget ours in the same way.
 
 use client::Address;
-use inspect::fields::Fields;
+use inspect::Fields;
 
 use super::doors::{self, Who};
 use super::seat;

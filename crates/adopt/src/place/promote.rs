@@ -13,7 +13,7 @@
 
 use std::time::{Duration, Instant};
 
-use inspect::fields::Fields;
+use inspect::Fields;
 use inspect::text::shown_bytes;
 
 use super::doors::Door;

@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use client::Address;
+use inspect::Fields;
 use inspect::access::Access;
-use inspect::fields::Fields;
 use inspect::machine;
 use inspect::picture::Server;
 use inspect::server::{Depth, ask};

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use client::Value;
-use inspect::fields::Fields;
+use inspect::Fields;
 use inspect::picture::order;
 
 use super::order::{Members, Part, Way};

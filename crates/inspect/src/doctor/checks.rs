@@ -11,7 +11,7 @@ mod replication;
 mod sentinel;
 mod speed;
 
-use crate::fields::Fields;
+use crate::Fields;
 use crate::picture::{Picture, Server};
 
 /// One thing that can be wrong.

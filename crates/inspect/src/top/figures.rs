@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::board::Seat;
+use crate::Fields;
 use crate::facts;
-use crate::fields::Fields;
 use crate::picture::Server;
 
 /// A server with the time since its last answer but one.

@@ -335,8 +335,8 @@ fn tail(text: &str, most: usize) -> String {
 mod tests {
     use super::super::board::Sample;
     use super::*;
+    use crate::Fields;
     use crate::facts::Slow;
-    use crate::fields::Fields;
     use crate::picture::Server;
     use client::Address;
     use std::time::Instant;

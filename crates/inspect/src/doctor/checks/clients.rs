@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look, percent};
-use crate::fields::Fields;
+use crate::Fields;
 use crate::text::{bytes, shown, span};
 
 const HOUR: i64 = 3600;

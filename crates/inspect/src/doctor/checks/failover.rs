@@ -2,7 +2,7 @@
 
 use client::Address;
 
-use crate::fields::Fields;
+use crate::Fields;
 use crate::hello;
 use crate::picture::{Picture, Server};
 

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use resp::Value;
+
 /// A TCP host and port, or the path of a Unix socket.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Address {
     Tcp { host: String, port: u16 },
     Unix(PathBuf),
@@ -18,6 +20,11 @@ impl Address {
     pub fn unix(path: impl Into<PathBuf>) -> Self {
         Address::Unix(path.into())
     }
+
+    /// A host and a port from two elements of a reply.
+    pub(crate) fn of_values(host: &Value, port: &Value) -> Option<Self> {
+        Some(Address::tcp(host.as_str()?, port.as_int()?.try_into().ok()?))
+    }
 }
 
 /// `host:port`, with an IPv6 host in brackets, or the path.
@@ -29,13 +36,6 @@ impl fmt::Display for Address {
             Address::Unix(path) => write!(f, "{}", path.display()),
         }
     }
-}
-
-/// Which kind of address a host name shall be resolved to first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    V4,
-    V6,
 }
 
 #[cfg(test)]

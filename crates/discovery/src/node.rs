@@ -1,4 +1,4 @@
-//! One node, as it tells of itself, and the lines of `CLUSTER NODES`.
+//! The reply to `CLUSTER NODES`, which has one line per node.
 //!
 //! ```text
 //!   <id> <host>:<port>@<bus>[,hostname[,aux…]] <flags> <primary or -> <ping> <pong> <epoch> <link> <slot> <a-b> [<s>->-<id>]
@@ -8,9 +8,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use newtypes::{Slot, SlotSet};
+use resp::Value;
 
-/// The name of a node: 40 hexadecimal digits in small letters, though anything that a node calls itself is kept. Each step of
-/// a plan has one, so copies share their text.
+use crate::Error;
+
+/// A node ID, in lower case. Servers use 40 hexadecimal digits, but any text is accepted. Clones share the text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(Arc<str>);
 
@@ -30,7 +32,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A node with what it claims: its slots are those that it says are its own.
+/// A cluster node and the slots that it claims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub id: NodeId,
@@ -40,15 +42,15 @@ pub struct Node {
     pub bus_port: u16,
     /// In the order of the wire, with `myself`.
     pub flags: Vec<String>,
-    /// Whom it replicates. A primary has none.
+    /// The primary of a replica.
     pub primary: Option<NodeId>,
     pub config_epoch: u64,
     pub slots: SlotSet,
-    /// Slots that it is about to give away, and to whom.
+    /// Slots in the migrating state, with their targets.
     pub migrating: Vec<(Slot, NodeId)>,
-    /// Slots that it is about to receive, and from whom.
+    /// Slots in the importing state, with their sources.
     pub importing: Vec<(Slot, NodeId)>,
-    /// Whether it was asked itself; otherwise all of this is what another node told.
+    /// Whether the node itself replied. Otherwise these are the reports of another node.
     pub reachable: bool,
 }
 
@@ -82,18 +84,23 @@ impl Node {
         self.primary.is_some() || self.has_flag("slave") || self.has_flag("replica")
     }
 
-    /// Where the slot is on its way to, if it is.
+    /// The target of a migrating slot.
     pub fn migrating_to(&self, slot: Slot) -> Option<&NodeId> {
         self.migrating.iter().find(|(open, _)| *open == slot).map(|(_, to)| to)
     }
 
-    /// Where the slot is on its way from, if it is.
+    /// The source of an importing slot.
     pub fn importing_from(&self, slot: Slot) -> Option<&NodeId> {
         self.importing.iter().find(|(open, _)| *open == slot).map(|(_, from)| from)
     }
 
-    /// A line of `CLUSTER NODES`. Fields that are missing at the end are taken as empty; `None` when there are no flags or
-    /// the address is none.
+    /// Parses a whole reply.
+    pub fn parse_all(reply: &Value) -> Result<Vec<Node>, Error> {
+        let nodes = reply.as_bytes().and_then(|text| String::from_utf8_lossy(text).lines().map(Node::parse).collect());
+        nodes.ok_or_else(|| Error::of("CLUSTER NODES", reply))
+    }
+
+    /// Parses one line. The ID, address and flags are required; later fields may be missing.
     pub fn parse(line: &str) -> Option<Node> {
         let mut words = line.split(' ');
         let id = NodeId::new(words.next()?);
@@ -130,7 +137,7 @@ impl Node {
     }
 }
 
-/// `host:port@bus,hostname`: what stands behind a comma names the node in other ways.
+/// `host:port@bus,hostname`: the fields after a comma are ignored.
 fn address(text: &str) -> Option<(&str, u16, u16)> {
     let text = text.split(',').next()?;
     let (place, bus) = text.rsplit_once('@').unwrap_or((text, "0"));

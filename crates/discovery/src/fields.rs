@@ -1,37 +1,40 @@
-//! Names with values: the form in which servers tell nearly everything.
+//! Replies that consist of named values, such as `INFO` and `CONFIG GET`.
 
 use std::collections::BTreeMap;
 
 use resp::Value;
 
-/// Facts by their names. What is missing was not told, which is another thing than zero or nothing.
+use crate::Address;
+
+/// Values by name. A missing field is distinct from an empty one and from zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fields(BTreeMap<String, String>);
 
 impl Fields {
-    /// `name:value`, a line each: INFO.
+    /// Parses the reply to `INFO` or `CLUSTER INFO`. An error reply has no fields.
+    pub fn of_info(reply: &Value) -> Fields {
+        Fields::of_lines(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()))
+    }
+
+    /// Parses lines of `name:value`.
     pub fn of_lines(text: &str) -> Fields {
         let pairs = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
         Fields(pairs.map(|(name, value)| (name.to_owned(), value.trim_end().to_owned())).collect())
     }
 
-    /// `name=value` between separators: a line of CLIENT LIST, a value of INFO.
+    /// Parses `name=value` pairs, as in a line of `CLIENT LIST` or a value of `INFO`.
     pub fn of_words(text: &str, separator: char) -> Fields {
         let pairs = text.split(separator).filter_map(|word| word.split_once('='));
         Fields(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 
-    /// Names and values by turns, or a map: CONFIG GET, SENTINEL MASTERS.
+    /// Parses a map or a flat array of names and values, as from `CONFIG GET`.
     pub fn of_reply(reply: &Value) -> Fields {
         let text = |value: &Value| {
             let text = value.as_bytes().map(|text| String::from_utf8_lossy(text).into_owned());
             text.or_else(|| value.as_int().map(|number| number.to_string())).unwrap_or_default()
         };
-        if let Value::Map(pairs) = reply {
-            return Fields(pairs.iter().map(|(name, value)| (text(name), text(value))).collect());
-        }
-        let items = reply.as_array().unwrap_or_default();
-        Fields(items.chunks_exact(2).map(|pair| (text(&pair[0]), text(&pair[1]))).collect())
+        Fields(pairs(reply).map(|(name, value)| (text(name), text(value))).collect())
     }
 
     pub fn set(&mut self, name: &str, value: impl ToString) {
@@ -42,7 +45,7 @@ impl Fields {
         self.0.get(name).map(String::as_str)
     }
 
-    /// The value, or nothing where it is missing: to be shown, not to be judged.
+    /// The value, or an empty string if it is missing.
     pub fn text(&self, name: &str) -> &str {
         self.get(name).unwrap_or_default()
     }
@@ -59,22 +62,32 @@ impl Fields {
         self.get(name)?.trim_end_matches('%').parse().ok().filter(|number: &f64| number.is_finite())
     }
 
-    /// The number, or 0 where it is missing: for sums and curves.
+    /// The value as a count, or 0 if it is missing or negative.
     pub fn number(&self, name: &str) -> u64 {
         self.int(name).and_then(|number| u64::try_from(number).ok()).unwrap_or(0)
     }
 
-    /// The same with what stands behind the point.
+    /// The value as a float, or 0 if it is missing.
     pub fn real(&self, name: &str) -> f64 {
         self.float(name).unwrap_or(0.0)
     }
 
-    /// Of INFO: the keys of all databases.
+    /// The address in two fields.
+    pub fn address(&self, host: &str, port: &str) -> Option<Address> {
+        Some(Address::tcp(self.get(host)?, self.int(port)?.try_into().ok()?))
+    }
+
+    /// From `INFO`: the number of keys in all databases.
     pub fn keys(&self) -> u64 {
         self.numbered("db").fold(0, |sum, (_, db)| sum.saturating_add(db.number("keys")))
     }
 
-    /// Of INFO. Redis and Valkey have different names for the field.
+    /// From `INFO`: whether cluster mode is enabled.
+    pub fn is_cluster(&self) -> bool {
+        self.is("cluster_enabled", "1")
+    }
+
+    /// From `INFO`. Redis and Valkey have different names for the field.
     pub fn is_sentinel(&self) -> bool {
         self.is("redis_mode", "sentinel") || self.is("server_mode", "sentinel")
     }
@@ -87,7 +100,7 @@ impl Fields {
         self.0.is_empty()
     }
 
-    /// The fields whose names begin so, by the rest of their names, each as fields of its own: `db0:keys=1,expires=0`.
+    /// The fields with this prefix, each as the rest of its name and its parsed value: `db0:keys=1,expires=0`.
     pub fn family<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, Fields)> {
         let members = self.0.range(prefix.to_owned()..).take_while(move |(name, _)| name.starts_with(prefix));
         members
@@ -95,12 +108,12 @@ impl Fields {
             .map(move |(name, value)| (&name[prefix.len()..], Fields::of_words(value, ',')))
     }
 
-    /// Databases have numbers behind `db`, and replicas behind `slave`: other names may begin alike.
+    /// Like [`family`](Self::family), for names that end in a number, such as `db0` and `slave1`.
     pub fn numbered<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, Fields)> {
         self.family(prefix).filter(|(rest, _)| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()))
     }
 
-    /// Values that are nobody's business are replaced by the fact that there is one.
+    /// Replaces the non-empty values of these fields with `(set)`.
     pub fn hide(&mut self, names: &[&str]) {
         for name in names {
             self.0.entry((*name).to_owned()).and_modify(|value| {
@@ -110,6 +123,13 @@ impl Fields {
             });
         }
     }
+}
+
+/// The entries of a RESP3 map, or of the flat array that RESP2 sends in its place.
+pub(crate) fn pairs(reply: &Value) -> impl Iterator<Item = (&Value, &Value)> {
+    let map = if let Value::Map(pairs) = reply { pairs.as_slice() } else { &[] };
+    let flat = reply.as_array().unwrap_or_default().chunks_exact(2);
+    map.iter().map(|(name, value)| (name, value)).chain(flat.map(|pair| (&pair[0], &pair[1])))
 }
 
 #[cfg(test)]

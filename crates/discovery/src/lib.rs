@@ -1,0 +1,35 @@
+//! Parsers for the replies that describe a deployment, shared by the tools and the proxy. The caller does the I/O.
+//!
+//! | Reply | Parser |
+//! |---|---|
+//! | `INFO`, `CLUSTER INFO`, `CLIENT LIST`, `CONFIG GET` | [`Fields`] |
+//! | `CLUSTER NODES` | [`Node`] |
+//! | `CLUSTER SLOTS`, `CLUSTER SHARDS` | [`SlotMap`] |
+//! | `MOVED`, `ASK` and other errors of commands that were not executed | [`Refusal`] |
+//! | `ROLE` | [`Role`] |
+//! | `SENTINEL` replies and events | [`sentinel`] |
+//!
+//! Invariants
+//! 1. The parsers accept RESP2 and RESP3, from Redis, Valkey and Rubellite.
+//! 2. Replies are untrusted: a malformed one yields an [`Error`] or `None`, never a panic.
+
+#![forbid(unsafe_code)]
+
+mod address;
+mod error;
+mod fields;
+mod node;
+mod refusal;
+mod role;
+pub mod sentinel;
+mod slot_map;
+#[cfg(test)]
+mod testing;
+
+pub use address::Address;
+pub use error::Error;
+pub use fields::Fields;
+pub use node::{Node, NodeId};
+pub use refusal::{Redirect, Refusal};
+pub use role::Role;
+pub use slot_map::{Member, Shard, SlotMap};
