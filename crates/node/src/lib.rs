@@ -27,12 +27,14 @@
 //! [`platform::Platform`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
 #![forbid(unsafe_code)]
 
-pub mod client;
+pub mod clients;
 pub mod cluster;
+pub mod cluster_bus;
 pub mod commands;
 pub mod control;
-pub mod data;
 pub mod drive;
+pub mod expiry;
+pub mod functions;
 pub mod info;
 pub mod life;
 pub mod migrate;
@@ -41,5 +43,8 @@ pub mod replication;
 pub mod run;
 pub mod sentinel;
 pub mod server;
+pub mod shutdown;
 pub mod stats;
 pub mod testing;
+pub mod watchdog;
+pub mod worker;

@@ -1,5 +1,7 @@
 //! What a server consists of.
 
+pub mod memory;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -17,12 +19,11 @@ use resp::error::Error;
 use script::{Product, Scripts};
 use session::{ClientCard, Flag, Letter};
 
-use crate::client::Clients;
+use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
-use crate::data::eviction::Pressure;
-use crate::data::expiry::Missed;
-use crate::data::functions::Functions;
+use crate::expiry::Missed;
+use crate::functions::Functions;
 use crate::life::Life;
 use crate::migrate::Frozen;
 use crate::persistence::Persistence;
@@ -30,6 +31,7 @@ use crate::persistence::aof::Aof;
 use crate::replication::{NoLog, Replication};
 use crate::run::busy::Busy;
 use crate::run::call::Commands;
+use crate::run::eviction::Pressure;
 use crate::run::handlers::Handlers;
 use crate::sentinel::SentinelHost;
 use crate::stats::{CommandTotals, Stats, Totals};

@@ -2,8 +2,6 @@
 //!
 //! CONFIG RESETSTAT does not write other threads' counters; it remembers their sum, which is subtracted from then on.
 
-pub mod rates;
-
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,13 +13,17 @@ use config::Config;
 use self::rates::Meter;
 use self::spikes::Monitor;
 use self::times::{Distribution, Times};
-use crate::client::owed::Owed;
-use crate::data::eviction::Exceeded;
-use crate::data::lifetimes::Lifetimes;
-use crate::run::commandlog::CommandLogs;
-use crate::run::hotkeys::HotKeys;
+use crate::clients::owed::Owed;
+use crate::run::eviction::Exceeded;
 use crate::server::Server;
+use crate::stats::commandlog::CommandLogs;
+use crate::stats::hotkeys::HotKeys;
+use crate::stats::lifetimes::Lifetimes;
 
+pub mod commandlog;
+pub mod hotkeys;
+pub mod lifetimes;
+pub mod rates;
 pub mod spikes;
 pub mod times;
 

@@ -26,11 +26,11 @@ use resp::args::OwnedArgs;
 use session::{Client, ClientCard};
 use value::Value;
 
-use crate::client::worker::Worker;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
 use crate::run::busy::{NoTurn, Turn};
 use crate::server::{LogLevel, Server};
+use crate::worker::Worker;
 use platform::disk::Disk;
 use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
 use platform::sockets::{Order, Sent};

@@ -14,10 +14,15 @@ const FLOORS: &[&[&str]] = &[
     &[
         "server",
         "stats",
-        "data",
+        "expiry",
+        "functions",
+        "cluster_bus",
+        "shutdown",
+        "watchdog",
+        "worker",
         "persistence",
         "run",
-        "client",
+        "clients",
         "replication",
         "cluster",
         "migrate",
@@ -70,7 +75,7 @@ mod tests {
     #[test]
     fn nobody_looks_up() {
         assert!(floor("control") < floor("server") && floor("run") < floor("commands"));
-        assert_eq!(floor("run"), floor("client"));
+        assert_eq!(floor("run"), floor("clients"));
         assert_eq!(floor("nowhere"), None);
     }
 }

@@ -113,7 +113,7 @@ impl Aside {
     }
 
     /// Whether one of these slots has some.
-    pub(super) fn has_any(&self, wanted: impl Fn(Slot) -> bool) -> bool {
+    pub(crate) fn has_any(&self, wanted: impl Fn(Slot) -> bool) -> bool {
         self.table.lock().slots.keys().copied().filter_map(Slot::new).any(wanted)
     }
 
@@ -127,7 +127,7 @@ impl Aside {
     }
 
     /// Sets keys aside; answers what was there before of the same slot and database.
-    pub(super) fn put(&self, slot: Slot, db: DbIndex, keys: Db, now: UnixMillis, owner: Option<NodeId>) -> Option<Db> {
+    pub(crate) fn put(&self, slot: Slot, db: DbIndex, keys: Db, now: UnixMillis, owner: Option<NodeId>) -> Option<Db> {
         let mut table = self.table.lock();
         table.is_stale = true;
         let held = table.slots.entry(slot.number()).or_insert_with(|| Held::new(now));
@@ -136,7 +136,7 @@ impl Aside {
     }
 
     /// Takes out the slots that are wanted.
-    pub(super) fn take(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
+    pub(crate) fn take(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
         let mut table = self.table.lock();
         let slots: Vec<Slot> = table.slots.keys().copied().filter_map(Slot::new).filter(|slot| wanted(*slot)).collect();
         let mut taken = Vec::new();
@@ -150,7 +150,7 @@ impl Aside {
 
     /// The same for slots that are put back: from now on the file is not to be written without them, one that is being
     /// written included, until it is known how far they are in the journal.
-    pub(super) fn take_back(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
+    pub(crate) fn take_back(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
         let mut table = self.table.lock();
         table.put_back = Some(u64::MAX);
         table.times_put_back += 1;
@@ -159,7 +159,7 @@ impl Aside {
     }
 
     /// Keys that were aside are in the journal up to here.
-    pub(super) fn note_put_back(&self, offset: u64) {
+    pub(crate) fn note_put_back(&self, offset: u64) {
         self.table.lock().put_back = Some(offset);
     }
 
@@ -391,7 +391,7 @@ fn parse_field(text: &[u8]) -> BTreeMap<u16, (UnixMillis, Option<NodeId>)> {
 }
 
 /// Reads what was set aside in an earlier life. The data are loaded, and the lease has the world.
-pub(super) fn load(executor: &mut Executor<'_>) {
+pub(crate) fn load(executor: &mut Executor<'_>) {
     let server = executor.server;
     let control = executor.control();
     let Some(node) = &server.cluster else { return };

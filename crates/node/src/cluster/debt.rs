@@ -40,7 +40,7 @@ enum Owed {
 
 /// See the head of this file.
 #[derive(Default, Debug)]
-pub(super) struct Debt {
+pub(crate) struct Debt {
     owed: AtomicU8,
     /// Since when, in ms.
     since: AtomicI64,
@@ -59,7 +59,7 @@ impl Debt {
     }
 
     /// The file is out of date. Said by who carries actions out.
-    pub(super) fn add(&self, now: UnixMillis, by: Due) {
+    pub(crate) fn add(&self, now: UnixMillis, by: Due) {
         let owed = match by {
             Due::Soon => Owed::Soon,
             Due::Answer => Owed::Answer,
@@ -99,7 +99,7 @@ impl ClusterNode {
     }
 
     /// Writes and syncs. False when that fails, and the server must not go on without.
-    pub(super) fn save_surely(&self, server: &Server, bytes: &[u8]) -> bool {
+    pub(crate) fn save_surely(&self, server: &Server, bytes: &[u8]) -> bool {
         self.write(server, bytes, true, false)
     }
 

@@ -24,10 +24,7 @@
 //! Outside of a cluster there is none of this; a command looks at one word.
 
 pub mod aside;
-pub mod bus;
-mod carry;
 mod debt;
-mod keys;
 mod nodes_file;
 pub(crate) mod notes;
 mod open;
@@ -45,9 +42,7 @@ use config::Config;
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
 
-pub use carry::standing;
 pub use debt::Payer;
-pub use keys::HeldKeys;
 pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
@@ -60,11 +55,11 @@ const COMPLAINT_MS: i64 = 30_000;
 
 /// See the head of this file.
 pub struct ClusterNode {
-    state: Mutex<State>,
+    pub(crate) state: Mutex<State>,
     /// Held by who carries actions out.
-    hand: Mutex<()>,
+    pub(crate) hand: Mutex<()>,
     /// Links and packets on their way to the bus.
-    wire: Mutex<VecDeque<Action>>,
+    pub(crate) wire: Mutex<VecDeque<Action>>,
     /// When the machine was last told anything, in ms; the time comes ten times a second.
     heard: AtomicI64,
     /// For how long that may be ago.
@@ -77,7 +72,7 @@ pub struct ClusterNode {
     pub stats: stats::SlotStats,
     /// Keys of slots that went to another node by gossip alone.
     pub aside: aside::Aside,
-    debt: debt::Debt,
+    pub(crate) debt: debt::Debt,
     /// Where it keeps what it knows.
     pub file: NodesFile,
     /// Whether the newest copy of the file is on the disk for good; `None` before this life has written one.
@@ -86,10 +81,10 @@ pub struct ClusterNode {
     complained: AtomicI64,
 }
 
-struct State {
+pub(crate) struct State {
     machine: Cluster,
     outbox: Outbox,
-    pending: VecDeque<Action>,
+    pub(crate) pending: VecDeque<Action>,
 }
 
 impl State {
@@ -180,7 +175,7 @@ impl ClusterNode {
     }
 
     /// Hands the lease to the data plane. It is not extended while commands are still routed by an older view.
-    fn publish_lease(&self, state: &State) {
+    pub(crate) fn publish_lease(&self, state: &State) {
         let until = state.machine.lease_until().0;
         let extends = until > self.lease_until.load(Ordering::Relaxed);
         if !extends || !state.pending.iter().any(|action| matches!(action, Action::ViewChanged(_))) {

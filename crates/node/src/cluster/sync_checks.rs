@@ -7,7 +7,7 @@ use resp::error::{self, Error};
 use sentinel::dataset::{Dataset, Origin};
 use session::ClientCard;
 
-use super::standing;
+use crate::cluster_bus::standing;
 use crate::replication::Announced;
 use crate::server::Server;
 

@@ -4,7 +4,7 @@ use resp::error::{self, Error};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::run::commandlog::Kind;
+use crate::stats::commandlog::Kind;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("commandlog|get", |call| get(call, Some(3))),

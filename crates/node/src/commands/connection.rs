@@ -10,9 +10,10 @@ use session::{Client, Flag, ReplyMode};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::client::{become_user, denials, limits, monitor, subscriptions};
+use crate::clients::{become_user, monitor};
 use crate::run::Executor;
 use crate::run::transaction;
+use crate::run::{denials, limits, subscriptions};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("ping", ping),
@@ -186,7 +187,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     subscriptions::hear_last(executor, client);
     subscriptions::unsubscribe_all(executor, client);
     monitor::leave(executor, client);
-    crate::client::tracking::end(executor.server, client);
+    crate::clients::tracking::end(executor.server, client);
     set_db(client, DbIndex(0));
     client.out.proto = Proto::Resp2;
     client.card.resp.store(2, Ordering::Relaxed);

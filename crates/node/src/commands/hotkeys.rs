@@ -9,8 +9,8 @@ use resp::error::{self, Error, hotkeys as text};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::run::hotkeys::{Cost, Session, Top, finish};
 use crate::server::Server;
+use crate::stats::hotkeys::{Cost, Session, Top, finish};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("hotkeys|get", get),

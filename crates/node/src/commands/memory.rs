@@ -16,8 +16,8 @@ use config::directives::memory::MaxmemoryPolicy;
 use keyspace::DbIndex;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::data::memory::{Figures, percent};
 use crate::info::human;
+use crate::server::memory::{Figures, percent};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("memory|doctor", doctor),

@@ -4,10 +4,11 @@ use resp::error;
 use session::{Flag, Waiting};
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::client::line;
-use crate::life::shutdown::{self, Wish};
+use crate::clients::line;
 use crate::persistence::saving;
 use crate::server::LogLevel;
+use crate::shutdown;
+use crate::shutdown::Wish;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     world("save", save),

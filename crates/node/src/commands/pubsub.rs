@@ -4,8 +4,8 @@ use pubsub::Kind;
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::client::publication::{Publication, send_queued};
-use crate::client::subscriptions::{bytes_of, confirm, hear_last, index, note};
+use crate::run::publication::{Publication, send_queued};
+use crate::run::subscriptions::{bytes_of, confirm, hear_last, index, note};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("subscribe", |c| subscribe(c, Kind::Channel)),

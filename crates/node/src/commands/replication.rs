@@ -12,7 +12,7 @@ use session::{Flag, Letter, Mailbox, Waiting};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::client::line;
+use crate::clients::line;
 use crate::control::Role;
 use crate::life::{failover, watched};
 use crate::replication::role::change_role;

@@ -16,13 +16,14 @@ use engine::lease::Attempt;
 use engine::ticket::Wake;
 
 use super::cron;
-use crate::data::expiry::{Expirer, Sweep};
+use crate::expiry::{Expirer, Sweep};
 use crate::life::failover;
-use crate::life::shutdown::{self, Wish};
 use crate::persistence::saving;
 use crate::replication::primary::ReplicationCron;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
+use crate::shutdown;
+use crate::shutdown::Wish;
 
 /// Ten times a second.
 const TICK_MS: u64 = 100;

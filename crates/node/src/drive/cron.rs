@@ -10,16 +10,16 @@ use crate::stats::rates::Buffers;
 
 /// The work of one tick; the control thread calls it about every 100 ms.
 pub fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
-    crate::client::pause::end_if_due(executor, now);
-    crate::client::pause::end_guard_if_due(executor, now);
+    crate::drive::pause::end_if_due(executor, now);
+    crate::drive::pause::end_guard_if_due(executor, now);
     crate::life::watched::tick(executor, now);
     crate::life::failover::tick(executor);
-    crate::life::shutdown::tick(executor);
+    crate::shutdown::tick(executor);
     executor.evict_in_background();
     executor.trim_tracked();
     executor.limit_clients();
     crate::cluster::aside::tick(executor);
-    crate::data::lifetimes::look(executor);
+    crate::stats::lifetimes::look(executor);
     executor.pay_nodes(Payer::Clock);
     let server = executor.server;
     let totals = server.totals();

@@ -4,5 +4,6 @@
 pub mod assemble;
 pub mod control;
 pub mod cron;
+mod pause;
 pub mod snapshot;
 mod spill;

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{Page, human};
-use crate::data::memory::{Figures, percent};
+use crate::server::memory::{Figures, percent};
 
 /// About what the sections behind this one take.
 const REST: usize = 8 * 1024;
@@ -15,7 +15,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let config = page.control.config.clone();
     let figures = Figures::of(server);
     // Right behind `used`: monitors subtract one from the other.
-    let not_counted = crate::data::memory::not_counted(server);
+    let not_counted = crate::server::memory::not_counted(server);
     let memory = figures.facts;
     let facts = server.host.process();
     page.bytes("used_memory", memory.used);

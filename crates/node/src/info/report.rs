@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use log_text::process;
 
-use crate::client::line;
+use crate::clients::line;
 use crate::info;
 use crate::server::Server;
 

@@ -45,7 +45,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.flag("io_threads_active", server.clients.mailboxes.len() > 1);
     page.field("availability_zone", String::from_utf8_lossy(&config.cluster.availability_zone));
     listeners(page);
-    if let Some(left) = crate::life::shutdown::left(server) {
+    if let Some(left) = crate::shutdown::left(server) {
         page.field("shutdown_in_milliseconds", left);
     }
     page.field("threads", server.clients.mailboxes.len());

@@ -2,9 +2,7 @@
 
 pub mod debug_sleep;
 pub mod failover;
-pub mod shutdown;
 pub mod switches;
-pub mod watchdog;
 pub mod watched;
 
 use std::sync::atomic::{AtomicBool, AtomicI32};
@@ -13,10 +11,10 @@ use parking_lot::Mutex;
 
 use self::debug_sleep::DebugSleep;
 use self::failover::Failover;
-use self::shutdown::Shutdown;
 use self::switches::Switches;
-use self::watchdog::Activity;
 use self::watched::Watched;
+use crate::shutdown::Shutdown;
+use crate::watchdog::Activity;
 
 /// Where a server is in the course of its life.
 pub struct Life {

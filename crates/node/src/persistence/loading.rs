@@ -392,7 +392,7 @@ pub(crate) fn flush(executor: &mut Executor<'_>) {
     }
     let gone = std::mem::take(&mut space.detached);
     drop(space);
-    crate::client::tracking::tell_all(executor.server, executor.counters, 0);
+    crate::clients::tracking::tell_all(executor.server, executor.counters, 0);
     match control.config.replication.replica_lazy_flush {
         true => executor.server.host.free_dbs(gone),
         false => drop(gone),

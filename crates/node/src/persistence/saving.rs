@@ -517,7 +517,7 @@ pub fn finished(server: &Server, failure: Option<&str>) {
     let exit = if current.cancelled.get() { None } else { saving.then_exit.take() };
     drop(saving);
     match exit {
-        Some(exit) if crate::life::shutdown::saved(server, failure.is_none(), exit) => {}
+        Some(exit) if crate::shutdown::saved(server, failure.is_none(), exit) => {}
         _ => answer(server, &waiters, failure.map(|_| error::common::BARE)),
     }
     server.host.wake_control();
@@ -627,7 +627,7 @@ pub fn tick(executor: &mut Executor<'_>) {
 fn rewrite_due(executor: &mut Executor<'_>) -> Option<Due> {
     let control = executor.control();
     let server = executor.server;
-    if crate::life::shutdown::forbids_rewrite(server) {
+    if crate::shutdown::forbids_rewrite(server) {
         return None;
     }
     let now = server.engine.now().0 / 1000;

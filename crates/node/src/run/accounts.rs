@@ -209,29 +209,29 @@ impl Executor<'_> {
         if self.server.stats.hot_keys.runs() {
             self.count_hot_keys(id, nanos, reply, args);
         }
-        super::commandlog::consider(self, id, nanos, reply, client, args);
+        crate::stats::commandlog::consider(self, id, nanos, reply, client, args);
     }
 
     #[cold]
     fn count_hot_keys(&mut self, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
         if !self.withheld.is_on {
-            return super::hotkeys::consider(self, id, nanos, reply, args);
+            return crate::stats::hotkeys::consider(self, id, nanos, reply, args);
         }
         let args = args.to_owned_args();
         self.report(args.heap_bytes(), move |executor| {
-            super::hotkeys::consider(executor, id, nanos, reply, &args.as_args())
+            crate::stats::hotkeys::consider(executor, id, nanos, reply, &args.as_args())
         });
     }
 
     /// A client that waited for a key has its reply. How long that took was part of the unit that served it.
     pub(crate) fn note_served(&mut self, client: &Client, args: Args<'_>, reply: usize) {
         let id = RowId(client.card.last_command.load(Ordering::Relaxed) as u16);
-        super::commandlog::consider(self, id, 0, reply, client, &args);
+        crate::stats::commandlog::consider(self, id, 0, reply, client, &args);
     }
 
     /// What a client sent is no request: the log shows a piece of it, unless it is to show nothing of users.
     pub(crate) fn tell_protocol_error(&mut self, client: &Client, e: &Error, input: &[u8]) {
-        let who = crate::client::line::describe(self, &client.card);
+        let who = crate::clients::line::describe(self, &client.card);
         let shown = match self.control().config.general.hide_user_data_from_log {
             true => None,
             false => Some(input),

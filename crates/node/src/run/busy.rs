@@ -34,13 +34,13 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use session::Client;
 
-use crate::client::worker::Worker;
 use crate::run::admission::{Admission, Circumstances, PRODUCT, judge};
 use crate::run::call::Call;
 use crate::run::handlers::Bound;
 use crate::run::script::keeping::Keepers;
 use crate::run::{Duties, Executor};
 use crate::server::{LogLevel, Server};
+use crate::worker::Worker;
 
 /// The steps in which a unit's length is counted, and the longest that a busy one runs between two turns of the others.
 const STEP_NANOS: u64 = 500_000;
@@ -333,7 +333,7 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
     let how = Circumstances::default();
     let refused = match judge(server, &control, client, id, row, args, &how) {
         Admission::Refuse(e) | Admission::Redirect(e) => Some(e),
-        Admission::Deny(denied) => Some(crate::client::denials::note(executor, client, row, &args, denied)),
+        Admission::Deny(denied) => Some(crate::run::denials::note(executor, client, row, &args, denied)),
         Admission::Run | Admission::Pause => None,
     };
     if let Some(e) = refused {

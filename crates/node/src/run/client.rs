@@ -19,11 +19,11 @@ use session::{Client, Flag, Queued, Waiting};
 use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
 use super::busy::Meanwhile;
 use super::{Executor, Outcome, Purpose, Ready, transaction};
-use crate::client::{denials, limits};
 use crate::cluster::route;
 use crate::control::Control;
-use crate::data::eviction;
+use crate::run::eviction;
 use crate::run::handlers::Bound;
+use crate::run::{denials, limits};
 use crate::server::LogLevel;
 use crate::stats::add;
 
@@ -86,7 +86,7 @@ impl Executor<'_> {
         client.out.bytes.cut(start);
         client.close_asap = true;
         client.card.set(Flag::CloseAsap, true);
-        let who = crate::client::line::describe(self, &client.card);
+        let who = crate::clients::line::describe(self, &client.card);
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
@@ -216,7 +216,7 @@ impl Executor<'_> {
         self.lacks_memory = how.out_of_memory;
         if client.tracks.is_some() && self.counters.owed.has_any() {
             // That a key was evicted is told before the reply to whatever comes for it now.
-            crate::client::subscriptions::hear_last(self, client);
+            crate::run::subscriptions::hear_last(self, client);
         }
         match judge(self.server, control, client, id, row, args, &how) {
             Admission::Run if !room.delays(self.server, client, row, how.flags) => Ok(()),

@@ -15,10 +15,10 @@ use resp::reply::Reply;
 use session::{ClientCard, Flag, Letter};
 use value::Value;
 
-use crate::client::subscriptions::deliver_shard;
-use crate::client::tracking;
+use crate::clients::tracking;
 use crate::control::{Control, Pause};
 use crate::run::handlers::Bound;
+use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
 use crate::stats::{Counters, add};
 

@@ -21,8 +21,8 @@ use super::busy::Nobody;
 use super::client::show_command;
 use super::handlers::Bound;
 use super::{Executor, Outcome, Purpose, Ready};
-use crate::client::limits;
 use crate::control::Control;
+use crate::run::limits;
 
 impl Executor<'_> {
     /// Executes requests for as long as they are ordinary, and answers how many those were. The last one may have made its client wait.

@@ -12,11 +12,11 @@ use keyspace::{DbIndex, WatchFlag};
 use resp::error;
 use session::{Client, Flag, WatchSet};
 
-use crate::client::denials;
 use crate::cluster::route;
 use crate::control::Control;
 use crate::run::admission::{Admission, Circumstances, judge};
 use crate::run::busy::Meanwhile;
+use crate::run::denials;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards};
 use crate::server::Server;
 

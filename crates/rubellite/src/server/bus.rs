@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   acceptor (bus port) ─► accepted ─┐                                  ┌─► connect (outgoing link)
-//!   bytes ───────────────► received ─┼─► node::cluster::bus ─► Wire ────┼─► send: frames queued, written as the socket takes them
+//!   bytes ───────────────► received ─┼─► node::cluster_bus ─► Wire ────┼─► send: frames queued, written as the socket takes them
 //!   connected, closed ──────────────┘                                  └─► close
 //! ```
 //!
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use cluster::LinkId;
 use engine::lease::Attempt;
 use log_text::Complaint;
-use node::cluster::bus;
+use node::cluster_bus;
 use node::run::Executor;
 use node::server::Server;
 use parking_lot::Mutex;
@@ -74,7 +74,7 @@ impl Names {
 /// The connections of the bus.
 pub struct Bus<'s> {
     server: &'s Server,
-    links: bus::Bus,
+    links: cluster_bus::Bus,
     sockets: Vec<Option<Socket>>,
     touched: Vec<usize>,
     names: Names,
@@ -90,7 +90,7 @@ struct Wire<'b> {
     names: &'b Names,
 }
 
-impl bus::Wire for Wire<'_> {
+impl cluster_bus::Wire for Wire<'_> {
     fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize> {
         let source = self.server.control.load().config.network.bind_source_addr.as_deref().and_then(resolve::now);
         let token = self.io.connect(SocketAddr::new(ip, port), source, keys().for_bus().as_deref()).ok()?;
@@ -126,7 +126,7 @@ impl<'s> Bus<'s> {
     pub fn new(server: &'s Server) -> Self {
         Bus {
             server,
-            links: bus::Bus::default(),
+            links: cluster_bus::Bus::default(),
             sockets: Vec::new(),
             touched: Vec::new(),
             names: Names::default(),

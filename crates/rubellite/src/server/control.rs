@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cluster::Event;
 use engine::ticket::Wake;
-use node::cluster::bus;
+use node::cluster_bus;
 use node::drive::control::ServerCron;
 use node::server::Server;
 use runtime::reactor::Inbox;
@@ -119,7 +119,7 @@ impl Connections for ControlThread<'_> {
 impl Handler for ControlThread<'_> {
     fn received(&mut self, token: usize, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
-        bus::note_standing(self.server);
+        cluster_bus::note_standing(self.server);
         if let Some(bus) = &mut self.bus {
             bus.received(token);
         }
@@ -136,7 +136,7 @@ impl Handler for ControlThread<'_> {
             });
         }
         self.cron.woken();
-        bus::note_standing(self.server);
+        cluster_bus::note_standing(self.server);
         self.drive(io);
     }
 
@@ -152,8 +152,8 @@ impl Handler for ControlThread<'_> {
             self.cron.tick();
             self.feel_pulse(monotonic_ms());
         }
-        bus::note_standing(self.server);
-        bus::note_time(self.server);
+        cluster_bus::note_standing(self.server);
+        cluster_bus::note_time(self.server);
         self.drive(io);
     }
 

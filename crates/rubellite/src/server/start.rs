@@ -285,7 +285,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         node.file.release();
     }
     drop(connections);
-    if let Some(delay) = node::life::shutdown::again(server) {
+    if let Some(delay) = node::shutdown::again(server) {
         again::begin(delay);
     }
     Ok(server.life.exit_code.load(Ordering::Relaxed) as u8)

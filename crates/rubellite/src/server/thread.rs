@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node::client::worker::Worker;
 use node::run::busy::Turn;
 use node::server::Server;
+use node::worker::Worker;
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict, Waker, errno, log};
 use session::{ClientCard, Flag, Notify};
 use smallvec::SmallVec;

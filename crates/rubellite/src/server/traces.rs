@@ -13,8 +13,8 @@ use std::thread;
 use std::time::Duration;
 
 use config::Config;
-use node::run::commandlog::Kind;
 use node::server::Server;
+use node::stats::commandlog::Kind;
 use plaintext::json::quoted;
 use runtime::dial::Dial;
 use runtime::{entropy, log};

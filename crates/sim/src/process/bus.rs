@@ -1,10 +1,10 @@
-//! The bus of a node of a cluster: `node::cluster::bus` over the simulated network.
+//! The bus of a node of a cluster: `node::cluster_bus` over the simulated network.
 
 use std::net::IpAddr;
 
 use bytes::Bytes;
 use cluster::LinkId;
-use node::cluster::bus;
+use node::cluster_bus;
 use node::drive::control::ServerCron;
 use node::server::Server;
 
@@ -21,7 +21,7 @@ pub(super) struct BusSide<'s> {
     pid: Pid,
     server: &'s Server,
     disk: SimDisk,
-    links: bus::Bus,
+    links: cluster_bus::Bus,
 }
 
 /// The sockets, while the universe is at hand. A send always fits, so what is sent has left.
@@ -43,7 +43,7 @@ fn end_of(token: usize) -> (ConnId, usize) {
     (ConnId((token / 2) as u32), token % 2)
 }
 
-impl bus::Wire for Wire<'_> {
+impl cluster_bus::Wire for Wire<'_> {
     fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize> {
         let to = pid_of(ip).filter(|to| to.index() < self.u.net.machines())?;
         Some(token(self.u.connect(self.pid, to, port), CALLER))
@@ -69,12 +69,12 @@ impl bus::Wire for Wire<'_> {
 impl<'s> BusSide<'s> {
     /// A bus without connections, of a server that is a node.
     pub fn new(pid: Pid, server: &'s Server, disk: SimDisk) -> Self {
-        BusSide { pid, server, disk, links: bus::Bus::default() }
+        BusSide { pid, server, disk, links: cluster_bus::Bus::default() }
     }
 
     /// Somebody has connected.
     pub fn accepted(&mut self, conn: ConnId, from: Pid, u: &Universe) {
-        bus::note_standing(self.server);
+        cluster_bus::note_standing(self.server);
         self.links.accepted(
             self.server,
             token(conn, CALLED),
@@ -92,7 +92,7 @@ impl<'s> BusSide<'s> {
     pub fn received(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
         let ends = [token(conn, CALLER), token(conn, CALLED)];
         let Some(token) = ends.into_iter().find(|token| self.links.is_open(*token)) else { return false };
-        bus::note_standing(self.server);
+        cluster_bus::note_standing(self.server);
         self.links.received(self.server, token, bytes);
         true
     }
@@ -106,8 +106,8 @@ impl<'s> BusSide<'s> {
 
     /// It is told the time and how replication stands.
     pub fn look(&self) {
-        bus::note_standing(self.server);
-        bus::note_time(self.server);
+        cluster_bus::note_standing(self.server);
+        cluster_bus::note_time(self.server);
     }
 
     /// Lets happen what the machine wants.

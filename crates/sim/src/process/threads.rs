@@ -11,11 +11,11 @@ use engine::background::Sleeper;
 use engine::id::ShardId;
 use engine::lease::Taken;
 use keyspace::{DbIndex, Space};
-use node::client::worker::Worker;
 use node::drive::assemble;
 use node::run::busy::NoTurn;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
+use node::worker::Worker;
 
 use crate::random::Random;
 use crate::world::Micros;

@@ -115,7 +115,7 @@ fn replace(call: &mut Call<'_, '_>, users: Users) {
         }
         if card.id == call.client.id() {
             if new.is_none() {
-                crate::client::become_user(server, call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
+                crate::clients::become_user(server, call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
                 call.client.authenticated = false;
             }
             call.client.close_after_reply = true;

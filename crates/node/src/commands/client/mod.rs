@@ -14,7 +14,7 @@ use structures::number;
 
 use super::connection::check_name;
 use super::{Call, ControlBinding, Done, free, world};
-use crate::client::line;
+use crate::clients::line;
 use filter::Filter;
 
 pub(super) const TABLE: &[ControlBinding] = &[

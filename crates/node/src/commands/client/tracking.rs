@@ -10,7 +10,8 @@ use session::{Choice, Client, Flag};
 use structures::number;
 
 use super::super::{Call, Done};
-use crate::client::tracking::{self, Wish};
+use crate::clients::tracking;
+use crate::clients::tracking::Wish;
 use crate::server::Server;
 
 pub(super) fn tracking(call: &mut Call<'_, '_>) -> Done {

@@ -6,7 +6,7 @@ use session::Flag;
 use structures::number;
 
 use super::{Call, Done, change, node, syntax};
-use crate::client::line;
+use crate::clients::line;
 use crate::server::LogLevel;
 
 /// Notes in the log what a user wants, and who.

@@ -18,7 +18,8 @@ use session::Flag;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::cluster::{ClusterNode, HeldKeys};
+use crate::cluster::ClusterNode;
+use crate::run::slot_keys::HeldKeys;
 
 const fn slot(name: &'static str, handler: super::ControlHandler) -> ControlBinding {
     ControlBinding { name, class: ::command::binding::Class::Slot, handler }

@@ -7,7 +7,7 @@ use resp::error::{self, Error};
 use structures::number;
 
 use super::{Call, Done, node, slot_at, syntax};
-use crate::cluster::HeldKeys;
+use crate::run::slot_keys::HeldKeys;
 
 /// What slots can be ordered by.
 #[derive(Clone, Copy, PartialEq, Eq)]

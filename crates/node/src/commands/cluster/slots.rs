@@ -127,7 +127,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     let slot = slot_at(call, 2)?;
     let (what, options) = meant(call)?;
     {
-        let keys = crate::cluster::HeldKeys::of(call.executor);
+        let keys = crate::run::slot_keys::HeldKeys::of(call.executor);
         node.ask(|machine| machine.check_set_slot(slot, what, &keys, from_primary))?;
     }
     let timeout = timeout(call, options)?;

@@ -52,7 +52,7 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason);
         return Err(error::debug::RELOAD_RDB);
     }
-    crate::client::tracking::tell_all(server, executor.counters, 0);
+    crate::clients::tracking::tell_all(server, executor.counters, 0);
     server.host.log(LogLevel::Notice, log_text::snapshot::RELOADED);
     call.client.out.ok();
     Ok(())

@@ -10,11 +10,12 @@ use session::{Flag, Waiting};
 use structures::number;
 
 use super::{MANY, Sub, sub};
-use crate::client::line;
+use crate::clients::line;
 use crate::commands::{Call, Done, config};
-use crate::life::shutdown::{self, Wish};
 use crate::run::busy::{About, Stopwatch};
 use crate::server::LogLevel;
+use crate::shutdown;
+use crate::shutdown::Wish;
 use platform::process::Crash;
 use platform::replication_id;
 

@@ -8,10 +8,10 @@ use resp::args::Args;
 use resp::error::{self, Error, script as text};
 
 use super::Calls;
-use crate::client::denials;
 use crate::cluster::route;
 use crate::control::{Control, Role};
 use crate::run::admission::asked;
+use crate::run::denials;
 use crate::run::write_check::check_write;
 
 impl Calls<'_, '_> {

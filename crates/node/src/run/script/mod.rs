@@ -39,8 +39,8 @@ use self::keeping::Keeping;
 use super::admission::asked;
 use super::busy::{About, Meanwhile, Stopwatch};
 use super::{Executor, Purpose};
-use crate::client::publication::forward_unsent;
 use crate::run::handlers::Bound;
+use crate::run::publication::forward_unsent;
 use crate::server::LogLevel;
 use crate::stats::add;
 

@@ -15,7 +15,7 @@ use command::registry::RowId;
 use keyspace::SpaceStats;
 use session::ClientCard;
 
-use crate::client::monitor::Lines;
+use crate::clients::monitor::Lines;
 use crate::run::Executor;
 use crate::run::accounts::Tally;
 use crate::server::LogLevel;

@@ -10,11 +10,11 @@ use journal::History;
 use keyspace::UnixMillis;
 use session::{Flag, Letter};
 
-use super::{ClusterNode, route};
-use crate::client::subscriptions::deliver_shard;
+use crate::cluster::{ClusterNode, route};
 use crate::control::{Pause, PauseReason, Role};
 use crate::replication::role::change_role;
 use crate::run::Executor;
+use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
 
@@ -174,7 +174,8 @@ impl Executor<'_> {
                 Lookup::Found(id) => server.registry.row(id).has(Flags::WRITE),
                 _ => true,
             };
-            let waits = route::Blocked { key, read_only: card.is(Flag::ReadOnly), writes, asker: super::asker(&card) };
+            let waits =
+                route::Blocked { key, read_only: card.is(Flag::ReadOnly), writes, asker: crate::cluster::asker(&card) };
             if let Some(error) = route::blocked(&view, &waits) {
                 server.unblock(&card, Some(error));
             }
@@ -184,7 +185,7 @@ impl Executor<'_> {
     /// The data are loaded: tells the machine in which slots there are keys. The lease has the world.
     pub fn data_loaded(&mut self) {
         let Some(node) = &self.server.cluster else { return };
-        super::aside::load(self);
+        crate::cluster::aside::load(self);
         let server = self.server;
         let is_primary = !self.control().is_replica();
         // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.

@@ -27,7 +27,7 @@ use session::{Choice, Client, ClientCard, Flag, Tracks, Waiting};
 use structures::hash::Map;
 use structures::trim::Trim;
 
-use crate::client::owed::Changed;
+use crate::clients::owed::Changed;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 use crate::stats::Counters;
@@ -222,7 +222,7 @@ impl Executor<'_> {
             tracks.caching = false;
         }
         if matches!(client.waiting, Waiting::No) && self.counters.owed.has_any() {
-            crate::client::subscriptions::hear_now(self, client);
+            crate::run::subscriptions::hear_now(self, client);
         }
     }
 

@@ -8,6 +8,8 @@
 //! that the machine closes is closed without a word to it; every other end it is told. Whoever has the sockets names his
 //! connections by numbers of his own, and is asked to connect, send and close.
 
+mod actions;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering;
@@ -16,7 +18,8 @@ use ::cluster::{Action, Event, LinkId};
 use bytes::Bytes;
 use engine::lease::{Attempt, Taken};
 
-use super::{ClusterNode, Payer, standing};
+pub use self::actions::standing;
+use crate::cluster::{ClusterNode, Payer};
 use crate::run::Executor;
 use crate::server::Server;
 

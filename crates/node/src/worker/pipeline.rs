@@ -16,10 +16,10 @@ use resp::request::{Parser, RequestLimits};
 use session::{Client, Flag, Waiting};
 
 use super::Worker;
-use crate::client::limits;
 use crate::run::Duties;
 use crate::run::ahead::{LONG, Stop};
 use crate::run::busy::{self, Meanwhile, Turn};
+use crate::run::limits;
 
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;

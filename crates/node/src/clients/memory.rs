@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use config::Config;
 use session::{Client, ClientCard, ClientKind, Flag};
 
-use crate::client::limits;
-use crate::client::line;
+use crate::clients::line;
 use crate::run::Executor;
+use crate::run::limits;
 use crate::server::{LogLevel, Server};
 use crate::stats::{Counters, add};
 

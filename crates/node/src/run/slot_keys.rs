@@ -14,7 +14,7 @@ use rdb::Version;
 use rdb::encode::Form;
 use structures::number;
 
-use super::notes::Note;
+use crate::cluster::notes::Note;
 use crate::run::Executor;
 use crate::run::hooks::NodeHooks;
 use crate::server::LogLevel;
@@ -108,7 +108,7 @@ impl Executor<'_> {
             }
         }
         self.server.host.free_dbs(garbage);
-        crate::client::tracking::tell(self.server, self.counters, changes, 0, 0);
+        crate::clients::tracking::tell(self.server, self.counters, changes, 0, 0);
         if logs && count > 0 {
             self.commit_moves(scratch);
         }

@@ -8,7 +8,7 @@ use resp::args::Args;
 use resp::error::Error;
 use session::{Client, Flag};
 
-use crate::client::line;
+use crate::clients::line;
 use crate::run::{Executor, Purpose};
 use crate::stats::{Counters, add};
 
@@ -27,7 +27,7 @@ pub(crate) fn note_failed_login(executor: &mut Executor<'_>, client: &Client, us
 }
 
 /// Takes note that a certificate names nobody who is known here.
-pub(super) fn note_unknown_certificate(executor: &mut Executor<'_>, client: &Client, name: &[u8]) {
+pub(crate) fn note_unknown_certificate(executor: &mut Executor<'_>, client: &Client, name: &[u8]) {
     enter(executor, client, "tls-cert", |counters| &counters.acl_denied_certificate, Vec::new(), name.to_vec());
 }
 

@@ -3,7 +3,9 @@
 //! The reactor (crate `runtime`) owns the sockets; it appends what it has read to a client's input and calls
 //! [`Worker::received`], and after the turn it sends the clients' output.
 
+mod certificate;
 mod pipeline;
+pub mod waiting;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -15,11 +17,12 @@ use session::{Client, ClientCard, Flag, Letter, Waiting};
 use structures::hash::Map;
 use structures::trim::Trim;
 
-use crate::client::{certificate, limits, memory, subscriptions, waiting};
-use crate::data::expiry::Sweep;
+use crate::clients::memory;
+use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
 use crate::run::busy::{NoTurn, Turn};
 use crate::run::{Executor, OwnTask};
+use crate::run::{limits, subscriptions};
 use crate::{server::Server, stats::add};
 
 /// How often clients are looked after, while there are some that need it: idle ones, large buffers, soft limits.

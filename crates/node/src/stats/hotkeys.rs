@@ -19,8 +19,8 @@ use command::registry::RowId;
 use parking_lot::Mutex;
 use resp::args::Args;
 
-use super::Executor;
 use crate::cluster::stats::request_bytes;
+use crate::run::Executor;
 
 /// The keys with the most of something.
 #[derive(Default, Debug)]
@@ -113,7 +113,7 @@ impl HotKeys {
 
 /// Counts a command that took so long, and answered so many bytes.
 #[cold]
-pub(super) fn consider(executor: &Executor<'_>, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
+pub(crate) fn consider(executor: &Executor<'_>, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
     let hot = &executor.server.stats.hot_keys;
     let mut guard = hot.session.lock();
     let Some(session) = guard.as_mut() else { return };

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use pubsub::Subscriber;
 use session::Letter;
 
-use crate::client::tracking;
+use crate::clients::tracking;
 use crate::run::Executor;
 use crate::server::Server;
 use crate::stats::add;

@@ -24,7 +24,7 @@ use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use session::{Client, ClientCard, ClientKind, Flag};
 
-use crate::client::line;
+use crate::clients::line;
 use crate::control::Control;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};

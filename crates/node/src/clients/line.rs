@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use session::{ClientCard, Flag};
 
-use crate::client::limits::STATIC_OUTPUT;
-use crate::client::memory;
+use crate::clients::memory;
 use crate::run::Executor;
+use crate::run::limits::STATIC_OUTPUT;
 use crate::server::Server;
 
 /// The letters of CLIENT LIST's flags, in their order. A monitor's `O` stands for both of its facts.

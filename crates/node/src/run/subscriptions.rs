@@ -10,7 +10,7 @@ use resp::reply::Proto;
 use session::{Client, Flag};
 use structures::trim::Trim;
 
-use super::tracking;
+use crate::clients::tracking;
 use crate::run::Executor;
 use crate::server::Server;
 use crate::stats::Counters;

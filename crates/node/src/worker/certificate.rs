@@ -7,8 +7,9 @@ use config::directives::tls::AuthClientsUser;
 use resp::error;
 use session::Client;
 
-use super::{become_user, denials, limits};
+use crate::clients::become_user;
 use crate::run::Executor;
+use crate::run::{denials, limits};
 
 /// Lets a new client in as the first user that its certificate names and that is on. If there is none, it is told by `ACL LOG`,
 /// and the client begins as everybody does.

@@ -11,7 +11,8 @@ use resp::args::{Args, OwnedArgs};
 use resp::error::Error;
 use session::{Client, Flag, Waiting};
 
-use crate::client::subscriptions::{self, Served};
+use crate::run::subscriptions;
+use crate::run::subscriptions::Served;
 use crate::run::{Executor, OwnTask};
 use crate::stats::add;
 
@@ -244,11 +245,11 @@ impl Executor<'_> {
         leave(client);
         client.attempt.reset();
         crate::run::transaction::discard(self, client);
-        super::subscriptions::unsubscribe_all(self, client);
-        super::monitor::leave(self, client);
+        subscriptions::unsubscribe_all(self, client);
+        crate::clients::monitor::leave(self, client);
         self.end_debugging(client);
-        crate::client::tracking::end(self.server, client);
-        crate::client::memory::forget(self.server, self.counters, client);
+        crate::clients::tracking::end(self.server, client);
+        crate::clients::memory::forget(self.server, self.counters, client);
         self.feeds.remove(client.id());
         crate::replication::gone(self.server, &client.card);
         self.server.clients.cards.remove(client.id());

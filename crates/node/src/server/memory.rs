@@ -41,7 +41,7 @@ impl Figures {
     pub fn of(server: &Server) -> Figures {
         let (mut clients, mut replicas) = (0, 0);
         for card in server.clients.cards.all() {
-            *(if card.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::client::memory::of(&card);
+            *(if card.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(&card);
         }
         let log = server.journal.backlog();
         let (log, size) = log.map_or((0, 0), |log| (log.memory, log.size));

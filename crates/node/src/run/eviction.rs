@@ -36,9 +36,9 @@ use session::Client;
 use value::Value;
 
 use crate::control::Control;
-use crate::data::memory::counted;
 use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
+use crate::server::memory::counted;
 use crate::server::{LogLevel, Server};
 use crate::stats::add;
 

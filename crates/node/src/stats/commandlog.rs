@@ -16,9 +16,9 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use session::Client;
 
-use super::Executor;
-use super::script::withheld::SMALL_REPORT;
 use crate::cluster::stats::request_bytes;
+use crate::run::Executor;
+use crate::run::script::withheld::SMALL_REPORT;
 
 /// What an entry was noted for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,7 +101,7 @@ impl CommandLogs {
 
 /// Notes a command that took so long, and answered so many bytes, wherever it exceeds a threshold.
 #[inline(always)]
-pub(super) fn consider(
+pub(crate) fn consider(
     executor: &mut Executor<'_>,
     id: RowId,
     nanos: u64,
@@ -150,7 +150,7 @@ fn note(executor: &mut Executor<'_>, id: RowId, nanos: u64, reply: usize, client
 fn trimmed(row: &Row, args: Args<'_>, config: &Commandlog) -> Vec<Vec<u8>> {
     let (most, longest) = (config.entry_max_argc as usize, config.entry_max_string_len as usize);
     let kept = if args.len() > most { most - 1 } else { args.len() };
-    let mut list: Vec<Vec<u8>> = crate::client::redact::shown(row, &args)
+    let mut list: Vec<Vec<u8>> = crate::clients::redact::shown(row, &args)
         .take(kept)
         .map(|arg| {
             if arg.len() <= longest {
