@@ -171,6 +171,7 @@ impl Sentinel {
             servers.map(|server| (server.addr.clone(), server.identity.clone())).partition(|(at, _)| at.same(&addr));
         let identity = promoted.into_iter().next().map(|(_, identity)| identity).unwrap_or_default();
         self.reset_group(id, false, out);
+        self.group_mut(id).vouched_until = None;
         self.group_mut(id).succession = Succession::of(identity.member.clone().map(|(runid, _)| runid));
         let primary = self.instance_mut(self.group(id).primary);
         (primary.addr, primary.identity) = (addr, identity);

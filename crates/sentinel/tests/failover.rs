@@ -464,3 +464,24 @@ fn a_failover_that_was_overtaken_does_not_switch() {
     assert_eq!(it.primary_of(0, "mymaster").as_deref(), Some("10.0.0.1"));
     assert_eq!(it.server(2).primary, Some(server_at(1)));
 }
+
+#[test]
+fn confirming_a_restarted_primary_withholds_votes_about_that_primary_only() {
+    let mut it = settled(55);
+    it.kill(1);
+    it.restart(1);
+    it.server(1).waits = true;
+    it.run(3_000);
+    let candidate = "a".repeat(40);
+    let votes = |it: &mut Universe, host: &str, epoch: u64| {
+        let reply = it.sentinel(0, &format!("is-master-down-by-addr {host} 6379 {epoch} {candidate}"));
+        reply.as_array().expect("an array")[1].as_bytes() == Some(candidate.as_bytes())
+    };
+    it.run_until(5_000, |it| {
+        let epoch = it.now;
+        !votes(it, "10.0.0.1", epoch)
+    });
+    let epoch = it.now + 1;
+    it.hello(0, &format!("10.0.1.9,26379,{candidate},{epoch},mymaster,10.0.0.2,6379,{epoch}"));
+    assert!(votes(&mut it, "10.0.0.2", epoch + 1), "{}", it.story());
+}
