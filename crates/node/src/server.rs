@@ -14,6 +14,7 @@ use engine::ticket::Wake;
 use journal::{History, Journal, ReplOffset};
 use keyspace::{ShardMap, WaitState};
 use log_text::Complaint;
+use persistence::aof::Aof;
 use pubsub::PubSub;
 use resp::error::Error;
 use script::{Product, Scripts};
@@ -27,7 +28,6 @@ use crate::functions::Functions;
 use crate::life::Life;
 use crate::migrate::Frozen;
 use crate::persistence::Persistence;
-use crate::persistence::aof::Aof;
 use crate::replication::{NoLog, Replication};
 use crate::run::busy::Busy;
 use crate::run::call::Commands;
@@ -147,7 +147,7 @@ impl Server {
         let config = control.config.clone();
         let server = Server {
             quiet: NoLog(journal.clone()),
-            persistence: Persistence::new(Aof::new(journal.clone(), platform), started),
+            persistence: Persistence::new(Aof::new(journal.clone(), platform.clone()), platform, started),
             journal,
             handlers: Handlers::new(&registry, commands),
             registry,

@@ -37,11 +37,11 @@ use resp::error;
 use session::Letter;
 
 use crate::control::{Change, Control, Pause, PauseReason};
-use crate::persistence::aof::Trouble;
 use crate::persistence::saving::Exit;
 use crate::replication::{Replica, Stage as Sync, primary};
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
+use persistence::aof::Trouble;
 
 /// How long a replica that takes over is waited for, in ms.
 const HEIR_MS: i64 = 1000;

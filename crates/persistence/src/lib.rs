@@ -9,6 +9,7 @@
 //! The driver (a runtime thread or the simulator) supplies files and time.
 #![forbid(unsafe_code)]
 
+pub mod aof;
 pub mod missing;
 pub mod records;
 pub mod snapshot;

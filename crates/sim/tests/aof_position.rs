@@ -6,8 +6,8 @@ use std::sync::Arc;
 use aof::{Manifest, Names};
 use config::Config;
 use journal::{DbIndex, History, Journal, Kind, ReplId, ReplOffset, Unit};
-use node::persistence::aof::Aof;
-use node::persistence::aof::resume::{Found, find};
+use persistence::aof::resume::{Found, find};
+use persistence::aof::{Aof, AofError};
 use platform::disk::Disk;
 use sim::disk::SimDisk;
 use sim::process::host::{Desk, platform};
@@ -30,8 +30,10 @@ fn manifest(disk: &SimDisk) -> Manifest {
 }
 
 fn found(disk: &SimDisk) -> Found {
-    find(disk, (Path::new(DIR), &Names::new(b"appendonly.aof"), &manifest(disk)), 1 << 20, &mut || Ok(()))
-        .expect("files")
+    find(disk, (Path::new(DIR), &Names::new(b"appendonly.aof"), &manifest(disk)), 1 << 20, &mut || {
+        Ok::<(), platform::DiskError>(())
+    })
+    .expect("files")
 }
 
 /// The journal of a primary that restarts on this disk; `None` if it recovers no offset.
@@ -67,14 +69,14 @@ impl Primary {
         Primary { disk, journal, aof, config }
     }
 
-    fn set(&self, db: u16, key: &str) -> Result<(), String> {
+    fn set(&self, db: u16, key: &str) -> Result<(), AofError> {
         let mut unit = Unit::new();
         unit.command(DbIndex(db), Kind::Command, &[b"SET", key.as_bytes(), b"1"], None);
         self.aof.flush(self.journal.append(&unit).1.0, &self.config)
     }
 
     /// Writes, syncs and a rewrite, until the disk stops.
-    fn work(&self) -> Result<(), String> {
+    fn work(&self) -> Result<(), AofError> {
         self.set(0, "a")?;
         self.aof.sync()?;
         self.set(3, "b")?;

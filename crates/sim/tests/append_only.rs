@@ -8,7 +8,7 @@ use bytes::Bytes;
 use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{DbIndex, History, Journal, ReplId, ReplOffset};
-use node::persistence::aof::{Aof, Trouble};
+use persistence::aof::{Aof, AofError, Trouble};
 use platform::disk::Disk;
 use sim::disk::SimDisk;
 use sim::process::host::{Desk, platform};
@@ -35,7 +35,7 @@ fn begun(disk: &SimDisk) -> (Arc<Journal>, Aof) {
 }
 
 /// Sets a key, and writes that as the end of a turn does.
-fn write(journal: &Journal, aof: &Aof, key: &str) -> Result<(), String> {
+fn write(journal: &Journal, aof: &Aof, key: &str) -> Result<(), AofError> {
     let mut unit = Vec::new();
     resp::encode::command(&mut unit, &["SET", key, "1"]);
     let len = unit.len();
@@ -49,7 +49,7 @@ fn cut(journal: &Journal, aof: &Aof) -> PathBuf {
 }
 
 /// Its base is complete.
-fn finish(disk: &SimDisk, aof: &Aof, path: &Path) -> Result<(), String> {
+fn finish(disk: &SimDisk, aof: &Aof, path: &Path) -> Result<(), AofError> {
     let mut file = disk.append(path)?;
     file.append(b"base")?;
     file.sync()?;
@@ -336,7 +336,7 @@ fn a_log_that_moves_is_whole_in_one_folder_wherever_the_power_fails() {
                 aof.finish_rewrite(&base, true, &new)?;
                 set(&journal, &aof, "third")?;
                 safe.push("third");
-                Ok::<(), String>(())
+                Ok::<(), AofError>(())
             })();
             disk.lose(&mut Random::new(seed));
             disk.restart();

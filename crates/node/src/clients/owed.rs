@@ -180,9 +180,9 @@ mod tests {
         let (mut node, listener, actor) = two("notify-keyspace-events E$");
         node.open_aof(false);
         node.say(listener, "SUBSCRIBE __keyevent@0__:set");
-        node.server.persistence.aof.asked.lock().clear();
+        node.server.persistence.asked.lock().clear();
         assert!(told(&mut node, listener, actor, "SET k v").ends_with("$1\r\nk\r\n"));
-        assert_eq!(*node.server.persistence.aof.asked.lock(), [node.server.journal.end().0]);
+        assert_eq!(*node.server.persistence.asked.lock(), [node.server.journal.end().0]);
     }
 
     #[test]

@@ -79,7 +79,9 @@ pub fn work(server: &Server, me: usize, job: Job) {
                 server.persistence.aof.base_diverges();
             }
             let finished = server.persistence.aof.finish_rewrite(path, *snapshot, &server.control.load().config);
-            finished.inspect(|()| server.host.log(LogLevel::Notice, log_text::aof::REWRITE_DONE))
+            finished
+                .map_err(|e| e.to_string())
+                .inspect(|()| server.host.log(LogLevel::Notice, log_text::aof::REWRITE_DONE))
         }
         (_, Err(e)) => Err(e),
     };

@@ -12,8 +12,9 @@ pub mod users;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use persistence::aof::Aof;
+use platform::Platform;
 
-use self::aof::Aof;
 use self::jobs::Jobs;
 use self::loading::Progress;
 use self::saving::Saving;
@@ -23,6 +24,10 @@ use crate::server::Server;
 pub struct Persistence {
     /// The append-only file.
     pub aof: Aof,
+    platform: Platform,
+    /// The offsets that were flushed, in order.
+    #[cfg(test)]
+    pub(crate) asked: Mutex<Vec<u64>>,
     /// Saves.
     pub saving: Mutex<Saving>,
     /// What the thread that writes snapshots is to do.
@@ -39,10 +44,13 @@ pub struct Persistence {
 
 impl Persistence {
     /// Nothing is saved yet by a server that started at `started`, in ms.
-    pub fn new(aof: Aof, started: i64) -> Self {
+    pub fn new(aof: Aof, platform: Platform, started: i64) -> Self {
         let saving = Saving { last_ok: true, last_seconds: -1, last_save: started / 1000, ..Saving::default() };
         Persistence {
             aof,
+            platform,
+            #[cfg(test)]
+            asked: Mutex::default(),
             saving: Mutex::new(saving),
             snapshots: Jobs::default(),
             loading: Progress::default(),

@@ -26,7 +26,9 @@ pub fn follow(server: &Server, old: &Config, new: &Config) -> Result<(), (&'stat
         change_folder(server, old, new).map_err(|why| ("dir", why))?;
     }
     match (old.aof.appendonly, new.aof.appendonly) {
-        (false, true) => server.persistence.aof.begin(new).map_err(|why| ("appendonly", Reason::new(why)))?,
+        (false, true) => {
+            server.persistence.aof.begin(new).map_err(|why| ("appendonly", Reason::new(why.to_string())))?
+        }
         (true, false) => server.persistence.aof.close(),
         _ => {}
     }
@@ -34,7 +36,7 @@ pub fn follow(server: &Server, old: &Config, new: &Config) -> Result<(), (&'stat
         && !new.aof.aof_disable_auto_gc
         && let Err(why) = server.persistence.aof.collect()
     {
-        server.host.log(LogLevel::Warning, &why);
+        server.host.log(LogLevel::Warning, &why.to_string());
     }
     Ok(())
 }

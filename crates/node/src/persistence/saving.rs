@@ -213,7 +213,7 @@ pub fn begin_rewrite(executor: &mut Executor<'_>) -> Result<(), Error> {
     let path = match server.persistence.aof.begin_rewrite(server.journal.end().0, &control.config) {
         Ok(path) => path,
         Err(reason) => {
-            server.host.log(LogLevel::Warning, &reason);
+            server.host.log(LogLevel::Warning, &reason.to_string());
             server.persistence.saving.lock().rewrites.refused();
             return Err(error::persistence::REWRITE_FAILED);
         }

@@ -324,7 +324,9 @@ impl<'s> Executor<'s> {
         let control = self.control();
         let latency = &self.server.stats.latency;
         let began = latency.is_on().then(|| self.server.engine.clock().nanos());
-        let result = self.server.persistence.aof.flush(hold, &control.config);
+        #[cfg(test)]
+        self.server.persistence.asked.lock().push(hold);
+        let result = self.server.persistence.aof.flush(hold, &control.config).map_err(|e| e.to_string());
         if let Some(began) = began {
             let syncs = control.config.aof.appendfsync == AppendFsync::Always;
             let event = if syncs { "aof-fsync-always" } else { "aof-write" };
@@ -357,7 +359,7 @@ impl<'s> Executor<'s> {
         let config = &self.control().config.aof;
         let makes_way = config.no_appendfsync_on_rewrite && self.server.persistence.saving.lock().current.is_some();
         let wanted = config.appendfsync != AppendFsync::No && !makes_way;
-        self.note_sync(if wanted { self.server.persistence.aof.sync() } else { Ok(()) });
+        self.note_sync(if wanted { self.server.persistence.aof.sync().map_err(|e| e.to_string()) } else { Ok(()) });
     }
 
     /// What has become of the sync once a second: after an error writes are refused until one succeeds.

@@ -677,11 +677,11 @@ mod tests {
         let blocked = node.connect_to(0, "127.0.0.1:1");
         let pusher = node.connect_to(1, "127.0.0.1:2");
         node.say(blocked, "BLPOP k 0");
-        node.server.persistence.aof.asked.lock().clear();
+        node.server.persistence.asked.lock().clear();
         node.say(pusher, "LPUSH k v");
         assert!(node.heard(blocked).ends_with("$1\r\nv\r\n"));
         let end = node.server.journal.end().0;
-        assert_eq!(*node.server.persistence.aof.asked.lock(), [end, end], "each thread sees to what it sends");
+        assert_eq!(*node.server.persistence.asked.lock(), [end, end], "each thread sees to what it sends");
     }
 
     #[test]
@@ -703,10 +703,10 @@ mod tests {
         let listener = node.connect_to(0, "127.0.0.1:1");
         let writer = node.connect_to(1, "127.0.0.1:2");
         node.say(listener, "SUBSCRIBE __keyevent@0__:set");
-        node.server.persistence.aof.asked.lock().clear();
+        node.server.persistence.asked.lock().clear();
         node.say(writer, "SET k v");
         assert!(node.heard(listener).ends_with("$1\r\nk\r\n"));
         let end = node.server.journal.end().0;
-        assert_eq!(*node.server.persistence.aof.asked.lock(), [end, end], "each thread sees to what it sends");
+        assert_eq!(*node.server.persistence.asked.lock(), [end, end], "each thread sees to what it sends");
     }
 }

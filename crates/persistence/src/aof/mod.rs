@@ -14,10 +14,8 @@
 //! | who writes, and when; rewrites | here |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
-//! | how files become keys again | `load.rs` |
-//! | what a start finds | `recover.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
-//! | what a disk promises | `world/disk.rs` |
+//! | what a disk promises | [`platform::disk`] |
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,15 +33,14 @@ use platform::disk::{self, Disk, DiskError};
 use platform::{Platform, replication_id};
 
 mod digest;
-pub mod load;
+mod error;
 mod position;
 pub mod received;
-pub mod recover;
 pub mod resume;
 mod writer;
 
 use digest::Digest;
-use recover::read_manifest;
+pub use error::AofError;
 use writer::{Writer, place};
 
 /// The files, and how far they are.
@@ -62,13 +59,10 @@ pub struct Aof {
     /// Held while a running server reads the files that the manifest names, and while a rewrite replaces them. Taken before `state`.
     files: Mutex<()>,
     /// Nothing is written for so many microseconds after something was written (DEBUG AOF-FLUSH-SLEEP).
-    pub flush_sleep: AtomicU64,
+    flush_sleep: AtomicU64,
     /// Bytes of all files after the last rewrite, and now.
     base_size: AtomicU64,
     current_size: AtomicU64,
-    /// Up to where it was to be written, in the order in which it was asked.
-    #[cfg(test)]
-    pub(crate) asked: Mutex<Vec<u64>>,
 }
 
 struct Offline {
@@ -85,7 +79,7 @@ struct State {
     /// wherever a start looks.
     next: Option<Writer>,
     /// Why the last write has failed.
-    fault: Option<String>,
+    fault: Option<AofError>,
 }
 
 /// Why a rewrite is needed though nobody has asked for one.
@@ -114,14 +108,12 @@ impl Aof {
             flush_sleep: AtomicU64::new(0),
             base_size: AtomicU64::new(0),
             current_size: AtomicU64::new(0),
-            #[cfg(test)]
-            asked: Mutex::default(),
         }
     }
 
     /// Begins to write behind what `manifest` names: to its last increment, or to a new one. `first_base`: nothing is promised
     /// before the base of the rewrite that follows is there, so what was there before stays as it is.
-    pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), String> {
+    pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), AofError> {
         let log = self.writer(config, manifest, first_base)?;
         if !first_base {
             write_manifest(&*self.platform.disk, &log.dir, &log.names, &log.manifest)?;
@@ -133,14 +125,20 @@ impl Aof {
         Ok(())
     }
 
-    fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, String> {
+    fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, AofError> {
         let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base)?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
         Ok(log)
     }
 
     /// Continues the files that were loaded at startup, which have this digest. `replicates`: they have a position file.
-    pub fn resume(&self, config: &Config, manifest: Manifest, digest: Digest, replicates: bool) -> Result<(), String> {
+    pub fn resume(
+        &self,
+        config: &Config,
+        manifest: Manifest,
+        digest: Digest,
+        replicates: bool,
+    ) -> Result<(), AofError> {
         self.replicates.fetch_or(replicates, Ordering::Relaxed);
         self.open(config, manifest, false)?;
         self.each_log(|log| log.position.resume(digest.clone()));
@@ -183,7 +181,7 @@ impl Aof {
 
     /// Begins while the server runs, behind whatever an earlier append-only file has left: its files are in force until the
     /// base of the rewrite that must follow replaces them. The world is held.
-    pub fn begin(&self, config: &Config) -> Result<(), String> {
+    pub fn begin(&self, config: &Config) -> Result<(), AofError> {
         let (dir, names) = place(&*self.platform.disk, config)?;
         let manifest = read_manifest(&self.platform, &dir, &names)?.unwrap_or_default();
         self.journal.wake(replication_id(&*self.platform.host));
@@ -192,7 +190,7 @@ impl Aof {
 
     /// The journal has begun anew at another position. Until a new base is there, the manifest
     /// names what was before. If the next increment cannot be opened, the next flush tries it again.
-    pub fn restart(&self) -> Result<(), String> {
+    pub fn restart(&self) -> Result<(), AofError> {
         let mut state = self.state.lock();
         let Some(state) = &mut *state else { return Ok(()) };
         self.abandon_next(state);
@@ -204,7 +202,7 @@ impl Aof {
     /// The same. A failure is only logged.
     pub fn follow_restart(&self) {
         if let Err(why) = self.restart() {
-            self.platform.warning(why);
+            self.platform.warning(why.to_string());
         }
     }
 
@@ -215,6 +213,17 @@ impl Aof {
             self.abandon_next(&mut state);
         }
         self.has_failed.store(false, Ordering::Release);
+    }
+
+    /// Delays each write by this many microseconds (`DEBUG AOF-FLUSH-SLEEP`).
+    pub fn set_flush_sleep(&self, micros: u64) {
+        self.flush_sleep.store(micros, Ordering::Relaxed);
+    }
+
+    /// Runs `read` while no rewrite can replace the files that the manifest names.
+    pub fn with_files_pinned<T>(&self, read: impl FnOnce() -> T) -> T {
+        let _files = self.files.lock();
+        read()
     }
 
     /// Whether it is on.
@@ -262,9 +271,7 @@ impl Aof {
     /// Writes what the journal has up to now, at least to `to`; and syncs, if the configuration says always.
     ///
     /// After a failure this fails until something could be written: that there was nothing to do says nothing of the disk.
-    pub fn flush(&self, to: u64, config: &Config) -> Result<(), String> {
-        #[cfg(test)]
-        self.asked.lock().push(to);
+    pub fn flush(&self, to: u64, config: &Config) -> Result<(), AofError> {
         let always = config.aof.appendfsync == AppendFsync::Always;
         let level = if always { &self.journal.fsynced } else { &self.journal.written };
         let is_done = || level.get().0 >= to;
@@ -289,7 +296,7 @@ impl Aof {
         result
     }
 
-    fn write(&self, state: &mut State, config: &Config) -> Result<(), String> {
+    fn write(&self, state: &mut State, config: &Config) -> Result<(), AofError> {
         let (log, end) = (&mut state.log, self.journal.end());
         let micros = self.flush_sleep.load(Ordering::Relaxed);
         if micros > 0 && end > log.at {
@@ -316,7 +323,7 @@ impl Aof {
     }
 
     /// Syncs what has been written, once a second. After an error nothing counts as synced until it has been written again.
-    pub fn sync(&self) -> Result<(), String> {
+    pub fn sync(&self) -> Result<(), AofError> {
         self.sync_one(|state| Some(&mut state.log))?;
         if let Some(state) = &mut *self.state.lock() {
             self.tell_durable(&state.log);
@@ -326,7 +333,7 @@ impl Aof {
     }
 
     /// Syncs one of the logs, while others append to it.
-    fn sync_one(&self, which: impl Fn(&mut State) -> Option<&mut Writer>) -> Result<(), String> {
+    fn sync_one(&self, which: impl Fn(&mut State) -> Option<&mut Writer>) -> Result<(), AofError> {
         let sync = match self.state.lock().as_mut().and_then(&which) {
             Some(log) if log.owes_sync() => log.begin_sync(&self.journal)?,
             _ => return Ok(()),
@@ -349,7 +356,7 @@ impl Aof {
 
     /// A rewrite has been cut at `offset`: a new increment begins there, if anything is appended at all. Answers where the
     /// new base is to be written.
-    pub fn begin_rewrite(&self, offset: u64, config: &Config) -> Result<PathBuf, String> {
+    pub fn begin_rewrite(&self, offset: u64, config: &Config) -> Result<PathBuf, AofError> {
         let mut state = self.state.lock();
         let disk = &*self.platform.disk;
         let (dir, names) = place(disk, config)?;
@@ -395,7 +402,7 @@ impl Aof {
 
     /// The base of the rewrite is complete at `path`, as a `snapshot` or as commands: the manifest is switched, and what it
     /// replaces goes.
-    pub fn finish_rewrite(&self, path: &Path, snapshot: bool, config: &Config) -> Result<(), String> {
+    pub fn finish_rewrite(&self, path: &Path, snapshot: bool, config: &Config) -> Result<(), AofError> {
         // Most of it while others write; what they write meanwhile is synced below.
         self.sync_one(|state| state.next.as_mut())?;
         let digest = digest::of_base(&*self.platform.disk, path, snapshot)?;
@@ -405,13 +412,13 @@ impl Aof {
         let Some(state) = &mut *state else {
             // If it was turned off, who did that has given the rewrite up.
             let Some(Offline { dir, names, mut manifest }) = offline else {
-                return Err(log_text::aof::TURNED_OFF.to_owned());
+                return Err(AofError::TurnedOff);
             };
             let new = NewBase { path, snapshot, seq: u64::MAX };
             return finish(&self.platform, &dir, &names, &mut manifest, &new, config).map(drop);
         };
         let log = match &mut state.next {
-            Some(next) if next.home != config.general.dir => return Err(log_text::aof::MOVED_AGAIN.to_owned()),
+            Some(next) if next.home != config.general.dir => return Err(AofError::Moved),
             Some(next) => {
                 next.write(&self.platform, &self.journal, config)?;
                 // What the former log has on the disk must be there in this one, too.
@@ -423,7 +430,7 @@ impl Aof {
                 &mut state.log
             }
         };
-        let Some(seq) = log.rewriting else { return Err(log_text::aof::NO_INCREMENT.to_owned()) };
+        let Some(seq) = log.rewriting else { return Err(AofError::NoIncrement) };
         let new = NewBase { path, snapshot, seq };
         self.switch_base(log, &new, digest, config)?;
         log.rewriting = None;
@@ -449,7 +456,7 @@ impl Aof {
         new: &NewBase<'_>,
         digest: u64,
         config: &Config,
-    ) -> Result<PathBuf, String> {
+    ) -> Result<PathBuf, AofError> {
         log.recorder(&self.journal).prepare_base(&self.journal, digest);
         let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
@@ -478,7 +485,7 @@ impl Aof {
     }
 
     /// Removes what is not needed any more (`aof-disable-auto-gc` was turned off).
-    pub fn collect(&self) -> Result<(), String> {
+    pub fn collect(&self) -> Result<(), AofError> {
         match &mut *self.state.lock() {
             Some(State { log, .. }) => collect(&self.platform, &log.dir, &log.names, &mut log.manifest),
             None => Ok(()),
@@ -508,6 +515,22 @@ struct NewBase<'p> {
     seq: u64,
 }
 
+/// Reads the manifest; `None` if there is none. Its errors are logged line by line.
+pub fn read_manifest(platform: &Platform, dir: &Path, names: &Names) -> Result<Option<Manifest>, AofError> {
+    let path = dir.join(disk::path(&names.manifest()));
+    let fail = |e: DiskError| AofError::OpenManifest(path.clone(), e);
+    let Some(mut file) = platform.disk.open(&path).map_err(fail)? else { return Ok(None) };
+    let text = disk::read_whole(&mut *file).map_err(fail)?;
+    Manifest::parse(&text).map(Some).map_err(|e| {
+        platform.warning(log_text::aof::MANIFEST_FAULT);
+        let text = e.to_string();
+        let mut lines: Vec<&str> = text.lines().collect();
+        let last = lines.pop().unwrap_or_default().to_owned();
+        lines.into_iter().for_each(|line| platform.warning(line));
+        AofError::InvalidManifest(path.clone(), last)
+    })
+}
+
 /// Replaces the manifest.
 pub fn write_manifest(disk: &dyn Disk, dir: &Path, names: &Names, manifest: &Manifest) -> Result<(), DiskError> {
     disk.replace(&dir.join(disk::path(&names.manifest())), &manifest.to_bytes())
@@ -527,7 +550,7 @@ fn finish(
     manifest: &mut Manifest,
     new: &NewBase<'_>,
     config: &Config,
-) -> Result<PathBuf, String> {
+) -> Result<PathBuf, AofError> {
     let mut next = manifest.clone();
     let base = next.add_base(names, new.snapshot).name.clone();
     next.retire_increments_before(new.seq);
@@ -538,12 +561,12 @@ fn finish(
         && let Err(why) = collect(platform, dir, names, manifest)
     {
         // The manifest on the disk still names what is gone, as something that nobody needs.
-        platform.warning(why);
+        platform.warning(why.to_string());
     }
     Ok(disk::path(&base).to_owned())
 }
 
-fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), String> {
+fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), AofError> {
     let history = manifest.take_history();
     if history.is_empty() {
         return Ok(());

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use config::Config;
 
 use super::writer::place;
-use super::{Aof, NewBase, digest};
+use super::{Aof, AofError, NewBase, digest};
 use platform::disk::{Disk, Making, NewFile};
 
 /// The file while the copy comes. One that is dropped leaves nothing.
@@ -32,12 +32,12 @@ pub struct Received {
 
 impl Receiving {
     /// Appends.
-    pub fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), AofError> {
         Ok(self.file.write(bytes)?)
     }
 
     /// It is whole. Takes as long as the disk takes.
-    pub fn finish(self) -> Result<Received, String> {
+    pub fn finish(self) -> Result<Received, AofError> {
         let Receiving { file, mut received } = self;
         file.commit()?;
         received.digest = digest::of_base(&*received.disk, &received.path, true)?;
@@ -54,7 +54,7 @@ impl Drop for Received {
 
 impl Aof {
     /// Begins the file for a copy; `None` where it is off, or its base is to be commands.
-    pub fn receive(&self, config: &Config) -> Result<Option<Receiving>, String> {
+    pub fn receive(&self, config: &Config) -> Result<Option<Receiving>, AofError> {
         if !self.is_on() || !config.aof.aof_use_rdb_preamble {
             return Ok(None);
         }
@@ -67,12 +67,12 @@ impl Aof {
     }
 
     /// Puts it in force, right behind [`Aof::restart`]; answers its name. After an error only a rewrite gives the log a base.
-    pub fn take_as_base(&self, received: &Received, config: &Config) -> Result<PathBuf, String> {
+    pub fn take_as_base(&self, received: &Received, config: &Config) -> Result<PathBuf, AofError> {
         let mut state = self.state.lock();
-        let log = &mut state.as_mut().ok_or(log_text::aof::TURNED_OFF)?.log;
+        let log = &mut state.as_mut().ok_or(AofError::TurnedOff)?.log;
         let is_sound = self.trouble_of(log, config).is_none() && received.path.parent() == Some(&log.dir);
         let increment = log.manifest.increments().last().filter(|_| is_sound && !log.is_over);
-        let seq = increment.ok_or(log_text::aof::NO_INCREMENT)?.seq;
+        let seq = increment.ok_or(AofError::NoIncrement)?.seq;
         let new = NewBase { path: &received.path, snapshot: true, seq };
         log.position.next_is_exact = true;
         let base = self.switch_base(log, &new, received.digest, config)?;

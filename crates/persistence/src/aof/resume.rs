@@ -22,15 +22,14 @@ use journal::{DbIndex, History, Journal, ReplId, ReplOffset};
 use structures::number;
 
 use super::digest::{self, Digest};
-use super::load::Failure;
-use platform::disk::{self, Disk};
+use platform::disk::{self, Disk, DiskError};
 
 const READ: usize = 1 << 20;
 /// The backlog is collected in pieces of about this size.
 const PIECE: usize = 64 * 1024;
 
 /// Called between two reads, so that the server answers INFO and PING meanwhile.
-pub type Pause<'p> = &'p mut dyn FnMut() -> Result<(), Failure>;
+pub type Pause<'p, E> = &'p mut dyn FnMut() -> Result<(), E>;
 
 /// What the files say about replication.
 pub struct Found {
@@ -63,12 +62,12 @@ struct Backlog {
 }
 
 /// Reads the increments of a loaded AOF again. `backlog_size` bytes of the stream are kept.
-pub fn find(
+pub fn find<E: From<DiskError>>(
     disk: &dyn Disk,
     (dir, names, manifest): (&Path, &Names, &Manifest),
     backlog_size: u64,
-    pause: Pause<'_>,
-) -> Result<Found, Failure> {
+    pause: Pause<'_, E>,
+) -> Result<Found, E> {
     let path = |name: &[u8]| dir.join(disk::path(name));
     let file = disk.open(&path(&names.position())).ok().flatten();
     let position = file.as_ref().and_then(|file| {
@@ -98,7 +97,12 @@ pub fn find(
 }
 
 /// Gives `each` a file piece by piece.
-fn read(disk: &dyn Disk, path: &Path, pause: Pause<'_>, mut each: impl FnMut(&[u8])) -> Result<(), Failure> {
+fn read<E: From<DiskError>>(
+    disk: &dyn Disk,
+    path: &Path,
+    pause: Pause<'_, E>,
+    mut each: impl FnMut(&[u8]),
+) -> Result<(), E> {
     let Some(mut file) = disk.open(path)? else { return Ok(()) };
     let mut buffer = vec![0; READ];
     loop {
@@ -111,13 +115,13 @@ fn read(disk: &dyn Disk, path: &Path, pause: Pause<'_>, mut each: impl FnMut(&[u
 }
 
 /// Adds an increment to the digest, and returns the last of the checkpoints (sorted by length) that matches it.
-fn hash(
+fn hash<E: From<DiskError>>(
     disk: &dyn Disk,
     path: &Path,
     digest: &mut Digest,
     checkpoints: &[Checkpoint],
-    pause: Pause<'_>,
-) -> Result<Option<Checkpoint>, Failure> {
+    pause: Pause<'_, E>,
+) -> Result<Option<Checkpoint>, E> {
     let (mut ahead, mut len, mut matching) = (checkpoints.iter().peekable(), 0, None);
     let mut take = |mut bytes: &[u8]| {
         while let Some(checkpoint) = ahead.next_if(|checkpoint| checkpoint.len <= len + bytes.len() as u64) {
@@ -137,14 +141,14 @@ fn hash(
 }
 
 /// Collects the backlog from the increment that holds the checkpoint, and from those after it.
-fn recover(
+fn recover<E: From<DiskError>>(
     disk: &dyn Disk,
     increments: &[std::path::PathBuf],
     position: &Position,
     checkpoint: Checkpoint,
     size: u64,
-    pause: Pause<'_>,
-) -> Result<Option<Recovered>, Failure> {
+    pause: Pause<'_, E>,
+) -> Result<Option<Recovered>, E> {
     let stream = position.stream;
     let (start, db) = (stream.offset, stream.db.map(DbIndex));
     let mut backlog = Backlog { pieces: VecDeque::new(), open: Vec::new(), db, start, sealed: start, size };

@@ -25,7 +25,7 @@ use config::Config;
 use journal::{Chunk, Hold, Journal, ReplOffset};
 
 use super::position::{Point, Recorder};
-use super::write_manifest;
+use super::{AofError, write_manifest};
 use platform::Platform;
 use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
 
@@ -68,7 +68,7 @@ pub(super) struct Sync {
 
 impl Sync {
     /// Takes as long as the disk takes.
-    pub(super) fn run(&self) -> Result<(), String> {
+    pub(super) fn run(&self) -> Result<(), AofError> {
         Ok(self.syncer.sync()?)
     }
 }
@@ -125,7 +125,7 @@ impl Writer {
         config: &Config,
         mut manifest: Manifest,
         first_base: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, AofError> {
         let disk = &*platform.disk;
         let (dir, names) = place(disk, config)?;
         let at = journal.end();
@@ -133,8 +133,7 @@ impl Writer {
             Some(last) if !first_base => {
                 let name = String::from_utf8_lossy(&last.name).into_owned();
                 platform.notice(log_text::aof::opening_increment(&name));
-                disk.append(&dir.join(disk::path(&last.name)))
-                    .map_err(|e| log_text::aof::cannot_append(&name, &e.text))?
+                disk.append(&dir.join(disk::path(&last.name))).map_err(|e| AofError::OpenIncrement(name.into(), e))?
             }
             _ => increment(disk, &dir, &names, &mut manifest)?,
         };
@@ -167,7 +166,7 @@ impl Writer {
     }
 
     /// The journal has begun anew: what follows is of another history.
-    pub(super) fn restart(&mut self, journal: &Arc<Journal>, disk: &dyn Disk) -> Result<(), String> {
+    pub(super) fn restart(&mut self, journal: &Arc<Journal>, disk: &dyn Disk) -> Result<(), AofError> {
         let at = journal.end();
         self.is_over = true;
         self.position.diverge();
@@ -182,7 +181,12 @@ impl Writer {
     }
 
     /// Writes everything that the journal has. After an error the next call goes on where this one has stopped.
-    pub(super) fn write(&mut self, platform: &Platform, journal: &Arc<Journal>, config: &Config) -> Result<(), String> {
+    pub(super) fn write(
+        &mut self,
+        platform: &Platform,
+        journal: &Arc<Journal>,
+        config: &Config,
+    ) -> Result<(), AofError> {
         if self.is_over {
             self.begin_increment(&*platform.disk)?;
         }
@@ -194,7 +198,7 @@ impl Writer {
             if max > 0 {
                 let chunk = journal.read(self.at, max).map_err(|_| {
                     self.unsynced = Unsynced::Lost;
-                    log_text::aof::TRIMMED.to_owned()
+                    AofError::Trimmed
                 })?;
                 if chunk.end > self.at {
                     let head = if self.is_between { self.head(platform, journal, config) } else { Vec::new() };
@@ -226,7 +230,7 @@ impl Writer {
     }
 
     /// Appends a chunk, as a whole or not at all. `is_whole`: it ends between two units.
-    fn append(&mut self, journal: &Journal, chunk: &Chunk, head: Vec<u8>, is_whole: bool) -> Result<(), String> {
+    fn append(&mut self, journal: &Journal, chunk: &Chunk, head: Vec<u8>, is_whole: bool) -> Result<(), AofError> {
         if self.file.len() > self.whole {
             self.file.truncate(self.whole)?;
         }
@@ -310,7 +314,7 @@ impl Writer {
 
     /// What follows goes into a new increment, as soon as a start would find it there. After an error everything is as it
     /// was, and this can be tried again.
-    fn begin_increment(&mut self, disk: &dyn Disk) -> Result<(), String> {
+    fn begin_increment(&mut self, disk: &dyn Disk) -> Result<(), AofError> {
         let mut manifest = self.manifest.clone();
         let file = increment(disk, &self.dir, &self.names, &mut manifest)?;
         if !self.first_base {
@@ -324,7 +328,7 @@ impl Writer {
     }
 
     /// What follows goes into the same increment, and takes the place of what it has.
-    fn begin_again(&mut self) -> Result<(), String> {
+    fn begin_again(&mut self) -> Result<(), AofError> {
         self.file.truncate(0)?;
         self.start_empty();
         Ok(())
@@ -363,7 +367,7 @@ impl Writer {
     }
 
     /// Returns when everything that was written is on the disk.
-    pub(super) fn settle(&mut self, journal: &Arc<Journal>) -> Result<(), String> {
+    pub(super) fn settle(&mut self, journal: &Arc<Journal>) -> Result<(), AofError> {
         let sync = self.begin_sync(journal)?;
         let result = sync.run();
         self.end_sync(&sync, result.is_ok(), journal);
@@ -371,7 +375,7 @@ impl Writer {
     }
 
     /// Begins to sync what was written so far. What an earlier sync may have lost is written again first.
-    pub(super) fn begin_sync(&mut self, journal: &Arc<Journal>) -> Result<Sync, String> {
+    pub(super) fn begin_sync(&mut self, journal: &Arc<Journal>) -> Result<Sync, AofError> {
         if let Err(why) = self.write_again(journal) {
             if let Unsynced::Doubtful(failed) = &mut self.unsynced {
                 *failed = failed.saturating_add(1);
@@ -429,13 +433,13 @@ impl Writer {
     }
 
     /// Writes again what stands behind the last good sync, if one has failed since.
-    fn write_again(&mut self, journal: &Journal) -> Result<(), String> {
+    fn write_again(&mut self, journal: &Journal) -> Result<(), AofError> {
         match self.unsynced {
             Unsynced::Written => return Ok(()),
-            Unsynced::Lost => return Err(log_text::aof::LOST.to_owned()),
+            Unsynced::Lost => return Err(AofError::Lost),
             Unsynced::Doubtful(_) => {}
         }
-        let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(log_text::aof::LOST.to_owned()) };
+        let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(AofError::Lost) };
         let mut heads = self.heads.iter().peekable();
         while place < self.whole {
             if let Some((_, head)) = heads.next_if(|(here, _)| *here == place) {
@@ -445,13 +449,13 @@ impl Writer {
             }
             let until = heads.peek().map_or(self.whole, |(here, _)| *here);
             let max = usize::try_from(until - place).unwrap_or(PIECE).min(PIECE);
-            let chunk = journal.read(at, max).map_err(|_| log_text::aof::TRIMMED)?;
+            let chunk = journal.read(at, max).map_err(|_| AofError::Trimmed)?;
             for piece in &chunk.pieces {
                 self.file.write_again(place, piece)?;
                 place += piece.len() as u64;
             }
             if chunk.end == at {
-                return Err(log_text::aof::LOST.to_owned());
+                return Err(AofError::Lost);
             }
             at = chunk.end;
         }
@@ -475,10 +479,10 @@ impl Writer {
 }
 
 /// Where the files are, and what they are called. The folder is made.
-pub(super) fn place(disk: &dyn Disk, config: &Config) -> Result<(PathBuf, Names), String> {
+pub(super) fn place(disk: &dyn Disk, config: &Config) -> Result<(PathBuf, Names), AofError> {
     let home = disk::path(&config.general.dir);
     let dir = home.join(disk::path(&config.aof.appenddirname));
-    let dir = disk.make_folder(&dir).map_err(|e| log_text::aof::cannot_make(&dir.display().to_string(), &e.text))?;
+    let dir = disk.make_folder(&dir).map_err(|e| AofError::CreateDirectory(dir.clone(), e))?;
     Ok((dir, Names::new(&config.aof.appendfilename)))
 }
 
@@ -488,10 +492,10 @@ fn increment(
     dir: &Path,
     names: &Names,
     manifest: &mut Manifest,
-) -> Result<Box<dyn AppendFile>, String> {
+) -> Result<Box<dyn AppendFile>, AofError> {
     let former = manifest.files().last().map(|file| dir.join(disk::path(&file.name)));
     let path = dir.join(disk::path(&manifest.add_increment(names, None).name));
-    let fail = |e: DiskError| log_text::aof::cannot_append(&path.display().to_string(), &e.text);
+    let fail = |e: DiskError| AofError::OpenIncrement(path.clone(), e);
     let mut file = disk.append(&path).map_err(fail)?;
     if let Some(former) = former {
         disk.share_like(&path, &former);

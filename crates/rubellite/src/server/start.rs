@@ -269,7 +269,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         if let Err(why) =
             server.persistence.aof.flush(server.journal.end().0, &config).and_then(|()| server.persistence.aof.sync())
         {
-            log::warning(log_text::aof::write_failed(&why));
+            log::warning(log_text::aof::write_failed(&why.to_string()));
         }
     }
     if let Some(node) = &server.cluster {

@@ -63,7 +63,7 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
     let server = executor.server;
     let config = executor.control().config.clone();
     if let Err(reason) = server.persistence.aof.flush(server.journal.end().0, &config) {
-        server.host.log(LogLevel::Warning, &reason);
+        server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_AOF);
     }
     loading::flush(executor);

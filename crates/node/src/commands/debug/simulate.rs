@@ -1,6 +1,5 @@
 //! DEBUG SLEEP, SEGFAULT, PANIC, RESTART, CRASH-AND-RECOVER, POPULATE, AOF-FLUSH-SLEEP, LOG, REPLICATE, CHANGE-REPL-ID: what is made to happen.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::History;
@@ -58,7 +57,7 @@ pub(super) const SUBS: &[Sub] = &[
         |call| {
             let micros = number::parse_i64(call.args.at(2)).filter(|micros| *micros >= 0);
             let micros = micros.ok_or(error::common::NOT_INTEGER)?;
-            call.executor.server.persistence.aof.flush_sleep.store(micros as u64, Ordering::Relaxed);
+            call.executor.server.persistence.aof.set_flush_sleep(micros as u64);
             call.client.out.ok();
             Ok(())
         },

@@ -16,9 +16,9 @@ use config::Config;
 use config::directives::replication::PropagationErrorBehavior;
 use engine::background::Sleeper;
 use engine::lease::{Attempt, Taken};
+use persistence::aof::{AofError, read_manifest};
 use resp::args::{Args, OwnedArgs};
 
-use super::recover::read_manifest;
 use crate::persistence::loading::{How, Loader, Told};
 use crate::persistence::origin;
 use crate::run::Executor;
@@ -50,6 +50,12 @@ impl From<String> for Failure {
 impl From<DiskError> for Failure {
     fn from(e: DiskError) -> Self {
         Failure::Fatal(e.text)
+    }
+}
+
+impl From<AofError> for Failure {
+    fn from(e: AofError) -> Self {
+        Failure::Fatal(e.to_string())
     }
 }
 
@@ -85,13 +91,13 @@ struct Turns {
 impl<'c, 's> Reader<'c, 's> {
     /// Loads under the world that the executor has.
     pub fn alone(executor: &'c mut Executor<'s>) -> Self {
-        let platform = &executor.server.persistence.aof.platform;
+        let platform = &executor.server.persistence.platform;
         Reader { executor, platform, turns: None, piece: READ, is_incomplete: false, meanwhile: None }
     }
 
     /// Loads in turns. The executor's wakes go to `sleeper`; `attempt` is its own.
     pub fn in_turns(executor: &'c mut Executor<'s>, sleeper: Arc<Sleeper>, attempt: Attempt) -> Self {
-        let platform = &executor.server.persistence.aof.platform;
+        let platform = &executor.server.persistence.platform;
         let interval = executor.control().config.snapshot.loading_process_events_interval_bytes as usize;
         let mut reader = Reader {
             executor,
@@ -324,13 +330,15 @@ pub fn load_snapshot(executor: &mut Executor<'_>, how: How) -> Result<(), String
 pub fn load_log(executor: &mut Executor<'_>, meanwhile: &mut dyn Meanwhile) -> Result<(), String> {
     let config = executor.control().config.clone();
     let server: &Server = executor.server;
-    let _files = server.persistence.aof.files.lock();
-    // It may be where `dir` was before.
-    let dir = server.persistence.aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
-    let manifest = read_manifest(&server.persistence.aof.platform, &dir, &Names::new(&config.aof.appendfilename))?
-        .unwrap_or_default();
-    let mut reader = Reader { meanwhile: Some(meanwhile), ..Reader::alone(executor) };
-    reader.log(&dir, &manifest, &config).map(|_| ()).map_err(Failure::text)
+    let aof = &server.persistence.aof;
+    let loaded = aof.with_files_pinned(|| {
+        // It may be where `dir` was before.
+        let dir = aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
+        let names = Names::new(&config.aof.appendfilename);
+        let manifest = read_manifest(&server.persistence.platform, &dir, &names)?.unwrap_or_default();
+        Reader { meanwhile: Some(meanwhile), ..Reader::alone(executor) }.log(&dir, &manifest, &config)
+    });
+    loaded.map(drop).map_err(Failure::text)
 }
 
 /// The microseconds that so many keys take under `key-load-delay`: a negative one says how many keys share one.

@@ -14,12 +14,12 @@ use std::sync::atomic::Ordering;
 use ::aof::{Manifest, Names};
 use config::Config;
 use engine::background::Sleeper;
+use persistence::aof::resume::{self, Found};
+use persistence::aof::{read_manifest, write_manifest};
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
 
 use super::load::{Failure, Reader};
-use super::resume::{self, Found};
-use super::write_manifest;
 use crate::control::Guard;
 use crate::life::watched;
 use crate::persistence::loading::{How, Told};
@@ -35,7 +35,7 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, executor, sleeper.clone());
     let attempt = executor.new_attempt(OwnTask::Load);
-    let platform = &server.persistence.aof.platform;
+    let platform = &server.persistence.platform;
     let mut reader = Reader::in_turns(&mut executor, sleeper, attempt);
     let config = reader.executor.control().config.clone();
     let began = platform.micros();
@@ -135,22 +135,6 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
         }
     }
     Ok(server.persistence.aof.resume(config, manifest, digest, has_file)?)
-}
-
-/// The manifest of a log; `None` when there is none. Faults are logged line by line.
-pub fn read_manifest(platform: &Platform, dir: &Path, names: &Names) -> Result<Option<Manifest>, String> {
-    let path = dir.join(disk::path(&names.manifest()));
-    let fail = |e: DiskError| log_text::aof::cannot_open_manifest(&path.display().to_string(), &e.text);
-    let Some(mut file) = platform.disk.open(&path).map_err(fail)? else { return Ok(None) };
-    let text = disk::read_whole(&mut *file).map_err(fail)?;
-    Manifest::parse(&text).map(Some).map_err(|e| {
-        platform.warning(log_text::aof::MANIFEST_FAULT);
-        let text = e.to_string();
-        let mut lines: Vec<&str> = text.lines().collect();
-        let last = lines.pop().unwrap_or_default().to_owned();
-        lines.into_iter().for_each(|line| platform.warning(line));
-        log_text::aof::manifest_refused(&path.display().to_string(), &last)
-    })
 }
 
 /// No append-only file yet: its first base is the file of a version before 7, the snapshot file, or an empty one.

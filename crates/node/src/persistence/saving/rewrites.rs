@@ -1,7 +1,7 @@
 //! When the append-only file is rewritten, and when not: who has asked, how the last one ended, whether a start would find it.
 
 use super::Current;
-use crate::persistence::aof::Trouble;
+use persistence::aof::Trouble;
 
 /// After so many failures in a row an automatic rewrite of the append-only file waits, first a minute, then twice as long
 /// each time, up to an hour.

@@ -8,13 +8,13 @@ use keyspace::DbIndex;
 use rdb::{Acceptance, Header};
 
 use super::{Applier, Gone, Halt, resume_point, set_online};
-use crate::persistence::aof::received::{Received, Receiving};
 use crate::persistence::loading::{Loader, flush};
 use crate::persistence::{origin, saving, snapshot_version};
 use crate::replication::LinkStage;
 use crate::replication::staging::Staging;
 use crate::run::Purpose;
 use crate::server::{LogLevel, Server};
+use persistence::aof::received::{Received, Receiving};
 use platform::replication_id;
 
 /// A snapshot on its way in.
@@ -172,7 +172,8 @@ impl Applier<'_> {
             // What was set aside may be in the old files only.
             let aside = server.cluster.as_ref().map(|node| &node.aside);
             let kept = aside.map_or(Ok(()), |aside| aside.write(server, &control, Some(aside.times_put_back())));
-            for_base(server, kept.and_then(|()| server.persistence.aof.take_as_base(received, &control.config)))
+            for_base(server, kept)?;
+            for_base(server, server.persistence.aof.take_as_base(received, &control.config))
         });
         // Files have the version that `rdb-compatible-with` asks for, whatever the primary writes.
         let wanted = Header::of(snapshot_version::of_file(server, &control.config, self.executor.lease.all_shards()));
@@ -206,6 +207,6 @@ impl Applier<'_> {
 }
 
 /// A step towards the base. When it fails the copy is loaded all the same.
-fn for_base<T>(server: &Server, step: Result<T, String>) -> Option<T> {
-    step.inspect_err(|why| server.host.log(LogLevel::Warning, &log_text::aof::no_received_base(why))).ok()
+fn for_base<T>(server: &Server, step: Result<T, impl ToString>) -> Option<T> {
+    step.inspect_err(|why| server.host.log(LogLevel::Warning, &log_text::aof::no_received_base(&why.to_string()))).ok()
 }
