@@ -184,10 +184,10 @@ pub(crate) fn forbids_rewrite(server: &Server) -> bool {
 }
 
 /// The next step of an end under way. On the control thread.
-pub fn tick(executor: &mut Executor<'_>) {
+pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>) {
     let server = executor.server;
     // Dropped, and so out of its queue, unless the hand-over is still due.
-    let attempt = executor.shutdown_attempt.take();
+    let attempt = hand_over_attempt.take();
     let (wish, stage) = match &*server.life.shutdown.lock() {
         None => return,
         Some(Shutdown { stage: Stage::Asked, waiters, .. }) if rests(server, !waiters.is_empty()) => return,
@@ -203,7 +203,7 @@ pub fn tick(executor: &mut Executor<'_>) {
             }
             let timeout = i64::from(control.config.process.shutdown_timeout) * 1000;
             set_stage(server, Stage::Replicas(UnixMillis(now.0 + timeout)));
-            executor.wants_acks = true;
+            executor.pending.wants_acks = true;
             primary::ask_for_acks(executor);
             executor.lease.release();
             pause_writes(executor);
@@ -220,7 +220,7 @@ pub fn tick(executor: &mut Executor<'_>) {
             server.persistence.saving.lock().then_exit = Some(Exit { force: wish.force, asks });
             server.host.wake_control();
         }
-        Stage::HandOver => hand_over(executor, attempt),
+        Stage::HandOver => *hand_over_attempt = Some(hand_over(executor, attempt)),
         Stage::HandedOver { until, heir, offset } => {
             let replicas = server.replication.replicas.lock();
             let waits =
@@ -305,7 +305,7 @@ fn leave(server: &Server) {
 }
 
 /// Tells the [`heir`] to take over, while nobody can write. Without one this server ends all the same.
-fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) {
+fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
     let server = executor.server;
     let mut attempt = attempt.unwrap_or_else(|| executor.new_attempt(OwnTask::Shutdown));
     if executor.lease.take_world(&mut attempt) == Taken::Yes {
@@ -326,7 +326,7 @@ fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) {
         executor.lease.release();
         server.host.wake_control();
     }
-    executor.shutdown_attempt = Some(attempt);
+    attempt
 }
 
 /// Who takes over: the client and the name of the foremost replica, if that has acknowledged all from before the wish to end.

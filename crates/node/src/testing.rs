@@ -28,9 +28,10 @@ use value::Value;
 
 use crate::cluster::ClusterNode;
 use crate::control::Control;
-use crate::run::busy::{NoTurn, Turn};
+use crate::drive::cron;
 use crate::server::{LogLevel, Server};
 use crate::worker::Worker;
+use crate::worker::{NoTurn, Turn};
 use platform::disk::Disk;
 use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
 use platform::sockets::{Order, Sent};
@@ -210,6 +211,7 @@ pub struct Node<'s> {
     workers: Vec<Option<Worker<'s>>>,
     arrivals: Vec<(Peer, Vec<u8>)>,
     leavers: Vec<Peer>,
+    attempts: Option<cron::Attempts>,
     tokens: usize,
 }
 
@@ -272,7 +274,17 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
 impl<'s> Node<'s> {
     fn on(server: &'s Server, Machine { notes, disk, clock }: Machine) -> Self {
         let workers = (0..server.clients.mailboxes.len()).map(|i| Some(Worker::new(server, i))).collect();
-        Node { server, notes, disk, clock, workers, arrivals: Vec::new(), leavers: Vec::new(), tokens: 0 }
+        Node {
+            server,
+            notes,
+            disk,
+            clock,
+            workers,
+            arrivals: Vec::new(),
+            leavers: Vec::new(),
+            attempts: None,
+            tokens: 0,
+        }
     }
 
     fn worker(&mut self, thread: usize) -> &mut Worker<'s> {
@@ -441,7 +453,9 @@ impl<'s> Node<'s> {
         for worker in self.workers.iter_mut().flatten() {
             worker.timeout(&mut NoTurn);
         }
-        crate::drive::cron::tick(&mut self.worker(0).executor, now);
+        let executor = &mut self.workers[0].as_mut().expect("the worker is not at work").executor;
+        let attempts = self.attempts.get_or_insert_with(|| cron::Attempts::new(executor));
+        cron::tick(executor, attempts, now);
         self.settle();
     }
 }

@@ -95,7 +95,7 @@ impl Executor<'_> {
         }
         let owed = self.counters.owed.take();
         owed.iter().for_each(|who| self.hold(who.line.newest()));
-        let durable = if self.server.persistence.aof.is_on() { self.turn_hold } else { u64::MAX };
+        let durable = if self.server.persistence.aof.is_on() { self.pending.turn_hold } else { u64::MAX };
         self.flush_turn();
         if self.server.is_mute() {
             return;

@@ -289,7 +289,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
             *replica.stage.lock() = Stage::Online;
             replica.sent.store(from.0, Ordering::Relaxed);
             add(&call.executor.counters.sync_partial_ok, 1);
-            call.executor.feeds.add(Feed::stream(&server.journal, replica, from));
+            call.executor.pending.feeds.add(Feed::stream(&server.journal, replica, from));
             server.host.wake_control();
             return Ok(());
         }
@@ -307,7 +307,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if wants != Wants::All {
         primary::send_part(call.executor, &replica);
     }
-    call.executor.feeds.add(Feed::full(replica));
+    call.executor.pending.feeds.add(Feed::full(replica));
     primary::begin_sync(call.executor);
     Ok(())
 }
@@ -440,7 +440,7 @@ fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
     let at_once = call.executor.in_exec();
     if !wait::is_over(call.executor, call.client, at_once) {
         call.executor.server.replication.waited.store(true, Ordering::Relaxed);
-        call.executor.wants_acks = true;
+        call.executor.pending.wants_acks = true;
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ fn information(call: &mut Call<'_, '_>) -> Done {
 fn time(call: &mut Call<'_, '_>) -> Done {
     let mut now = call.executor.server.engine.now_micros();
     if call.executor.in_exec() {
-        now = *call.executor.told_time.get_or_insert(now);
+        now = *call.executor.op.told_time.get_or_insert(now);
     }
     call.client.out.array(2);
     call.client.out.bulk_int(now / 1_000_000);

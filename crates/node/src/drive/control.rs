@@ -43,6 +43,7 @@ pub struct ServerCron<'s> {
     pub executor: Executor<'s>,
     /// Its place in the queue for the world, for what the cluster wants done.
     pub cluster_attempt: Attempt,
+    attempts: cron::Attempts,
     expirer: Expirer<'s>,
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
@@ -59,6 +60,7 @@ impl<'s> ServerCron<'s> {
             server,
             cluster_attempt: executor.new_attempt(OwnTask::Cluster),
             missed: (Sweep::default(), executor.new_attempt(OwnTask::Expire)),
+            attempts: cron::Attempts::new(&executor),
             executor,
             expirer: Expirer::new(server, first + 1),
             replicas: ReplicationCron::default(),
@@ -90,7 +92,7 @@ impl<'s> ServerCron<'s> {
         let clock = self.server.engine.clock();
         let began = clock.nanos();
         // Estimates of what has outlived its time are made before it goes.
-        cron::tick(&mut self.executor, self.server.engine.now());
+        cron::tick(&mut self.executor, &mut self.attempts, self.server.engine.now());
         let effort = u64::from(self.executor.control().config.memory.active_expire_effort);
         let budget = EXPIRY_NANOS + (effort - 1) * EXPIRY_STEP_NANOS;
         let expiring = clock.nanos();
@@ -116,7 +118,7 @@ impl<'s> ServerCron<'s> {
 
     /// Writes what no client's turn has written (expiry), and syncs once a second.
     fn write_aof(&mut self) {
-        self.executor.turn_hold = self.server.journal.end().0;
+        self.executor.pending.turn_hold = self.server.journal.end().0;
         self.executor.flush_turn();
         let now = self.millis();
         if now >= self.next_sync {
@@ -138,8 +140,8 @@ impl<'s> ServerCron<'s> {
             self.expire_missed();
         }
         self.executor.evict_in_background();
-        failover::tick(&mut self.executor);
-        shutdown::tick(&mut self.executor);
+        failover::tick(&mut self.executor, &mut self.attempts.failover);
+        shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
         saving::tick(&mut self.executor);
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();

@@ -2,19 +2,33 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use engine::lease::Attempt;
 use keyspace::UnixMillis;
 
 use crate::cluster::Payer;
-use crate::run::Executor;
+use crate::run::{Executor, OwnTask};
 use crate::stats::rates::Buffers;
 
+/// The places of the control thread's tasks in the queue for the global lock.
+pub struct Attempts {
+    pub(super) failover: Attempt,
+    pub(super) shutdown: Option<Attempt>,
+}
+
+impl Attempts {
+    /// None is queued.
+    pub fn new(executor: &Executor<'_>) -> Self {
+        Attempts { failover: executor.new_attempt(OwnTask::Failover), shutdown: None }
+    }
+}
+
 /// The work of one tick; the control thread calls it about every 100 ms.
-pub fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
+pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMillis) {
     crate::drive::pause::end_if_due(executor, now);
     crate::drive::pause::end_guard_if_due(executor, now);
     crate::life::watched::tick(executor, now);
-    crate::life::failover::tick(executor);
-    crate::shutdown::tick(executor);
+    crate::life::failover::tick(executor, &mut attempts.failover);
+    crate::shutdown::tick(executor, &mut attempts.shutdown);
     executor.evict_in_background();
     executor.trim_tracked();
     executor.limit_clients();

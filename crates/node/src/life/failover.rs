@@ -19,7 +19,7 @@
 
 use std::sync::atomic::Ordering;
 
-use engine::lease::Taken;
+use engine::lease::{Attempt, Taken};
 use keyspace::UnixMillis;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -216,17 +216,15 @@ pub(crate) fn succeed(executor: &mut Executor<'_>) {
 }
 
 /// Does what is due. On the control thread.
-pub fn tick(executor: &mut Executor<'_>) {
-    let mut attempt = std::mem::take(&mut executor.failover_attempt);
+pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if decide(executor.server) == Step::Wait {
         attempt.reset();
-    } else if executor.lease.take_world(&mut attempt) == Taken::Yes {
+    } else if executor.lease.take_world(attempt) == Taken::Yes {
         // Behind the gate it may be another decision.
         carry_out(executor);
         executor.lease.release();
         attempt.reset();
     }
-    executor.failover_attempt = attempt;
 }
 
 fn decide(server: &Server) -> Step {

@@ -144,7 +144,7 @@ impl Executor<'_> {
             self.server.frozen.freeze(db, &names);
         }
         let migration = Arc::new(Migration { client, db, names, copies, sent: OnceLock::new() });
-        self.migrations.push(migration.clone());
+        self.pending.migrations.push(migration.clone());
         let mailbox = self.server.clients.mailboxes[self.me].clone();
         self.server.host.migrate_later(
             order,
@@ -158,11 +158,11 @@ impl Executor<'_> {
 
     /// Ends the migrations whose target has answered.
     pub(crate) fn end_migrations(&mut self) {
-        if self.migrations.iter().all(|migration| migration.sent.get().is_none()) {
+        if self.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
             return;
         }
-        let mut attempt = std::mem::take(&mut self.migrate_attempt);
-        let mut migrations = std::mem::take(&mut self.migrations);
+        let mut attempt = std::mem::take(&mut self.pending.migrate_attempt);
+        let mut migrations = std::mem::take(&mut self.pending.migrations);
         let (mut thawed, mut parked) = (false, false);
         migrations.retain(|migration| {
             let Some(sent) = migration.sent.get().filter(|_| !parked) else { return true };
@@ -193,8 +193,8 @@ impl Executor<'_> {
             false
         });
         self.lease.release();
-        self.migrations.append(&mut migrations);
-        self.migrate_attempt = attempt;
+        self.pending.migrations.append(&mut migrations);
+        self.pending.migrate_attempt = attempt;
         if thawed {
             self.server.recheck();
         }

@@ -443,9 +443,9 @@ pub(crate) fn append_take_over(server: &Server, heir: &NodeId) {
 
 /// Asks the replicas how far they are, if anybody of this thread has begun to wait for them.
 pub fn ask_for_acks(executor: &mut Executor<'_>) {
-    if executor.wants_acks && executor.control().pause == Pause::None {
+    if executor.pending.wants_acks && executor.control().pause == Pause::None {
         // Who was not let in asks again at the end of the next turn: somebody waits.
-        executor.wants_acks = !append_notice(executor, GET_ACK);
+        executor.pending.wants_acks = !append_notice(executor, GET_ACK);
     }
 }
 

@@ -390,7 +390,7 @@ impl<'s> Applier<'s> {
     /// Nothing more is at hand: others may have what is held.
     pub fn rest(&mut self) {
         self.executor.lease.release();
-        self.executor.turn_hold = self.server.journal.end().0;
+        self.executor.pending.turn_hold = self.server.journal.end().0;
         self.executor.flush_turn();
         // The next command begins when it comes, however long the primary is silent.
         self.executor.begin_run();

@@ -27,11 +27,24 @@ const LONG_NANOS: u64 = 1_000_000;
 /// clock is read for it.
 #[derive(Default)]
 pub(crate) struct TurnAccount {
+    /// When the latest command of the pipeline in progress ended.
+    pub(super) last_end: Option<u64>,
     begin: Option<u64>,
     end: u64,
     commands: u64,
     input: u64,
     output: u64,
+}
+
+/// What the request in progress has cost, for `CLUSTER SLOT-STATS`.
+#[derive(Default)]
+pub(super) struct Cost {
+    /// How long it ran, in nanoseconds.
+    ran: Option<u64>,
+    /// The bytes that it has added to the journal.
+    pub(super) logged: u64,
+    /// The one slot that its script has used.
+    pub(super) script_slot: Option<u16>,
 }
 
 /// What some calls of one command add to `INFO commandstats` and the latency histogram.
@@ -88,7 +101,7 @@ impl Executor<'_> {
 
     /// The same for a script that has declared no key, once it has run.
     pub(crate) fn slot_of_script(&self) -> Option<(Slot, bool)> {
-        let slot = self.script_slot.filter(|_| self.seen.latest().config.cluster.slot_stats_enabled)?;
+        let slot = self.op.cost.script_slot.filter(|_| self.seen.latest().config.cluster.slot_stats_enabled)?;
         Some((Slot::new(slot)?, false))
     }
 
@@ -99,12 +112,12 @@ impl Executor<'_> {
             return;
         }
         node.stats.request(slot, args, is_exec);
-        let Some(nanos) = self.ran else { return };
+        let Some(nanos) = self.op.cost.ran else { return };
         let cost = node.stats.of(slot);
         cost.add_time(nanos);
         // Whoever follows has the log sent, or will have.
         let replicas = self.server.replication.replicas.lock().len() as u64;
-        cost.add_out(reply as u64 + self.logged * replicas);
+        cost.add_out(reply as u64 + self.op.cost.logged * replicas);
     }
 
     /// Charges a command that has waited for keys, and has now been answered, to their slot.
@@ -133,13 +146,13 @@ impl Executor<'_> {
 
     /// Counts an error reply under its code.
     pub fn note_error(&self, code: &[u8]) {
-        debug_assert!(!self.withheld.is_on, "the errors of a script's calls go through `report_error`");
+        debug_assert!(!self.scripts.withheld.is_on, "the errors of a script's calls go through `report_error`");
         self.counters.note_error(code);
     }
 
     /// Counts the error of a command that a script may have called.
     pub(crate) fn report_error(&mut self, code: &[u8]) {
-        if !self.withheld.is_on {
+        if !self.scripts.withheld.is_on {
             return self.note_error(code);
         }
         let code: Box<[u8]> = code.into();
@@ -148,20 +161,21 @@ impl Executor<'_> {
 
     /// How long the latest command ran, in ns; `None` when that was asked before.
     pub(crate) fn take_ran(&mut self) -> Option<u64> {
-        self.ran.take()
+        self.op.cost.ran.take()
     }
 
     /// The moment at which a command begins: the end of the one before it if both come from one pipeline.
     #[inline]
     pub(crate) fn start_clock(&mut self) -> u64 {
-        let now = self.last_end.take().unwrap_or_else(|| self.server.engine.clock().nanos());
+        let now = self.turn.last_end.take().unwrap_or_else(|| self.server.engine.clock().nanos());
         self.turn.begin.get_or_insert(now);
         now
     }
 
     /// A turn of the loop is over.
     pub(crate) fn account_turn(&mut self) {
-        let turn = std::mem::take(&mut self.turn);
+        let next = TurnAccount { last_end: self.turn.last_end, ..TurnAccount::default() };
+        let turn = std::mem::replace(&mut self.turn, next);
         let nanos = turn.begin.map_or(0, |begin| turn.end.saturating_sub(begin));
         add(&self.counters.turns, 1);
         add(&self.counters.loop_nanos, nanos);
@@ -174,7 +188,7 @@ impl Executor<'_> {
 
     /// Begins a run of commands that follow each other without anything between.
     pub(crate) fn begin_run(&mut self) {
-        self.last_end = None;
+        self.turn.last_end = None;
     }
 
     /// A command has run: counts it, and takes it into the command logs if it was slow or large.
@@ -183,7 +197,7 @@ impl Executor<'_> {
     pub(crate) fn account(&mut self, client: &Client, ready: &Ready<'_>, start: u64, from: usize, failed: bool) {
         let (id, args) = (ready.id, &ready.args);
         let end = self.server.engine.clock().nanos();
-        self.last_end = Some(end);
+        self.turn.last_end = Some(end);
         self.turn.end = end;
         self.turn.commands += 1;
         self.turn.input = self.turn.input.max(client.input_peak as u64);
@@ -196,15 +210,15 @@ impl Executor<'_> {
             self.report(0, move |executor| executor.server.stats.latency.note(event, nanos, now));
         }
         let tally = Tally { calls: 1, nanos, failed: u64::from(failed) };
-        if self.withheld.is_on {
-            self.withheld.count(id, tally);
+        if self.scripts.withheld.is_on {
+            self.scripts.withheld.count(id, tally);
         } else {
             tally.add_to(self.counters, id);
             add(&client.card.commands, 1);
         }
         let reply = client.out.len().saturating_sub(from);
         if !self.in_exec() {
-            self.ran = Some(nanos);
+            self.op.cost.ran = Some(nanos);
         }
         if self.server.stats.hot_keys.runs() {
             self.count_hot_keys(id, nanos, reply, args);
@@ -214,7 +228,7 @@ impl Executor<'_> {
 
     #[cold]
     fn count_hot_keys(&mut self, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
-        if !self.withheld.is_on {
+        if !self.scripts.withheld.is_on {
             return crate::stats::hotkeys::consider(self, id, nanos, reply, args);
         }
         let args = args.to_owned_args();
@@ -245,29 +259,29 @@ impl Executor<'_> {
     /// [`Executor::send_monitored`] if the script never starts.
     pub(crate) fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
         if !self.present().monitors.is_empty() {
-            self.withheld.monitored.push(client.db, &client.card.address(), row, args);
+            self.scripts.withheld.monitored.push(client.db, &client.card.address(), row, args);
         }
     }
 
     /// Shows a command to the monitors.
     pub(crate) fn feed_monitors(&mut self, control: &Control, client: &Client, row: &Row, args: Args<'_>) {
         if !row.flags.contains(Flags::SKIP_MONITOR) && !row.flags.contains(Flags::ADMIN) {
-            let from = match self.purpose {
+            let from = match self.op.purpose {
                 Purpose::Script { .. } => "lua".into(),
                 _ => client.card.address(),
             };
-            self.withheld.monitored.push(client.db, &from, row, args);
-            if !self.withheld.is_on {
-                self.withheld.monitored.send(self.server, self.counters, control);
+            self.scripts.withheld.monitored.push(client.db, &from, row, args);
+            if !self.scripts.withheld.is_on {
+                self.scripts.withheld.monitored.send(self.server, self.counters, control);
             }
         }
     }
 
     /// Sends the queued `MONITOR` lines.
     pub(crate) fn send_monitored(&mut self) {
-        if self.withheld.monitored.bytes() > 0 {
+        if self.scripts.withheld.monitored.bytes() > 0 {
             let control = self.control();
-            self.withheld.monitored.send(self.server, self.counters, &control);
+            self.scripts.withheld.monitored.send(self.server, self.counters, &control);
         }
     }
 }

@@ -38,9 +38,8 @@ use crate::run::admission::{Admission, Circumstances, PRODUCT, judge};
 use crate::run::call::Call;
 use crate::run::handlers::Bound;
 use crate::run::script::keeping::Keepers;
-use crate::run::{Duties, Executor};
+use crate::run::{Executor, Pending};
 use crate::server::{LogLevel, Server};
-use crate::worker::Worker;
 
 /// The steps in which a unit's length is counted, and the longest that a busy one runs between two turns of the others.
 const STEP_NANOS: u64 = 500_000;
@@ -159,8 +158,9 @@ impl LongUnit {
 pub trait Meanwhile {
     /// Serves every other connection of this thread once, without waiting: with what may run beside a unit that has everything.
     fn serve_others(&mut self);
-    /// The same with all commands: the unit of `client` has let go of what it does not need. Its executor lends its duties.
-    fn run_others(&mut self, client: u64, duties: &mut Duties);
+    /// The same with all commands: the unit of `client` has let go of what it does not need. The thread's pending work
+    /// goes with them, and is returned.
+    fn run_others(&mut self, client: u64, pending: Pending) -> Pending;
 }
 
 /// For units of threads that have no connections.
@@ -168,20 +168,9 @@ pub struct Nobody;
 
 impl Meanwhile for Nobody {
     fn serve_others(&mut self) {}
-    fn run_others(&mut self, _: u64, _: &mut Duties) {}
-}
-
-/// The loop of an I/O thread, as its worker sees it while a unit runs.
-pub trait Turn<'s> {
-    /// Makes a turn for all connections but the running one; what they send goes to [`Worker::received_meanwhile`].
-    fn serve(&mut self, worker: &mut Worker<'s>);
-}
-
-/// A loop without connections, for tests and for what needs none.
-pub struct NoTurn;
-
-impl<'s> Turn<'s> for NoTurn {
-    fn serve(&mut self, _: &mut Worker<'s>) {}
+    fn run_others(&mut self, _: u64, pending: Pending) -> Pending {
+        pending
+    }
 }
 
 /// Watches over a unit that may run for long.
@@ -257,7 +246,7 @@ impl<'s> Stopwatch<'s> {
                     .host
                     .log(LogLevel::Warning, &log_text::process::slow_script(millis, about.is_function, &about.name));
                 let fate = AtomicU8::new(if about.is_final { FINAL } else { OPEN });
-                let (client, makes_way) = (executor.actor, self.makes_way);
+                let (client, makes_way) = (executor.op.actor, self.makes_way);
                 let unit = Arc::new(LongUnit { about, began: self.began, client, makes_way, fate });
                 server.busy.units.lock().push(unit.clone());
                 server.busy.count.fetch_add(1, Ordering::AcqRel);
@@ -273,10 +262,7 @@ impl<'s> Stopwatch<'s> {
     /// Lets others be served now.
     pub fn serve(&mut self, executor: &mut Executor<'s>, meanwhile: &mut dyn Meanwhile) {
         if self.makes_way {
-            let mut duties = Duties::default();
-            executor.exchange_duties(&mut duties);
-            meanwhile.run_others(executor.actor, &mut duties);
-            executor.exchange_duties(&mut duties);
+            executor.pending = meanwhile.run_others(executor.op.actor, std::mem::take(&mut executor.pending));
         } else {
             meanwhile.serve_others();
         }

@@ -16,6 +16,7 @@ use resp::args::{Args, OwnedArgs};
 use resp::error::{self, Error};
 use session::{Client, Flag, Queued, Waiting};
 
+use super::accounts::Cost;
 use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
 use super::busy::Meanwhile;
 use super::{Executor, Outcome, Purpose, Ready, transaction};
@@ -40,10 +41,10 @@ impl Executor<'_> {
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
-        (self.ran, self.logged, self.script_slot) = (None, 0, None);
-        self.actor = client.id();
+        self.op.cost = Cost::default();
+        self.op.actor = client.id();
         let outcome = self.dispatch(client, row, args, meanwhile);
-        self.actor = 0;
+        self.op.actor = 0;
         if outcome == Outcome::Parked {
             if !parked_before {
                 client.waiting = Waiting::Parked(args.to_owned_args());
@@ -161,7 +162,7 @@ impl Executor<'_> {
     /// stop for it.
     fn bound(&self, id: RowId) -> Bound {
         let table =
-            if self.purpose == Purpose::Client { &self.server.handlers.alone } else { &self.server.handlers.bound };
+            if self.op.purpose == Purpose::Client { &self.server.handlers.alone } else { &self.server.handlers.bound };
         table[id.index()]
     }
 
@@ -213,7 +214,7 @@ impl Executor<'_> {
             in_exec: false,
             flags: row.is(Traits::RUNS_SCRIPT).then(|| self.flags_of(row, &args)),
         };
-        self.lacks_memory = how.out_of_memory;
+        self.op.lacks_memory = how.out_of_memory;
         if client.tracks.is_some() && self.counters.owed.has_any() {
             // That a key was evicted is told before the reply to whatever comes for it now.
             crate::run::subscriptions::hear_last(self, client);
@@ -253,10 +254,10 @@ impl Executor<'_> {
         meanwhile: &mut dyn Meanwhile,
     ) -> Option<Outcome> {
         let Ready { row, bound, .. } = *ready;
-        if self.beside != 0
+        if self.scripts.beside != 0
             && row.is(Traits::RUNS_SCRIPT)
             && self.find_script(row, &ready.args).is_some_and(|script| script.runs_long())
-            && self.waits_for(client, self.beside)
+            && self.waits_for(client, self.scripts.beside)
         {
             return Some(Outcome::Parked);
         }
@@ -267,7 +268,7 @@ impl Executor<'_> {
             return outcome;
         }
         self.perform(client, control, ready, meanwhile);
-        if std::mem::take(&mut self.begins_again) {
+        if std::mem::take(&mut self.scripts.begins_again) {
             self.lease.release();
             let keeper = client.rerun.as_mut().map_or(0, |rerun| std::mem::take(&mut rerun.waits_for));
             return (keeper != 0 && self.waits_for(client, keeper)).then_some(Outcome::Parked);
@@ -298,7 +299,8 @@ impl Executor<'_> {
             Taken::Again => return Err(None),
         }
         if control.cluster.is_some()
-            && let Err(e) = route::open_slot(&mut self.lease, control, client, &commands, &mut self.rests_on_nodes)
+            && let Err(e) =
+                route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {
             return Err(Some(self.redirect(client, ready.id, &e)));
         }

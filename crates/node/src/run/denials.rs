@@ -50,7 +50,7 @@ fn enter(
 ) {
     let max = executor.control().config.security.acllog_max_len as usize;
     let now = executor.server.engine.now().0;
-    let place = match executor.purpose {
+    let place = match executor.op.purpose {
         Purpose::Script { .. } => Place::Lua,
         Purpose::Exec => Place::Multi,
         _ if client.card.is(Flag::Multi) => Place::Multi,

@@ -1,10 +1,15 @@
-//! An executor: what a thread needs to run commands, and what it owes to others at the end of its turn.
+//! An executor: what one thread needs to run commands.
 //!
-//! An I/O thread has one for its clients, the control thread, the link to a primary and a load at the start have one each. What
-//! it wants the world for on its own account (a new control value, the cut of a snapshot) it asks for in passing, at the end of a
-//! turn, and asks again when a wake comes.
+//! Each I/O thread has one for its clients. The control thread, the link to a primary and loading at startup have one each.
+//!
+//! | Part | Lives for |
+//! |---|---|
+//! | [`Operation`] | the atomic operation in progress |
+//! | [`ScriptState`] | the thread's scripts: the interpreter, and what the running script has not published yet |
+//! | [`Pending`] | one iteration of the event loop, at whose end the work in it is done |
+//!
+//! A background task that needs locks keeps its own [`Attempt`] ([`Executor::new_attempt`]), and tries again when it is woken.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,111 +20,56 @@ use engine::control::Copied;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
 use engine::ticket::Wake;
-use engine::unit::{Published, Scratch};
-use keyspace::WaitEntry;
-use script::Runner;
+use engine::unit::Scratch;
 use session::{Letter, Mailbox};
 
 use super::Purpose;
-use super::accounts::TurnAccount;
+use super::accounts::{Cost, TurnAccount};
+use super::pending::Pending;
+use super::script::ScriptState;
 use crate::cluster::Payer;
 use crate::control::{Change, Control};
-use crate::migrate::Migration;
-use crate::replication::primary::Feeds;
 use crate::run::eviction::Candidates;
-use crate::run::script::debug::Debugging;
-use crate::run::script::recent::Recent;
-use crate::run::script::withheld::Withheld;
 use crate::server::{LogLevel, Server};
 use crate::stats::Counters;
 
-/// What an executor needs to run commands; everything of a worker but its clients.
+/// Runs commands on one thread.
 pub struct Executor<'s> {
     /// The server.
     pub server: &'s Server,
-    /// Which executor this is; I/O threads come first, so it is also the thread's number.
+    /// The executor's index. I/O threads come first, so it is also the thread's number.
     pub me: usize,
-    /// Its hold on the engine.
+    /// The locks that it holds.
     pub lease: Lease<'s>,
-    /// Memory of its units.
+    /// Buffers that its operations reuse.
     pub scratch: Scratch,
-    /// Randomness of its commands.
+    /// The source of randomness for its commands.
     pub random: Random,
-    /// The newest control value that it has seen.
-    pub(crate) seen: Copied<Control>,
-    /// Its counters.
+    /// Its statistics.
     pub counters: &'s Counters,
-    /// The client beside whose long script commands run; 0 if there is none.
-    pub(crate) beside: u64,
-    /// What the unit in progress runs for.
-    pub(crate) purpose: Purpose,
-    /// The client whose command is in progress; 0 if there is none.
-    pub(crate) actor: u64,
-    /// The time that TIME tells in the unit in progress, in us, once it was asked.
-    pub(crate) told_time: Option<i64>,
-    /// Whether memory was short when the command in progress was let in: a script may begin to write only if not.
-    pub(crate) lacks_memory: bool,
-    /// Ended waits whose entries still stand in shards.
-    pub tombstones: Vec<Arc<WaitEntry>>,
-    /// Ended watches whose flags still stand in shards.
-    pub stale_watches: Vec<session::WatchSet>,
-    /// What this turn's replies depend on: they leave when the journal is durable up to here.
-    pub turn_hold: u64,
-    /// What leaves with this turn rests on what the node's file says.
-    pub rests_on_nodes: bool,
-    changes: Vec<Change>,
-    change_attempt: Attempt,
+    /// The newest control value that it has read.
+    pub(crate) seen: Copied<Control>,
+    pub(crate) op: Operation,
+    pub(crate) scripts: ScriptState,
+    /// Work for the end of the event loop iteration.
+    pub pending: Pending,
+    pub(super) turn: TurnAccount,
+    /// The eviction pool.
+    pub(super) candidates: Candidates,
     pub(crate) save_attempt: Attempt,
-    pub(crate) failover_attempt: Attempt,
-    pub(crate) shutdown_attempt: Option<Attempt>,
-    /// Migrations that clients of this executor have begun, and its attempts to end them.
-    pub(crate) migrations: Vec<Arc<Migration>>,
-    pub(crate) migrate_attempt: Attempt,
-    /// What the replicas among its clients are sent.
-    pub feeds: Feeds,
-    /// Somebody has begun to wait for replicas in this turn.
-    pub wants_acks: bool,
-    /// The scripts that it has run last.
-    pub(crate) recent_scripts: Recent,
-    /// Runs scripts; out on loan while it does.
-    pub(crate) runner: Option<Box<Runner>>,
-    /// The script that has just ended was taken back, to begin again with what its client says.
-    pub(crate) begins_again: bool,
-    /// Clients that debug their scripts.
-    pub(crate) debugging: BTreeMap<u64, Debugging>,
-    /// Messages of the script in progress that go to other nodes once it can no longer be rolled back.
-    pub(crate) unsent: Vec<Published>,
-    /// What the script in progress reports once it can no longer run again.
-    pub(crate) withheld: Withheld,
-    /// What this turn comes to.
-    pub(crate) turn: TurnAccount,
-    /// Keys that may be evicted.
-    pub(crate) candidates: Candidates,
-    /// When the latest command of the run in progress ended.
-    pub(crate) last_end: Option<u64>,
-    /// Of the command in progress: how long it ran, once it has, in ns.
-    pub(crate) ran: Option<u64>,
-    /// The same: the one slot that its script has kept to.
-    pub(crate) script_slot: Option<u16>,
-    /// And how much it has logged, in bytes.
-    pub(crate) logged: u64,
 }
 
-/// What an executor owes to others at the end of a turn, and what it knows of its clients: it passes to whoever ends turns in its
-/// stead.
+/// The atomic operation in progress.
 #[derive(Default)]
-pub struct Duties {
-    tombstones: Vec<Arc<WaitEntry>>,
-    stale_watches: Vec<session::WatchSet>,
-    turn_hold: u64,
-    rests_on_nodes: bool,
-    changes: Vec<Change>,
-    change_attempt: Attempt,
-    migrations: Vec<Arc<Migration>>,
-    migrate_attempt: Attempt,
-    feeds: Feeds,
-    wants_acks: bool,
-    debugging: BTreeMap<u64, Debugging>,
+pub(crate) struct Operation {
+    pub(crate) purpose: Purpose,
+    /// The client whose command runs; 0 if there is none.
+    pub(crate) actor: u64,
+    /// What `TIME` has returned in this operation, in microseconds.
+    pub(crate) told_time: Option<i64>,
+    /// Memory use was above `maxmemory` at admission, so a script may not start to write.
+    pub(super) lacks_memory: bool,
+    pub(super) cost: Cost,
 }
 
 /// Tickets of executors that want to make changes lie above all client ids.
@@ -190,53 +140,13 @@ impl<'s> Executor<'s> {
             random: Random::new(server.host.entropy()),
             seen: Copied::new(&server.control),
             counters: &server.stats.counters[me],
-            beside: 0,
-            purpose: Purpose::Client,
-            actor: 0,
-            told_time: None,
-            lacks_memory: false,
-            tombstones: Vec::new(),
-            stale_watches: Vec::new(),
-            turn_hold: 0,
-            rests_on_nodes: false,
-            changes: Vec::new(),
-            change_attempt: own_attempt(OwnTask::Change, me),
-            save_attempt: own_attempt(OwnTask::Save, me),
-            failover_attempt: own_attempt(OwnTask::Failover, me),
-            shutdown_attempt: None,
-            migrations: Vec::new(),
-            migrate_attempt: own_attempt(OwnTask::EndMigrations, me),
-            feeds: Feeds::default(),
-            wants_acks: false,
-            recent_scripts: Recent::default(),
-            runner: None,
-            begins_again: false,
-            debugging: BTreeMap::new(),
-            unsent: Vec::new(),
-            withheld: Withheld::default(),
+            op: Operation::default(),
+            scripts: ScriptState::default(),
+            pending: Pending::new(own_attempt(OwnTask::Change, me), own_attempt(OwnTask::EndMigrations, me)),
             turn: TurnAccount::default(),
             candidates: Candidates::default(),
-            last_end: None,
-            ran: None,
-            script_slot: None,
-            logged: 0,
+            save_attempt: own_attempt(OwnTask::Save, me),
         }
-    }
-
-    /// Gives its duties for others, or takes them back.
-    pub(crate) fn exchange_duties(&mut self, duties: &mut Duties) {
-        use std::mem::swap;
-        swap(&mut self.tombstones, &mut duties.tombstones);
-        swap(&mut self.stale_watches, &mut duties.stale_watches);
-        swap(&mut self.turn_hold, &mut duties.turn_hold);
-        swap(&mut self.rests_on_nodes, &mut duties.rests_on_nodes);
-        swap(&mut self.changes, &mut duties.changes);
-        swap(&mut self.change_attempt, &mut duties.change_attempt);
-        swap(&mut self.migrations, &mut duties.migrations);
-        swap(&mut self.migrate_attempt, &mut duties.migrate_attempt);
-        swap(&mut self.feeds, &mut duties.feeds);
-        swap(&mut self.wants_acks, &mut duties.wants_acks);
-        swap(&mut self.debugging, &mut duties.debugging);
     }
 
     /// An attempt of this executor's own.
@@ -271,53 +181,44 @@ impl<'s> Executor<'s> {
         }
     }
 
-    /// Takes over what a spare executor has left to be done.
-    pub fn absorb(&mut self, spare: &mut Executor<'s>) {
-        self.tombstones.append(&mut spare.tombstones);
-        self.stale_watches.append(&mut spare.stale_watches);
-        self.changes.append(&mut spare.changes);
-        self.hold(std::mem::take(&mut spare.turn_hold));
-        self.rests_on_nodes |= std::mem::take(&mut spare.rests_on_nodes);
-    }
-
     /// Leaves a change of the control value to the next moment in which this executor can have the world.
     pub fn later(&mut self, change: Change) {
-        self.changes.push(change);
+        self.pending.changes.push(change);
     }
 
     /// Makes the changes that were left for later, if the world can be had; otherwise a wake will come.
     pub fn make_changes(&mut self) {
-        if self.changes.is_empty() {
+        if self.pending.changes.is_empty() {
             return;
         }
-        let mut attempt = std::mem::take(&mut self.change_attempt);
+        let mut attempt = std::mem::take(&mut self.pending.change_attempt);
         if self.lease.take_world(&mut attempt) == Taken::Yes {
-            let changes = std::mem::take(&mut self.changes);
+            let changes = std::mem::take(&mut self.pending.changes);
             self.publish_control(|control| changes.into_iter().for_each(|change| change.apply(control)));
             self.lease.release();
             attempt.reset();
         }
-        self.change_attempt = attempt;
+        self.pending.change_attempt = attempt;
     }
 
     /// Whether changes wait in the queue for the global lock. Its thread must not block on anything else then: all other requests
     /// for that lock are behind them.
     pub fn waits_for_world(&self) -> bool {
-        self.change_attempt.is_queued()
+        self.pending.change_attempt.is_queued()
     }
 
     /// What leaves with this turn tells of the journal up to `offset`.
     pub fn hold(&mut self, offset: u64) {
-        self.turn_hold = self.turn_hold.max(offset);
+        self.pending.turn_hold = self.pending.turn_hold.max(offset);
     }
 
     /// Makes durable what the turn's replies depend on.
     pub fn flush_turn(&mut self) {
         if self.server.cluster.is_some() {
-            let rests = std::mem::take(&mut self.rests_on_nodes);
+            let rests = std::mem::take(&mut self.pending.rests_on_nodes);
             self.pay_nodes(Payer::Turn { rests });
         }
-        let hold = std::mem::take(&mut self.turn_hold);
+        let hold = std::mem::take(&mut self.pending.turn_hold);
         if hold == 0 || !self.server.persistence.aof.is_on() {
             return;
         }

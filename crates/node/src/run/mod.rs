@@ -23,8 +23,6 @@
 //! Whoever begins a unit says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
 //! which surroundings a command has, whether its log is kept, and whether it ends the unit.
 
-use std::sync::Arc;
-
 use command::binding::Class;
 use command::context::{Env, Handler};
 use command::registry::RowId;
@@ -32,7 +30,7 @@ use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::id::ShardId;
 use engine::unit::{Call as UnitCall, Committed, Hooks, Sink, Unit, expiry_policy};
-use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space, WaitEntry};
+use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag, Waiting};
 use smallvec::SmallVec;
@@ -45,11 +43,11 @@ use crate::control::Control;
 use crate::expiry;
 use crate::persistence::saving;
 use crate::run::hooks::NodeHooks;
-use crate::worker::waiting;
 
 mod accounts;
 pub mod admission;
 pub(crate) mod ahead;
+mod blocking;
 pub mod busy;
 pub mod call;
 mod client;
@@ -64,6 +62,7 @@ mod locks;
 mod lookup;
 #[cfg(test)]
 mod parking_tests;
+mod pending;
 pub(crate) mod publication;
 pub mod replay;
 mod scan;
@@ -76,12 +75,14 @@ mod unpack;
 mod write_check;
 
 pub(crate) use self::executor::EXECUTOR_TICKETS;
-pub use self::executor::{Duties, Executor, OwnTask};
+pub use self::executor::{Executor, OwnTask};
+pub use self::pending::Pending;
 
 /// What a unit runs for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Purpose {
     /// One command of a client.
+    #[default]
     Client,
     /// The queue of a transaction.
     Exec,
@@ -131,24 +132,24 @@ pub(crate) type Shards = SmallVec<[ShardId; 8]>;
 impl<'s> Executor<'s> {
     /// Begins a unit of several commands; [`Executor::commit`] ends it.
     pub(crate) fn begin(&mut self, purpose: Purpose) {
-        self.purpose = purpose;
-        self.told_time = None;
+        self.op.purpose = purpose;
+        self.op.told_time = None;
         self.scratch.begin();
     }
 
     /// Whether the command in progress is one of several that run as one: there is no later for it.
     pub fn in_exec(&self) -> bool {
-        matches!(self.purpose, Purpose::Exec | Purpose::Script { .. })
+        matches!(self.op.purpose, Purpose::Exec | Purpose::Script { .. })
     }
 
     /// Whether the command in progress is followed by a commit that is not its own.
     pub(crate) fn commits_later(&self) -> bool {
-        !self.purpose.is_one_command()
+        !self.op.purpose.is_one_command()
     }
 
     /// Whether the command in progress is executed as it stands: our primary has sent it, or a file holds it.
     pub(crate) fn obeys(&self) -> bool {
-        self.purpose.obeys()
+        self.op.purpose.obeys()
     }
 
     /// Runs a command. Its reply, or its error, is in the client's output, unless the client waits now. True if it has failed.
@@ -159,7 +160,7 @@ impl<'s> Executor<'s> {
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
     ) -> bool {
-        self.perform_for(self.purpose, client, control, ready, meanwhile)
+        self.perform_for(self.op.purpose, client, control, ready, meanwhile)
     }
 
     /// The same for who knows the unit's purpose, so that only its steps are compiled in.
@@ -172,7 +173,7 @@ impl<'s> Executor<'s> {
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
     ) -> bool {
-        debug_assert_eq!(purpose, self.purpose);
+        debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
         if !control.monitors.is_empty() && purpose != Purpose::Replay {
             self.feed_monitors(control, client, row, ready.args);
@@ -193,7 +194,7 @@ impl<'s> Executor<'s> {
                 }
                 let mark = client.out.mark();
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
-                if client.rerun.is_some() && self.begins_again {
+                if client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
                     return false;
                 }
@@ -264,11 +265,11 @@ impl<'s> Executor<'s> {
         if writes && !obeys && control.is_replica() {
             expiry::note_own(self.server, &unit.space, row, args);
         }
-        let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.actor };
+        let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         if !purpose.is_one_command() {
             debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
-            if self.withheld.is_on {
-                self.withheld.lookups += std::mem::take(&mut unit.space.stats);
+            if self.scripts.withheld.is_on {
+                self.scripts.withheld.lookups += std::mem::take(&mut unit.space.stats);
             }
             unit.suspend(&mut hooks);
             return None;
@@ -279,8 +280,8 @@ impl<'s> Executor<'s> {
         Some(match result {
             Ok(()) => unit.commit_in_place(&mut hooks),
             Err(block) => {
-                let entry = waiting::entry(client, self.me, args, row, &block, unit.space.now);
-                begin_wait(client, entry, &mut unit, &mut hooks)
+                let entry = blocking::entry(client, self.me, args, row, &block, unit.space.now);
+                blocking::begin_wait(client, entry, &mut unit, &mut hooks)
             }
         })
     }
@@ -289,7 +290,7 @@ impl<'s> Executor<'s> {
     #[inline(always)]
     fn answer_later(&mut self, client: &mut Client) {
         if let Some(later) = self.scratch.take_later() {
-            if self.purpose.is_one_command() && self.lease.world().is_none() {
+            if self.op.purpose.is_one_command() && self.lease.world().is_none() {
                 self.lease.drop_shards();
             }
             later.answer(&mut client.out);
@@ -301,7 +302,7 @@ impl<'s> Executor<'s> {
         let sink = self.sink(control);
         let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
         let result = work(&mut unit);
-        unit.suspend(&mut NodeHooks { server: self.server, control, counters: self.counters, actor: self.actor });
+        unit.suspend(&mut NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor });
         result
     }
 
@@ -312,9 +313,9 @@ impl<'s> Executor<'s> {
         let sink = self.sink(&control);
         let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
         let hooks: &mut dyn Hooks =
-            &mut NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.actor };
+            &mut NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.op.actor };
         let committed = unit.commit_in_place(hooks);
-        self.purpose = Purpose::Client;
+        self.op.purpose = Purpose::Client;
         committed
     }
 
@@ -329,7 +330,7 @@ impl<'s> Executor<'s> {
 
     /// Adds a command to the log of the unit in progress (PUBLISH, FUNCTION LOAD …).
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
-        if self.server.journal.is_awake() && !self.purpose.obeys() && !self.seen.latest().is_replica() {
+        if self.server.journal.is_awake() && !self.op.purpose.obeys() && !self.seen.latest().is_replica() {
             self.scratch.log(db, args, stream_only);
         }
     }
@@ -337,7 +338,7 @@ impl<'s> Executor<'s> {
     /// Where the log of the unit in progress goes: a replica's journal is its primary's, and what is obeyed stands in one.
     #[inline]
     pub(crate) fn sink(&self, control: &Control) -> &'s dyn Sink {
-        match self.purpose.obeys() || control.is_replica() {
+        match self.op.purpose.obeys() || control.is_replica() {
             true => &self.server.quiet,
             false => &*self.server.journal,
         }
@@ -348,7 +349,7 @@ impl<'s> Executor<'s> {
     #[inline]
     pub fn settle(&mut self, client: &mut Client, committed: Committed) {
         self.hold(committed.hold);
-        self.logged += committed.logged;
+        self.op.cost.logged += committed.logged;
         if let Some(end) = committed.end {
             client.write_offset = end;
         }
@@ -373,17 +374,6 @@ fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &En
         None => narrowed(control, client, ready.id, ready.row, ready.args, usual),
     };
     own.map(Box::new)
-}
-
-/// Commits the unit of a command that has to wait for keys.
-#[inline(never)]
-fn begin_wait(client: &mut Client, entry: Arc<WaitEntry>, unit: &mut Unit<'_>, hooks: &mut dyn Hooks) -> Committed {
-    unit.wait(&entry);
-    let committed = unit.commit_in_place(hooks);
-    *client.card.wait.lock() = Some(entry.clone());
-    client.waiting = Waiting::Keys(entry);
-    client.card.set(Flag::Blocked, true);
-    committed
 }
 
 /// Puts the policies of the control value into a unit's view of the keyspace.

@@ -53,7 +53,7 @@ impl Publication<'_> {
                 send_queued(executor);
             }
         } else if server.cluster.is_some() || channel == sentinel::HELLO_CHANNEL {
-            executor.unsent.push(owned());
+            executor.scripts.unsent.push(owned());
         }
         self.audience(server)
     }
@@ -83,7 +83,7 @@ impl Publication<'_> {
 
 /// Forwards the messages of a script that can no longer be rolled back.
 pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
-    for Published { channel, payload, is_sharded } in std::mem::take(&mut executor.unsent) {
+    for Published { channel, payload, is_sharded } in std::mem::take(&mut executor.scripts.unsent) {
         Publication { channel: &channel, message: &payload, is_sharded }.forward(executor, from);
     }
 }
@@ -93,7 +93,7 @@ pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
 pub(crate) fn send_queued(executor: &mut Executor<'_>) {
     if executor.scratch.message_bytes() > 0 && executor.scratch.undo_bytes().is_none() {
         let (server, control) = (executor.server, executor.control());
-        let mut hooks = NodeHooks { server, control: &control, counters: executor.counters, actor: executor.actor };
+        let mut hooks = NodeHooks { server, control: &control, counters: executor.counters, actor: executor.op.actor };
         executor.scratch.send_notifications(&mut hooks, server.journal.end().0);
     }
 }

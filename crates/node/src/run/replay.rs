@@ -93,10 +93,10 @@ impl Replay {
         }
         let control = executor.control();
         self.client.out.bytes.clear();
-        executor.purpose = Purpose::Replay;
+        executor.op.purpose = Purpose::Replay;
         let ready = executor.ready(id, args);
         executor.perform(&mut self.client, &control, &ready, meanwhile);
-        executor.purpose = Purpose::Client;
+        executor.op.purpose = Purpose::Client;
         self.commands += 1;
         match self.client.out.error_at(0) {
             Some(error) => Err(Refused::Failed(error.to_vec())),

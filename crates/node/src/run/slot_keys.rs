@@ -136,7 +136,7 @@ impl Executor<'_> {
             Unit::resume(self.lease.space(DbIndex(0)), &*self.server.journal, &mut scratch, &mut self.random);
         unit.unframed();
         let mut hooks =
-            NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.actor };
+            NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.op.actor };
         let committed = unit.commit(&mut hooks);
         self.hold(committed.hold);
     }
@@ -217,9 +217,9 @@ impl Executor<'_> {
         for name in names {
             unit.delete(&unit.space.key(name), &control.env);
         }
-        let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.actor };
+        let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         let committed = unit.commit(&mut hooks);
-        self.turn_hold = self.turn_hold.max(committed.hold);
+        self.pending.turn_hold = self.pending.turn_hold.max(committed.hold);
     }
 }
 

@@ -9,6 +9,8 @@
 //! of those two need not be asked again. Each command is still a unit of its own, and takes the steps of `client.rs`; whatever
 //! is not ordinary ends the streak and goes the whole way there.
 
+use std::sync::atomic::Ordering;
+
 use command::binding::Class;
 use command::traits::Traits;
 use engine::lease::Taken;
@@ -47,9 +49,9 @@ impl Executor<'_> {
         if control.cluster.is_some() && control.config.cluster.slot_stats_enabled {
             return 0;
         }
-        self.actor = client.id();
+        self.op.actor = client.id();
         let ran = self.run_behind_gate(client, &control, requests, input, ranges);
-        self.actor = 0;
+        self.op.actor = 0;
         ran
     }
 
@@ -105,19 +107,66 @@ impl Executor<'_> {
     }
 }
 
-/// Whether there is nothing to be done for a client before its commands and behind them.
+/// Client flags that the steps of the fast path handle. Any other flag turns it off.
+const HANDLED_FLAGS: u32 = Flag::Unix as u32
+    | Flag::Tls as u32
+    | Flag::PubSub as u32
+    | Flag::NoEvict as u32
+    | Flag::NoTouch as u32
+    | Flag::ReadOnly as u32
+    | Flag::CapaRedirect as u32
+    | Flag::ImportSource as u32;
+
+/// Whether the client uses no feature that needs work before or after each command.
+///
+/// The pattern names every field, so a new one does not compile until it is listed here: with its idle value, unless the fast path
+/// is known to handle it.
 #[inline]
 fn is_ordinary(client: &Client) -> bool {
-    client.authenticated
-        && client.multi.is_none()
-        && client.tracks.is_none()
-        && client.fieldsets.is_none()
-        && client.reply_mode == ReplyMode::On
-        && !client.asking
-        && !client.debugs
-        && !client.attempt.is_queued()
-        && !client.card.is(Flag::Replica)
-        && !client.card.is(Flag::Surplus)
+    let Client {
+        authenticated: true,
+        multi: None,
+        tracks: None,
+        fieldsets: None,
+        reply_mode: ReplyMode::On,
+        asking: false,
+        replicated: false,
+        debugs: false,
+        rerun: None,
+        unpacked: None,
+        card,
+        attempt,
+        // Handled by the steps that both paths share.
+        db: _,
+        user: _,
+        known: _,
+        watch: _,
+        subscriptions: _,
+        waiting: _,
+        retry_at: _,
+        write_offset: _,
+        close_after_reply: _,
+        close_asap: _,
+        // Buffers and their accounting, which the worker handles.
+        input: _,
+        counted: _,
+        owns_input: _,
+        input_peak: _,
+        want: _,
+        parser: _,
+        ranges: _,
+        out: _,
+        pushed: _,
+        is_heedless: _,
+        is_deaf: _,
+        rests: _,
+        weighed: _,
+        soft_limit_since: _,
+    } = client
+    else {
+        return false;
+    };
+    !attempt.is_queued() && card.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
 }
 
 #[cfg(test)]

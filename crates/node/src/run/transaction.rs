@@ -132,7 +132,8 @@ impl Executor<'_> {
         }
         let control = self.control();
         if control.cluster.is_some()
-            && let Err(e) = route::open_slot(&mut self.lease, &control, client, &commands, &mut self.rests_on_nodes)
+            && let Err(e) =
+                route::open_slot(&mut self.lease, &control, client, &commands, &mut self.pending.rests_on_nodes)
         {
             client.multi = Some(multi);
             discard(self, client);
@@ -216,7 +217,7 @@ impl Executor<'_> {
             None => true,
         });
         if !set.keys.is_empty() {
-            self.stale_watches.push(set);
+            self.pending.stale_watches.push(set);
         }
     }
 }

@@ -20,7 +20,6 @@ use structures::trim::Trim;
 use crate::clients::memory;
 use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
-use crate::run::busy::{NoTurn, Turn};
 use crate::run::{Executor, OwnTask};
 use crate::run::{limits, subscriptions};
 use crate::{server::Server, stats::add};
@@ -31,7 +30,20 @@ const CARE_MS: i64 = 100;
 /// So many timers of waits that have ended are let be, besides a few for each client.
 const STALE_TIMERS: usize = 1024;
 
-/// See the head of this file.
+/// The loop of an I/O thread, as its worker sees it while a unit runs.
+pub trait Turn<'s> {
+    /// Makes a turn for all connections but the running one; what they send goes to [`Worker::received_meanwhile`].
+    fn serve(&mut self, worker: &mut Worker<'s>);
+}
+
+/// A loop without connections, for tests and for what needs none.
+pub struct NoTurn;
+
+impl<'s> Turn<'s> for NoTurn {
+    fn serve(&mut self, _: &mut Worker<'s>) {}
+}
+
+/// The clients of one I/O thread.
 pub struct Worker<'s> {
     /// What runs commands.
     pub executor: Box<Executor<'s>>,
@@ -130,7 +142,7 @@ impl<'s> Worker<'s> {
         self.with(token, |worker, client| {
             let now = worker.executor.server.engine.now();
             client.card.last_seen.store(now.0, Ordering::Relaxed);
-            if worker.executor.beside == 0 {
+            if worker.executor.scripts.beside == 0 {
                 crate::life::watched::check_stall(&mut worker.executor, now);
             }
             worker.count_input(client);
@@ -149,7 +161,7 @@ impl<'s> Worker<'s> {
 
     /// The same in a turn within the turn, while a unit runs for long: one that has everything, or one that lets others run.
     pub fn received_meanwhile(&mut self, token: usize) {
-        if self.executor.beside != 0 {
+        if self.executor.scripts.beside != 0 {
             return self.received(token, &mut NoTurn);
         }
         self.with(token, |worker, client| {
@@ -296,7 +308,7 @@ impl<'s> Worker<'s> {
 
     /// Ends a turn within the turn. If commands have run in it, it ends like any other.
     pub fn end_of_turn_meanwhile(&mut self) {
-        if self.executor.beside == 0 {
+        if self.executor.scripts.beside == 0 {
             return;
         }
         self.read_letters(&mut NoTurn);
@@ -326,8 +338,8 @@ impl<'s> Worker<'s> {
     /// Releases the memory that a burst has left in this thread's queues.
     fn trim(&mut self) {
         self.executor.scratch.trim();
-        self.executor.tombstones.trim();
-        self.executor.stale_watches.trim();
+        self.executor.pending.tombstones.trim();
+        self.executor.pending.stale_watches.trim();
         self.drop_stale_timers();
         self.timers.trim();
         self.tokens.trim();
@@ -386,7 +398,7 @@ impl<'s> Worker<'s> {
             Letter::Postponed { client } => self.with_id(client, |worker, c| {
                 if let Waiting::Keys(entry) = &c.waiting {
                     let args = entry.args.clone();
-                    worker.executor.tombstones.push(entry.clone());
+                    worker.executor.pending.tombstones.push(entry.clone());
                     waiting::leave(c);
                     c.waiting = Waiting::Parked(args);
                     worker.retry(c, turn);
@@ -398,9 +410,9 @@ impl<'s> Worker<'s> {
             Letter::ShardLost { client, channel } => {
                 self.with_id(client, |_, c| subscriptions::shard_lost(c, &channel));
             }
-            Letter::Stream => self.executor.feeds.woken(),
+            Letter::Stream => self.executor.pending.feeds.woken(),
             Letter::SignOfLife => {
-                for id in self.executor.feeds.waiting().collect::<Vec<_>>() {
+                for id in self.executor.pending.feeds.waiting().collect::<Vec<_>>() {
                     self.with_id(id, |_, c| c.out.raw(b"\n"));
                 }
             }
@@ -455,17 +467,17 @@ impl<'s> Worker<'s> {
     /// Names the replicas for which there is something to send; [`Worker::refill`] fetches it when the socket has room.
     fn touch_replicas(&mut self) {
         let mut due = Vec::new();
-        self.executor.feeds.due(self.executor.server, self.executor.me, &mut due);
+        self.executor.pending.feeds.due(self.executor.server, self.executor.me, &mut due);
         self.touched.extend(due.iter().filter_map(|id| self.tokens.get(id)));
     }
 
     /// Gives a replica its next piece. False when there is none for now; then nothing is lost: it will be named as touched.
     pub fn refill(&mut self, token: usize) -> bool {
-        if self.executor.feeds.is_empty() {
+        if self.executor.pending.feeds.is_empty() {
             return false;
         }
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_mut) else { return false };
-        self.executor.feeds.pump(self.executor.server, client)
+        self.executor.pending.feeds.pump(self.executor.server, client)
     }
 
     /// A replica has had its share of this turn.
@@ -500,7 +512,7 @@ impl<'s> Worker<'s> {
 
     fn return_core(&mut self, executor: Box<Executor<'s>>) {
         let mut spare = std::mem::replace(&mut self.executor, executor);
-        self.executor.absorb(&mut spare);
+        self.executor.pending.absorb(&mut spare.pending);
         self.lent -= 1;
         self.spares[self.lent] = Some(spare);
     }

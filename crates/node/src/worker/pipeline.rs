@@ -15,10 +15,10 @@ use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
 use session::{Client, Flag, Waiting};
 
-use super::Worker;
-use crate::run::Duties;
+use super::{Turn, Worker};
+use crate::run::Pending;
 use crate::run::ahead::{LONG, Stop};
-use crate::run::busy::{self, Meanwhile, Turn};
+use crate::run::busy::{self, Meanwhile};
 use crate::run::limits;
 
 /// How many arguments memory is kept for between requests.
@@ -46,14 +46,12 @@ impl Meanwhile for Others<'_, '_> {
         self.turn.serve(self.worker);
     }
 
-    fn run_others(&mut self, client: u64, duties: &mut Duties) {
-        let stand_in = &mut self.worker.executor;
-        stand_in.exchange_duties(duties);
-        stand_in.beside = client;
+    fn run_others(&mut self, client: u64, pending: Pending) -> Pending {
+        let own = std::mem::replace(&mut self.worker.executor.pending, pending);
+        self.worker.executor.scripts.beside = client;
         self.turn.serve(self.worker);
-        let stand_in = &mut self.worker.executor;
-        stand_in.beside = 0;
-        stand_in.exchange_duties(duties);
+        self.worker.executor.scripts.beside = 0;
+        std::mem::replace(&mut self.worker.executor.pending, own)
     }
 }
 
@@ -66,7 +64,7 @@ impl<'s> Worker<'s> {
         } else {
             let mut spare = self.take_spare();
             busy::answer(&mut spare, client, args);
-            self.executor.absorb(&mut spare);
+            self.executor.pending.absorb(&mut spare.pending);
             self.spares[0] = Some(spare);
         }
         client.finish_reply(start);

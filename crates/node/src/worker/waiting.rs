@@ -1,13 +1,9 @@
 //! Clients that wait: for keys, for locks, for the end of a pause, for replicas; and how each wait ends.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use command::context::Block;
-use command::row::Row;
 use engine::lease::Taken;
 use keyspace::{UnixMillis, WaitEntry, WaitState};
-use resp::args::{Args, OwnedArgs};
 use resp::error::Error;
 use session::{Client, Flag, Waiting};
 
@@ -51,7 +47,7 @@ pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option
         Waiting::Keys(entry) if entry.ended_by(WaitState::Unblocked) => {
             let entry = entry.clone();
             in_vain(executor, client, &entry, error);
-            executor.tombstones.push(entry);
+            executor.pending.tombstones.push(entry);
             true
         }
         Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Replicated { .. } => match error {
@@ -71,36 +67,6 @@ pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option
     }
 }
 
-/// What others know of a client that begins to wait for keys.
-pub(crate) fn entry(
-    client: &Client,
-    thread: usize,
-    args: Args<'_>,
-    row: &Row,
-    block: &Block,
-    now: UnixMillis,
-) -> Arc<WaitEntry> {
-    let keys = block.keys.clone().map(|at| args.at(at).into()).collect();
-    let replaced = (!block.replaced.is_empty()).then(|| {
-        let mut words: Vec<&[u8]> = args.iter().collect();
-        block.replaced.iter().for_each(|(at, word)| words[*at] = word);
-        OwnedArgs::from_slices(&words)
-    });
-    let touches = row.keys_of(&args).into_iter().flatten().map(|at| args.at(at.index as usize).into()).collect();
-    WaitEntry::new(
-        client.id(),
-        thread,
-        client.db,
-        replaced.unwrap_or_else(|| args.to_owned_args()),
-        keys,
-        touches,
-        client.out.proto,
-        now,
-        block.deadline,
-        block.begins_again,
-    )
-}
-
 /// The time has come at which a command that waits for keys is to be run again: true if it is parked for that now.
 pub fn run_again(executor: &mut Executor<'_>, client: &mut Client) -> bool {
     let entry = match &client.waiting {
@@ -110,7 +76,7 @@ pub fn run_again(executor: &mut Executor<'_>, client: &mut Client) -> bool {
     };
     leave(client);
     client.waiting = Waiting::Parked(entry.args.clone());
-    executor.tombstones.push(entry);
+    executor.pending.tombstones.push(entry);
     true
 }
 
@@ -194,14 +160,14 @@ pub fn end_wait(executor: &mut Executor<'_>, client: &mut Client, who: WaitState
     }
     let entry = entry.clone();
     in_vain(executor, client, &entry, error);
-    executor.tombstones.push(entry);
+    executor.pending.tombstones.push(entry);
     true
 }
 
 impl Executor<'_> {
     /// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
     pub fn sweep(&mut self) {
-        if self.tombstones.is_empty() && self.stale_watches.is_empty() {
+        if self.pending.tombstones.is_empty() && self.pending.stale_watches.is_empty() {
             return;
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);
@@ -221,14 +187,14 @@ impl Executor<'_> {
             }
         };
         self.lease.drop_shards();
-        self.tombstones.retain(|entry| {
+        self.pending.tombstones.retain(|entry| {
             let mut all = true;
             for name in &entry.keys {
                 all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
             }
             !all
         });
-        self.stale_watches.retain_mut(|set| {
+        self.pending.stale_watches.retain_mut(|set| {
             let flag = &set.flag;
             set.keys.retain(|(db, name)| !with(name, &mut |shard| shard.watched.unwatch(*db, name, flag)));
             !set.keys.is_empty()
@@ -240,7 +206,7 @@ impl Executor<'_> {
     pub fn forget(&mut self, client: &mut Client) {
         if let Waiting::Keys(entry) = &client.waiting {
             entry.end(WaitState::Killed);
-            self.tombstones.push(entry.clone());
+            self.pending.tombstones.push(entry.clone());
         }
         leave(client);
         client.attempt.reset();
@@ -250,7 +216,7 @@ impl Executor<'_> {
         self.end_debugging(client);
         crate::clients::tracking::end(self.server, client);
         crate::clients::memory::forget(self.server, self.counters, client);
-        self.feeds.remove(client.id());
+        self.pending.feeds.remove(client.id());
         crate::replication::gone(self.server, &client.card);
         self.server.clients.cards.remove(client.id());
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node::run::busy::Turn;
 use node::server::Server;
+use node::worker::Turn;
 use node::worker::Worker;
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict, Waker, errno, log};
 use session::{ClientCard, Flag, Notify};

@@ -30,8 +30,8 @@ use node::persistence::users;
 use node::replication::LinkStage;
 use node::replication::follower::Follower;
 use node::replication::replica::Target;
-use node::run::busy::NoTurn;
 use node::server::Server;
+use node::worker::NoTurn;
 use session::ClientCard;
 
 use super::NoFiles;

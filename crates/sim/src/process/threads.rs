@@ -12,9 +12,9 @@ use engine::id::ShardId;
 use engine::lease::Taken;
 use keyspace::{DbIndex, Space};
 use node::drive::assemble;
-use node::run::busy::NoTurn;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
+use node::worker::NoTurn;
 use node::worker::Worker;
 
 use crate::random::Random;

@@ -146,7 +146,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             call.client.waiting = Waiting::Replicated { args, wanted: online as i64, offset, deadline };
             call.client.card.set(Flag::Blocked, true);
             server.replication.waited.store(true, std::sync::atomic::Ordering::Relaxed);
-            call.executor.wants_acks = true;
+            call.executor.pending.wants_acks = true;
             return Ok(());
         }
     }

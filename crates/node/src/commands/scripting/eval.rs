@@ -88,7 +88,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         is_function: matches!(callee, Callee::Function(_)),
         ..About::default()
     };
-    let mut runner = call.executor.runner.take().unwrap_or_default();
+    let mut runner = call.executor.scripts.runner.take().unwrap_or_default();
     let arguments = arguments(call, keys);
     let start = call.client.out.len();
     let is_long = matches!(callee, Callee::Script(script) if script.runs_long())
@@ -108,7 +108,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         (outcome, calls.finish())
     };
     call.executor.counters.script_memory.store(runner.bytes() as u64, Ordering::Relaxed);
-    call.executor.runner = Some(runner);
+    call.executor.scripts.runner = Some(runner);
     match ended {
         Ok(()) => {
             if let Callee::Script(script) = callee {
@@ -118,7 +118,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         Err(End::Killed(e)) => return Err(e),
         Err(End::Again(rerun)) => {
             call.client.rerun = Some(Box::new(rerun));
-            call.executor.begins_again = true;
+            call.executor.scripts.begins_again = true;
             return Ok(());
         }
     }

@@ -33,7 +33,7 @@ impl Calls<'_, '_> {
 
     /// Ends the run if it has read, or is about to read, a time before that of a client which it follows.
     pub(super) fn check_time(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
-        let is_behind = self.executor.told_time.is_some_and(|time| time < self.follows)
+        let is_behind = self.executor.op.told_time.is_some_and(|time| time < self.follows)
             || self.executor.lease.now().0 < self.follows / 1000 && reveals_time(ready.row.fullname);
         if !is_behind {
             return Ok(());

@@ -49,8 +49,8 @@ pub(crate) fn debug(call: &mut Call<'_, '_>) -> Done {
     let id = call.client.id();
     call.client.debugs = !off;
     match off {
-        true => drop(call.executor.debugging.remove(&id)),
-        false => drop(call.executor.debugging.insert(id, Debugging { is_sync, session: None })),
+        true => drop(call.executor.pending.debugging.remove(&id)),
+        false => drop(call.executor.pending.debugging.insert(id, Debugging { is_sync, session: None })),
     }
     call.client.out.ok();
     Ok(())
@@ -59,7 +59,7 @@ pub(crate) fn debug(call: &mut Call<'_, '_>) -> Done {
 impl Executor<'_> {
     /// Gives the words of a client to its debugger, if it is in a session. Returns what is to be carried out in their place.
     pub(crate) fn give_to_debugger(&mut self, client: &Client, args: &Args<'_>) -> Option<OwnedArgs> {
-        let session = self.debugging.get_mut(&client.id())?.session.as_mut()?;
+        let session = self.pending.debugging.get_mut(&client.id())?.session.as_mut()?;
         if !session.is_asked {
             session.debugger.take(*args);
             session.is_asked = true;
@@ -70,7 +70,9 @@ impl Executor<'_> {
     /// A client debugs no longer. Whoever has waited for that goes on.
     pub(crate) fn end_debugging(&mut self, client: &mut Client) {
         client.debugs = false;
-        let Some(Debugging { is_sync: true, session: Some(_) }) = self.debugging.remove(&client.id()) else { return };
+        let Some(Debugging { is_sync: true, session: Some(_) }) = self.pending.debugging.remove(&client.id()) else {
+            return;
+        };
         if self.lease.world().is_some() {
             return self.publish_control(|control| control.end_pause(PauseReason::Debugger));
         }
@@ -83,7 +85,7 @@ impl Executor<'_> {
 /// Runs the EVAL of a client that debugs, as far as it has come.
 pub(crate) fn run(call: &mut Call<'_, '_>, keys: usize) -> Done {
     let id = call.client.id();
-    let Some(mut debugging) = call.executor.debugging.remove(&id) else { return Err(text::SCRIPT_DEBUG) };
+    let Some(mut debugging) = call.executor.pending.debugging.remove(&id) else { return Err(text::SCRIPT_DEBUG) };
     let is_sync = debugging.is_sync;
     let mut session = match debugging.session.take() {
         Some(session) => session,
@@ -104,12 +106,12 @@ pub(crate) fn run(call: &mut Call<'_, '_>, keys: usize) -> Done {
     let outcome = pass(call, keys, script, debugger, is_sync, &mut reply);
     if outcome.is_ok() && debugger.waits() {
         debugger.answer(&mut call.client.out);
-        call.executor.debugging.insert(id, Debugging { is_sync, session: Some(session) });
+        call.executor.pending.debugging.insert(id, Debugging { is_sync, session: Some(session) });
         return Ok(());
     }
     debugger.end();
     debugger.answer(&mut call.client.out);
-    call.executor.debugging.insert(id, Debugging { is_sync, session: Some(session) });
+    call.executor.pending.debugging.insert(id, Debugging { is_sync, session: Some(session) });
     call.executor.end_debugging(call.client);
     call.client.close_after_reply = true;
     match outcome {
@@ -145,13 +147,13 @@ fn pass(
         command: args.iter().map(<[u8]>::to_vec).collect(),
         ..About::default()
     };
-    let mut runner = call.executor.runner.take().unwrap_or_default();
+    let mut runner = call.executor.scripts.runner.take().unwrap_or_default();
     let arguments = arguments(call, keys);
     let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
     calls.try_out();
     let outcome = runner.debug(script, arguments, &mut calls, debugger, reply);
     let ended = calls.finish_trial(is_sync && !debugger.waits());
-    call.executor.runner = Some(runner);
+    call.executor.scripts.runner = Some(runner);
     match ended {
         Err(End::Killed(e)) => Err(e),
         Err(End::Again(_)) => Err(text::KILLED),

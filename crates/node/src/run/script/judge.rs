@@ -25,7 +25,7 @@ impl Calls<'_, '_> {
         }
         let obeys = self.outer.obeys();
         let writes = row.has(Flags::WRITE);
-        let lacks_memory = self.executor.lacks_memory && !self.rules.ignores_memory && !self.has_written && !obeys;
+        let lacks_memory = self.executor.op.lacks_memory && !self.rules.ignores_memory && !self.has_written && !obeys;
         if lacks_memory && row.has(Flags::DENYOOM) {
             return Some(error::common::OOM);
         }
@@ -65,7 +65,13 @@ impl Calls<'_, '_> {
         let executor = &mut *self.executor;
         let is_deaf = executor.server.cluster.as_ref().is_some_and(|node| node.is_deaf(executor.server.engine.now()));
         let here = route::route(control, view, &self.client, row, row.flags, args, is_deaf).and_then(|()| {
-            route::open_slot(&mut executor.lease, control, &self.client, &[(row, args)], &mut executor.rests_on_nodes)
+            route::open_slot(
+                &mut executor.lease,
+                control,
+                &self.client,
+                &[(row, args)],
+                &mut executor.pending.rests_on_nodes,
+            )
         });
         match here {
             Ok(()) => {}

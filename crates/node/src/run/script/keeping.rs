@@ -149,7 +149,7 @@ impl Calls<'_, '_> {
     /// It is expected to run for long: its keys are noted from the start, the declared ones first.
     pub(crate) fn expect_long(&mut self, row: &Row, args: Args<'_>) {
         let is_alone = self.executor.lease.world().is_some();
-        if !self.is_final && !is_alone && self.executor.beside == 0 && !self.executor.control().is_replica() {
+        if !self.is_final && !is_alone && self.executor.scripts.beside == 0 && !self.executor.control().is_replica() {
             self.keeping.get_or_insert_default().note(self.executor.server.engine.map, row, &args);
         }
     }
@@ -160,8 +160,8 @@ impl Calls<'_, '_> {
         if self.watch.steps() < steps || self.is_final || self.is_trial || self.executor.lease.world().is_some() {
             return Ok(());
         }
-        if self.executor.beside != 0 {
-            return self.begin_again_behind(self.executor.beside);
+        if self.executor.scripts.beside != 0 {
+            return self.begin_again_behind(self.executor.scripts.beside);
         }
         if self.keeping.is_none() {
             if !self.executor.control().is_replica() {
@@ -236,7 +236,7 @@ impl Calls<'_, '_> {
         let is_long = self.watch.steps() >= EXPECTED;
         if self.keeping.is_some()
             && !is_long
-            && let Some(script) = self.executor.recent_scripts.latest()
+            && let Some(script) = self.executor.scripts.recent.latest()
         {
             script.note_length(false);
         }
@@ -266,7 +266,7 @@ impl Calls<'_, '_> {
     }
 
     fn begin_again_to_keep(&mut self) -> Result<(), Ended> {
-        if let Some(script) = self.executor.recent_scripts.latest() {
+        if let Some(script) = self.executor.scripts.recent.latest() {
             script.note_length(true);
         }
         let mut rerun = self.rerun();

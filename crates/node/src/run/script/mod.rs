@@ -28,14 +28,16 @@ pub(crate) mod withheld;
 
 use command::binding::Class;
 use command::row::Flags;
+use engine::unit::Published;
 use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
-use script::{Ended, Host};
+use script::{Ended, Host, Runner};
 use session::{Client, Rerun, Waiting};
 
 use self::keeping::Keeping;
-
+use self::recent::Recent;
+use self::withheld::Withheld;
 use super::admission::asked;
 use super::busy::{About, Meanwhile, Stopwatch};
 use super::{Executor, Purpose};
@@ -46,6 +48,22 @@ use crate::stats::add;
 
 /// A script that has run for so many milliseconds writes its log lines at once, so that one which hangs can be diagnosed.
 const LOG_DELAY_MS: u64 = 1000;
+
+/// The scripting state of one executor.
+#[derive(Default)]
+pub(crate) struct ScriptState {
+    /// The interpreter; the running script has taken it.
+    pub(crate) runner: Option<Box<Runner>>,
+    recent: Recent,
+    /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
+    pub(crate) begins_again: bool,
+    /// Messages of the running script that go to other nodes once it can no longer be rolled back.
+    pub(super) unsent: Vec<Published>,
+    /// What the running script reports once it can no longer run again.
+    pub(super) withheld: Withheld,
+    /// The client whose long script this executor serves other clients beside; 0 if there is none.
+    pub(crate) beside: u64,
+}
 
 /// What a script may do, by its flags and by the command that has called it.
 #[derive(Clone, Copy, Default, Debug)]
@@ -112,10 +130,10 @@ impl<'c, 's> Calls<'c, 's> {
         client.write_offset = caller.write_offset;
         client.tracks = caller.tracks.clone();
         client.rerun = caller.rerun.clone();
-        let outer = executor.purpose;
-        executor.purpose = Purpose::Script { obeys: outer.obeys() };
+        let outer = executor.op.purpose;
+        executor.op.purpose = Purpose::Script { obeys: outer.obeys() };
         if outer != Purpose::Exec {
-            executor.told_time = None;
+            executor.op.told_time = None;
         }
         // What our primary has sent is never taken back: it is for it to decide.
         let is_final = outer.obeys() || executor.control().config.scripting.lua_undo_limit == 0;
@@ -125,7 +143,7 @@ impl<'c, 's> Calls<'c, 's> {
         if is_final || executor.lease.world().is_some() {
             executor.send_monitored();
         } else {
-            executor.withheld.is_on = true;
+            executor.scripts.withheld.is_on = true;
         }
         let watch = Stopwatch::start(executor);
         Calls {
@@ -159,14 +177,14 @@ impl<'c, 's> Calls<'c, 's> {
             self.executor.scratch.open();
         }
         (self.is_final, self.is_trial) = (false, true);
-        self.executor.withheld.is_on = true;
+        self.executor.scripts.withheld.is_on = true;
     }
 
     /// A debugger has run it, and what it has done stays or not.
     pub(crate) fn finish_trial(mut self, stays: bool) -> Result<(), End> {
         if !stays && self.ended.is_none() {
             self.executor.release_log();
-            self.executor.withheld.discard();
+            self.executor.scripts.withheld.discard();
             self.rollback();
             return Ok(());
         }
@@ -176,7 +194,7 @@ impl<'c, 's> Calls<'c, 's> {
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
     pub(crate) fn finish(&mut self) -> Result<(), End> {
         self.come_home();
-        self.executor.script_slot = self.slot.filter(|_| self.outer == Purpose::Client);
+        self.executor.op.cost.script_slot = self.slot.filter(|_| self.outer == Purpose::Client);
         // It may have been killed after its last look, and then does not begin again either.
         let is_spared = match self.ended {
             None => self.is_final || self.watch.settles(),
@@ -188,7 +206,7 @@ impl<'c, 's> Calls<'c, 's> {
         }
         // The commands of a killed script have run once, as in Redis.
         match self.ended {
-            Some(End::Again(_)) => self.executor.withheld.discard(),
+            Some(End::Again(_)) => self.executor.scripts.withheld.discard(),
             _ => self.executor.release_withheld(&self.client.card),
         }
         let Some(end) = self.ended.take() else {
@@ -210,7 +228,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     fn rollback(&mut self) {
-        self.executor.unsent = Vec::new();
+        self.executor.scripts.unsent = Vec::new();
         let control = self.executor.control();
         self.executor.within(&control, self.client.db, |unit| unit.rollback());
     }
@@ -306,7 +324,7 @@ impl<'c, 's> Calls<'c, 's> {
 impl Host for Calls<'_, '_> {
     fn call(&mut self, arguments: Args<'_>, reply: &mut Reply) -> Result<(), Ended> {
         // The command before has read the clock.
-        if self.executor.last_end.is_none_or(|now| self.watch.is_due(now)) {
+        if self.executor.turn.last_end.is_none_or(|now| self.watch.is_due(now)) {
             self.look()?;
         }
         std::mem::swap(&mut self.client.out, reply);
@@ -329,8 +347,8 @@ impl Host for Calls<'_, '_> {
             return;
         }
         let line = String::from_utf8_lossy(text);
-        if self.executor.withheld.is_on && self.executor.withheld.has_room_to_log() {
-            return self.executor.withheld.log(level, line.into_owned());
+        if self.executor.scripts.withheld.is_on && self.executor.scripts.withheld.has_room_to_log() {
+            return self.executor.scripts.withheld.log(level, line.into_owned());
         }
         *written += self.executor.release_log() + 1;
         self.executor.server.host.log(level, &line);
@@ -355,6 +373,6 @@ impl Host for Calls<'_, '_> {
 
 impl Drop for Calls<'_, '_> {
     fn drop(&mut self) {
-        self.executor.purpose = self.outer;
+        self.executor.op.purpose = self.outer;
     }
 }

@@ -56,7 +56,7 @@ impl Executor<'_> {
             _ => return None,
         };
         all.open(self.seen.latest().config.scripting.lua_enable_insecure_api);
-        let Recent { scripts, flushes } = &mut self.recent_scripts;
+        let Recent { scripts, flushes } = &mut self.scripts.recent;
         if std::mem::replace(flushes, all.flushes()) != *flushes {
             scripts.clear();
         }

@@ -53,7 +53,7 @@ pub(crate) fn rules(call: &mut Call<'_, '_>, flags: Flags) -> Result<Rules, Erro
             return Err(text::RO_COMMAND);
         }
     }
-    if executor.lacks_memory && !obeys && !flags.may_begin_when_full() {
+    if executor.op.lacks_memory && !obeys && !flags.may_begin_when_full() {
         return Err(text::OOM);
     }
     Ok(Rules {

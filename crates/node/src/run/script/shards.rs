@@ -109,7 +109,7 @@ impl Calls<'_, '_> {
         rerun.shards.extend(self.executor.lease.shards().chain(lacks.iter().copied()));
         rerun.shards.sort_unstable();
         rerun.shards.dedup();
-        if alone && let Some(script) = self.executor.recent_scripts.latest() {
+        if alone && let Some(script) = self.executor.scripts.recent.latest() {
             script.note_wants_all();
         }
         self.ended = Some(End::Again(rerun));
@@ -124,8 +124,8 @@ impl Calls<'_, '_> {
 
     /// Limits the memory that a possible rollback takes: the undo log, queued messages and withheld reports.
     pub(super) fn keep_within(&mut self, limit: u64) -> Result<(), Ended> {
-        let Executor { scratch, withheld, .. } = &*self.executor;
-        let queued = scratch.message_bytes() + withheld.bytes();
+        let Executor { scratch, scripts, .. } = &*self.executor;
+        let queued = scratch.message_bytes() + scripts.withheld.bytes();
         if self.is_trial || scratch.undo_bytes().is_none_or(|bytes| (bytes + queued) as u64 <= limit) {
             return Ok(());
         }

@@ -93,16 +93,16 @@ impl Withheld {
 impl Executor<'_> {
     /// Runs `report` now, or when the script in progress is known to count. `bytes`: the memory that it holds until then.
     pub(crate) fn report(&mut self, bytes: usize, report: impl FnOnce(&mut Executor<'_>) + 'static) {
-        if !self.withheld.is_on {
+        if !self.scripts.withheld.is_on {
             return report(self);
         }
-        self.withheld.bytes += size_of::<Report>() + size_of_val(&report) + bytes;
-        self.withheld.reports.push(Box::new(report));
+        self.scripts.withheld.bytes += size_of::<Report>() + size_of_val(&report) + bytes;
+        self.scripts.withheld.reports.push(Box::new(report));
     }
 
     /// Writes the withheld lines of `redis.log`, and returns how many they were.
     pub(super) fn release_log(&mut self) -> usize {
-        let lines = std::mem::take(&mut self.withheld.log);
+        let lines = std::mem::take(&mut self.scripts.withheld.log);
         lines.iter().for_each(|(level, line)| self.server.host.log(*level, line));
         lines.len()
     }
@@ -110,18 +110,18 @@ impl Executor<'_> {
     /// Reports everything that a client's script has withheld, and withholds no longer.
     pub(crate) fn release_withheld(&mut self, card: &ClientCard) {
         self.send_monitored();
-        if !std::mem::take(&mut self.withheld.is_on) {
+        if !std::mem::take(&mut self.scripts.withheld.is_on) {
             return;
         }
-        for (id, tally) in &self.withheld.calls {
+        for (id, tally) in &self.scripts.withheld.calls {
             tally.add_to(self.counters, *id);
             add(&card.commands, tally.calls);
         }
-        self.counters.count_lookups(self.withheld.lookups);
-        for report in std::mem::take(&mut self.withheld.reports) {
+        self.counters.count_lookups(self.scripts.withheld.lookups);
+        for report in std::mem::take(&mut self.scripts.withheld.reports) {
             report(self);
         }
         self.release_log();
-        self.withheld.discard();
+        self.scripts.withheld.discard();
     }
 }
