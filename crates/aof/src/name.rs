@@ -19,36 +19,26 @@ impl Names {
 
     /// `appendonly.aof.3.base.rdb`, or `.aof` for one of commands.
     pub fn base(&self, seq: u64, snapshot: bool) -> Vec<u8> {
-        self.with(b"", format!(".{seq}.base.{}", if snapshot { "rdb" } else { "aof" }).as_bytes())
+        self.with(format!(".{seq}.base.{}", if snapshot { "rdb" } else { "aof" }).as_bytes())
     }
 
     /// `appendonly.aof.3.incr.aof`
     pub fn increment(&self, seq: u64) -> Vec<u8> {
-        self.with(b"", format!(".{seq}.incr.aof").as_bytes())
+        self.with(format!(".{seq}.incr.aof").as_bytes())
     }
 
     /// `appendonly.aof.manifest`
     pub fn manifest(&self) -> Vec<u8> {
-        self.with(b"", b".manifest")
+        self.with(b".manifest")
     }
 
     /// `appendonly.aof.position`: the replication id and offset.
     pub fn position(&self) -> Vec<u8> {
-        self.with(b"", b".position")
+        self.with(b".position")
     }
 
-    /// `temp-appendonly.aof.manifest`: what the manifest is written as before it is renamed.
-    pub fn temporary_manifest(&self) -> Vec<u8> {
-        self.with(b"temp-", b".manifest")
-    }
-
-    /// `temp-appendonly.aof.incr`: an increment while its base is not complete.
-    pub fn temporary_increment(&self) -> Vec<u8> {
-        self.with(b"temp-", b".incr")
-    }
-
-    fn with(&self, before: &[u8], behind: &[u8]) -> Vec<u8> {
-        [before, &self.stem, behind].concat()
+    fn with(&self, suffix: &[u8]) -> Vec<u8> {
+        [&self.stem, suffix].concat()
     }
 }
 
@@ -63,7 +53,5 @@ mod tests {
         assert_eq!(names.base(12, false), b"appendonly.aof.12.base.aof");
         assert_eq!(names.increment(3), b"appendonly.aof.3.incr.aof");
         assert_eq!(names.manifest(), b"appendonly.aof.manifest");
-        assert_eq!(names.temporary_manifest(), b"temp-appendonly.aof.manifest");
-        assert_eq!(names.temporary_increment(), b"temp-appendonly.aof.incr");
     }
 }

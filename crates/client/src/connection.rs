@@ -1,6 +1,5 @@
 //! One connection: requests go out in batches, replies come back in order.
 
-use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
@@ -19,9 +18,6 @@ const READ_SIZE: usize = 64 * 1024;
 /// Requests of a pipeline that are on their way before replies are read, so that neither side's
 /// buffers can fill up while both write.
 const PIPELINE_WINDOW: usize = 512;
-
-/// Pushes kept for a caller that does not take them; older ones are dropped.
-const MAX_PUSHES: usize = 65_536;
 
 /// The preferred address family when a host name is resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +55,6 @@ pub struct Client {
     output: Vec<u8>,
     /// Bytes of `output` that were sent already.
     sent: usize,
-    pushes: VecDeque<Value>,
 }
 
 impl Client {
@@ -77,7 +72,6 @@ impl Client {
             used: 0,
             output: Vec::new(),
             sent: 0,
-            pushes: VecDeque::new(),
         }
     }
 
@@ -124,16 +118,11 @@ impl Client {
         Ok(())
     }
 
-    /// The next reply that answers a command; pushes that stand before it are laid aside.
+    /// The next reply that answers a command; pushes before it are discarded.
     pub fn reply(&mut self) -> Result<Value, Error> {
         loop {
             match self.next_value()? {
-                push @ Value::Push(_) => {
-                    if self.pushes.len() == MAX_PUSHES {
-                        self.pushes.pop_front();
-                    }
-                    self.pushes.push_back(push);
-                }
+                Value::Push(_) => (),
                 value => return Ok(value),
             }
         }
@@ -164,11 +153,6 @@ impl Client {
             self.used = 0;
         }
         Ok(value)
-    }
-
-    /// The oldest push that was laid aside.
-    pub fn take_push(&mut self) -> Option<Value> {
-        self.pushes.pop_front()
     }
 
     /// Reads once from the socket into the input buffer.
@@ -276,12 +260,9 @@ mod tests {
     }
 
     #[test]
-    fn pushes_are_laid_aside_in_order() {
+    fn pushes_are_not_replies() {
         let (mut client, server) = script(vec![(b"*1\r\n$4\r\nPING\r\n", b">1\r\n:1\r\n>1\r\n:2\r\n+PONG\r\n")]);
         assert_eq!(client.call(&["PING"]).unwrap(), Value::Simple(b"PONG".to_vec()));
-        assert_eq!(client.take_push(), Some(Value::Push(vec![Value::Integer(1)])));
-        assert_eq!(client.take_push(), Some(Value::Push(vec![Value::Integer(2)])));
-        assert_eq!(client.take_push(), None);
         server.join().unwrap();
     }
 

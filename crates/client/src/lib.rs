@@ -3,13 +3,11 @@
 //! The command-line tools and the tests use it. It has no pool or retries; `discovery` parses topology replies.
 //!
 //! ```text
-//!   queue ──► output ──flush──► socket ──► input ──Decoder──► Value ──┬── reply() : answers, in order
-//!                                                                     └── pushes  : unsolicited messages
+//!   queue ──► output ──flush──► socket ──► input ──Decoder──► Value
 //! ```
 //!
 //! Invariants
-//! 1. [`Client::reply`] returns replies only. RESP3 pushes are queued in arrival order ([`Client::take_push`]).
-//!    [`Client::next_value`] returns both.
+//! 1. [`Client::reply`] returns replies only. It discards RESP3 pushes; [`Client::next_value`] returns both.
 //! 2. In RESP2 a Pub/Sub message is an ordinary array, which the caller must distinguish from a reply.
 //! 3. The connection is unusable after any error except [`Error::TimedOut`], after which the call may be repeated.
 //!

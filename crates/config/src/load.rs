@@ -36,8 +36,7 @@ pub enum Mode {
 
 /// What the loader needs from the world.
 pub trait Surroundings {
-    /// The files that `include` names. With [`is_glob`] it is a pattern, which no file may match; without, a file that
-    /// cannot be read is an error.
+    /// The files that `include` names. A glob pattern may match no file; a plain path that cannot be read is an error.
     fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason>;
 
     /// Makes `path` the working directory and returns its absolute path.
@@ -49,11 +48,6 @@ pub trait Surroundings {
 pub struct Included {
     pub path: Vec<u8>,
     pub text: Vec<u8>,
-}
-
-/// Whether a path of `include` is a pattern.
-pub fn is_glob(path: &[u8]) -> bool {
-    crate::glob::is_pattern(path)
 }
 
 /// How deep `include` may nest; a file that includes itself ends here.

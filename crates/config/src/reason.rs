@@ -27,11 +27,6 @@ impl Reason {
         &self.0
     }
 
-    /// The reasons of a `user` line, of which `word` was found wrong.
-    pub fn user_declaration(word: &[u8], why: &str) -> Reason {
-        Reason(format!("Error in user declaration '{}': {why}", String::from_utf8_lossy(word)).into())
-    }
-
     /// The log file cannot be opened; `why` is the operating system's text.
     pub fn log_file(why: &str) -> Reason {
         Reason(format!("Can't open the log file: {why}").into())
@@ -79,8 +74,6 @@ pub const DUPLICATE: Reason = Reason::fixed(wire::DUPLICATE);
 pub const CANNOT_LISTEN: Reason = Reason::fixed(wire::LISTEN_FAILED);
 pub const CANNOT_BIND: Reason = Reason::fixed(wire::BIND_FAILED);
 pub const CANNOT_SET_TLS: Reason = Reason::fixed(wire::TLS_FAILED);
-pub const CANNOT_START_AOF: Reason = Reason::fixed(wire::AOF_FAILED);
-pub const CANNOT_SET_OOM_SCORE: Reason = Reason::fixed(wire::OOM_SCORE_FAILED);
 
 // --- values
 pub const NOT_YES_NO: Reason = Reason::fixed(wire::YES_OR_NO);

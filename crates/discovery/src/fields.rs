@@ -34,7 +34,7 @@ impl Fields {
             let text = value.as_bytes().map(|text| String::from_utf8_lossy(text).into_owned());
             text.or_else(|| value.as_int().map(|number| number.to_string())).unwrap_or_default()
         };
-        Fields(pairs(reply).map(|(name, value)| (text(name), text(value))).collect())
+        Fields(reply.pairs().map(|(name, value)| (text(name), text(value))).collect())
     }
 
     pub fn set(&mut self, name: &str, value: impl ToString) {
@@ -123,13 +123,6 @@ impl Fields {
             });
         }
     }
-}
-
-/// The entries of a RESP3 map, or of the flat array that RESP2 sends in its place.
-pub(crate) fn pairs(reply: &Value) -> impl Iterator<Item = (&Value, &Value)> {
-    let map = if let Value::Map(pairs) = reply { pairs.as_slice() } else { &[] };
-    let flat = reply.as_array().unwrap_or_default().chunks_exact(2);
-    map.iter().map(|(name, value)| (name, value)).chain(flat.map(|pair| (&pair[0], &pair[1])))
 }
 
 #[cfg(test)]

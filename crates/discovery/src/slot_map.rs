@@ -9,7 +9,6 @@
 use newtypes::{Slot, SlotSet};
 use resp::Value;
 
-use crate::fields::pairs;
 use crate::{Address, Error, Fields, Node, NodeId};
 
 /// The owner of a slot that no shard serves.
@@ -78,7 +77,7 @@ impl SlotMap {
         let parse = || {
             let mut shards = Vec::new();
             for shard in reply.as_array()? {
-                let list = |name| pairs(shard).find(|(own, _)| own.as_str() == Some(name))?.1.as_array();
+                let list = |name| shard.field(name)?.as_array();
                 let mut slots = SlotSet::new();
                 list("slots")?.chunks_exact(2).try_for_each(|range| insert_range(&mut slots, &range[0], &range[1]))?;
                 // After a failover the failed primary stays in the shard with its old role.

@@ -100,7 +100,6 @@ pub fn glob(bytes: &[u8]) {
     let (pattern, text) = first_line(bytes);
     let matches = glob::matches(pattern, text);
     assert!(!matches || text.starts_with(glob::prefix(pattern)));
-    assert!(!glob::is_literal(pattern) || matches == (pattern == text));
     let _ = glob::matches_nocase(pattern, text);
 }
 

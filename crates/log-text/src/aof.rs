@@ -132,10 +132,6 @@ pub fn creating_base(file: &str, when: &str) -> String {
     format!("Creating AOF base file {file} {when}")
 }
 
-pub fn creating_increment(file: &str, when: &str) -> String {
-    format!("Creating AOF incr file {file} {when}")
-}
-
 pub fn opening_increment(file: &str) -> String {
     format!("Opening AOF incr file {file} on server start")
 }

@@ -112,8 +112,6 @@ pub fn nofile_raised(to: u64, from: u64) -> String {
 pub const SIGINT: &str = "Received SIGINT scheduling shutdown...";
 /// From the signal handler.
 pub const SIGTERM: &str = "Received SIGTERM scheduling shutdown...";
-/// From the signal handler, while the data are being loaded.
-pub const SIGNAL_WHILE_LOADING: &str = "Received shutdown signal during loading, scheduling shutdown.";
 /// From the signal handler, at the second SIGINT.
 pub const INSIST: &str = "You insist... exiting now.";
 /// Raw. Opens a crash report.

@@ -7,7 +7,6 @@ pub const NO_CACHED_PRIMARY: &str = "Partial resynchronization not possible (no 
 pub const SHAKE_TIMEOUT: &str = "Timeout connecting to the PRIMARY...";
 pub const SYNC_TIMEOUT: &str = "Timeout receiving bulk data from PRIMARY... If the problem persists try to set the \
                                 'repl-timeout' parameter to a larger value.";
-pub const SWAPPING: &str = "MASTER <-> REPLICA sync: Swapping active DB with loaded DB";
 pub const DISCARDING: &str = "MASTER <-> REPLICA sync: Discarding the half-loaded data";
 pub const FILE_REMOVED: &str = "Removing the RDB file obtained from the primary. This replica has persistence disabled";
 pub const PROMOTED_EMPTY: &str = "The dataset was flushed for a full sync that did not complete. The previous data \
@@ -19,14 +18,9 @@ pub const CUT_OFF: &str = "the connection with the primary is lost";
 pub const TIMEOUT: &str = "MASTER timeout: no data nor PING received...";
 pub const LOST: &str = "Connection with master lost.";
 pub const PARTIAL_ACCEPTED: &str = "Successful partial resynchronization with master.";
-pub const PARTIAL_STREAM: &str = "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.";
 
 pub fn connecting(primary: &str) -> String {
     format!("Connecting to PRIMARY {primary}")
-}
-
-pub fn reconnecting(primary: &str) -> String {
-    format!("Reconnecting to MASTER {primary}")
 }
 
 pub fn trying_partial(id: &str, offset: u64) -> String {

@@ -36,7 +36,6 @@ pub const CONFIGURATION_LOADED: &str = "Configuration loaded";
 pub const INITIALIZED: &str = "Server initialized";
 /// With the kind of connection behind it: `tcp`, `unix`, `tls`.
 pub const READY: &str = "Ready to accept connections";
-pub const STDIN: &str = "Reading config from stdin";
 
 /// The first line: `oO0OoO0OoO0Oo <name> is starting oO0OoO0OoO0Oo`.
 pub fn starting(name: &str) -> String {
@@ -55,11 +54,6 @@ pub fn mode(mode: &str, port: u16) -> String {
 /// `kind` is `tcp`, `unix` or `tls`.
 pub fn ready(kind: &str) -> String {
     format!("{READY} {kind}")
-}
-
-/// `why` is the operating system's text.
-pub fn cannot_listen(port: u16, address: &str, why: &str) -> String {
-    format!("Warning: Could not create server TCP listening socket {address}:{port}: {why}")
 }
 
 /// `kind` is `tcp`, `unix` or `tls`.

@@ -8,7 +8,6 @@
 //!   big value:    Form::begin_set / begin_hash / begin_zset, then        n elements in any order, in as many steps as it takes
 //!                 Form::element …
 //!   shared value: Form::record_in_pieces                                one call, which gives its bytes away as they come
-//!   long list:    Form::begin_list, then Form::node …                    node by node
 //! ```
 //!
 //! Costs: one copy of the bytes; with `compress`, LZF over every string of more than 20 bytes, which is what takes the time.

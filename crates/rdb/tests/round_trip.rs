@@ -199,13 +199,6 @@ proptest! {
         let form = Form { version: if for_redis { Version::REDIS_FIELD_EXPIRY } else { Version::NEWEST }, compress: true };
         let meta = Meta { expire: Some(5), ..Meta::default() };
         let bytes = file(form, |out| match value {
-            Value::List(list) => match list.storage() {
-                value::list::ListStorage::Quicklist(quick) => {
-                    form.begin_list(out, b"k", &meta, quick.node_count());
-                    quick.nodes().for_each(|node| form.node(out, node));
-                }
-                value::list::ListStorage::Listpack(_) => form.record(out, b"k", &meta, entry.payload()).unwrap(),
-            },
             Value::Set(set) => {
                 form.begin_set(out, b"k", &meta, set.len());
                 set.iter().for_each(|item| form.element(out, Element::Member(&item.text()), FieldTimes::None));
@@ -218,7 +211,7 @@ proptest! {
                 let times = form.begin_hash(out, b"k", &meta, hash.len(), hash.earliest_expire()).unwrap();
                 hash.iter().for_each(|view| form.element(out, Element::Field(view), times));
             }
-            _ => {}
+            _ => form.record(out, b"k", &meta, entry.payload()).unwrap(),
         });
         let relaxed = Options { acceptance: Acceptance::Relaxed, ..Options::default() };
         let got = read(&bytes, 1000, relaxed).unwrap();
@@ -267,13 +260,13 @@ fn what_stands_before_a_key_is_of_that_key_alone() {
 }
 
 #[test]
-fn strings_in_pieces() {
+fn large_strings_are_read_in_any_chunks() {
     let form = Form { compress: false, ..Form::COMMON };
     for len in [100_000, 5 << 20] {
         let big = vec![b'x'; len];
         let bytes = file(form, |out| {
-            form.begin_string(out, b"big", &Meta { expire: Some(7), ..Meta::default() }, big.len());
-            big.chunks(777).for_each(|piece| out.extend_from_slice(piece));
+            let meta = Meta { expire: Some(7), ..Meta::default() };
+            form.record(out, b"big", &meta, Entry::new_bytes(b"big", &big, false, None).payload()).unwrap();
             form.record(out, b"next", &Meta::default(), Entry::new_int(b"next", 1, None).payload()).unwrap();
         });
         for chunk in [4096, usize::MAX] {

@@ -29,12 +29,6 @@ pub(crate) const fn header_room(len: usize) -> usize {
     len + 24
 }
 
-/// Appends one argument: an integer in decimal.
-#[inline]
-pub fn arg_int(out: &mut Vec<u8>, n: i64) {
-    arg(out, itoa::Buffer::new().format(n).as_bytes());
-}
-
 /// Appends a whole request.
 pub fn command<S: AsRef<[u8]>>(out: &mut Vec<u8>, arguments: &[S]) {
     begin(out, arguments.len());
@@ -63,11 +57,6 @@ fn long_header(out: &mut Vec<u8>, prefix: u8, n: usize) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// The number of bytes that [`arg`] appends for an argument of `len` bytes.
-pub fn arg_len(len: usize) -> usize {
-    len + 5 + len.checked_ilog10().unwrap_or(0) as usize + 1
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,18 +69,9 @@ mod tests {
         begin(&mut pieces, 4);
         arg(&mut pieces, b"SETEX");
         arg(&mut pieces, b"k");
-        arg_int(&mut pieces, -100);
+        arg(&mut pieces, b"-100");
         arg(&mut pieces, b"");
         assert_eq!(whole, pieces);
         assert_eq!(whole, b"*4\r\n$5\r\nSETEX\r\n$1\r\nk\r\n$4\r\n-100\r\n$0\r\n\r\n");
-    }
-
-    #[test]
-    fn predicted_lengths_are_true() {
-        for len in [0, 1, 9, 10, 99, 100, 101, 999, 1000, 12345] {
-            let mut out = Vec::new();
-            arg(&mut out, &vec![b'x'; len]);
-            assert_eq!(out.len(), arg_len(len), "{len}");
-        }
     }
 }

@@ -25,7 +25,6 @@ pub mod keys;
 pub mod list;
 pub mod multi;
 pub mod persistence;
-pub mod pubsub;
 pub mod replication;
 pub mod script;
 pub mod sentinel;

@@ -227,16 +227,6 @@ impl Reply {
         self.bulk(itoa::Buffer::new().format(n).as_bytes());
     }
 
-    /// A bulk of `len` bytes that `write` appends itself. Panics when it appends another number.
-    pub fn bulk_with(&mut self, len: usize, write: impl FnOnce(&mut Vec<u8>)) {
-        let out = self.bytes.room(encode::header_room(len));
-        encode::header(out, b'$', len);
-        let from = out.len();
-        write(out);
-        assert_eq!(out.len() - from, len, "a bulk must have the announced length");
-        out.extend_from_slice(b"\r\n");
-    }
-
     #[inline]
     pub fn null(&mut self) {
         match self.proto {
@@ -376,12 +366,6 @@ impl Reply {
     pub fn set_set_len(&mut self, at: Deferred, n: usize) {
         let prefix = if self.is_resp3() { b'~' } else { b'*' };
         self.set_header(at, prefix, n);
-    }
-
-    /// Turns what was written since `at` was opened into a null array, dropping it.
-    pub fn set_null_array(&mut self, at: Deferred) {
-        self.bytes.cut(at.0);
-        self.null_array();
     }
 
     fn set_header(&mut self, at: Deferred, prefix: u8, n: usize) {

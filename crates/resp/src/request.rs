@@ -94,11 +94,6 @@ impl Parser {
         Self::default()
     }
 
-    /// Whether a request has begun and not ended. An inline line counts only once it was looked at.
-    pub fn is_mid_request(&self) -> bool {
-        *self != Self::default()
-    }
-
     /// The arguments still to come and the length of the one under way, as `CLIENT LIST` shows them
     /// (`multi-mem` aside): `(0, None)` between requests.
     pub fn pending(&self) -> (u32, Option<u32>) {
@@ -338,7 +333,6 @@ mod tests {
                         requests.push(args.iter().map(|range| range.of(&buf[..consumed]).to_vec()).collect());
                         args.clear();
                         buf.drain(..consumed);
-                        assert!(!parser.is_mid_request());
                     }
                     Parsed::Error(error) => {
                         assert!(args.is_empty());

@@ -97,6 +97,19 @@ impl Value {
         }
     }
 
+    /// The entries of a map, or of the flat array that RESP2 sends in its place.
+    pub fn pairs(&self) -> impl Iterator<Item = (&Value, &Value)> {
+        let value = if let Value::Attributed(_, value) = self { value } else { self };
+        let map = if let Value::Map(pairs) = value { pairs.as_slice() } else { &[] };
+        let flat = value.as_array().unwrap_or_default().chunks_exact(2);
+        map.iter().map(|(name, value)| (name, value)).chain(flat.map(|pair| (&pair[0], &pair[1])))
+    }
+
+    /// The value of the entry of [`pairs`](Self::pairs) that has this name.
+    pub fn field(&self, name: &str) -> Option<&Value> {
+        self.pairs().find(|(own, _)| own.as_str() == Some(name)).map(|(_, value)| value)
+    }
+
     pub fn is_ok(&self) -> bool {
         matches!(self, Value::Simple(text) if text == b"OK")
     }
@@ -234,11 +247,6 @@ impl Decoder {
                 return Ok((at, Some(value)));
             }
         }
-    }
-
-    /// Whether part of a reply has been taken in.
-    pub fn is_mid_reply(&self) -> bool {
-        self.pending.is_some() || !self.stack.is_empty() || self.attributes.is_some()
     }
 
     /// Understands one line, CRLF included: a leaf, or the header of something longer.
@@ -499,7 +507,6 @@ mod tests {
     fn a_promise_costs_nothing() {
         let mut decoder = Decoder::new(Limits::default());
         assert_eq!(decoder.decode(b"*1000000000\r\n$1000000000\r\nab"), Ok((28, None)));
-        assert!(decoder.is_mid_reply());
         assert!(decoder.text.capacity() < 100 && decoder.stack[0].items.capacity() < 100);
     }
 

@@ -205,11 +205,6 @@ pub fn peak() -> u64 {
     PEAK.fetch_max(now, Ordering::Relaxed).max(now)
 }
 
-/// Forgets the peak (CONFIG RESETSTAT, MEMORY RESET).
-pub fn reset_peak() {
-    PEAK.store(used(), Ordering::Relaxed);
-}
-
 /// jemalloc's own figures, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stats {

@@ -38,7 +38,6 @@ struct Report {
 }
 
 static REPORT: OnceLock<Report> = OnceLock::new();
-static EXITS_ON_PANIC: AtomicBool = AtomicBool::new(false);
 /// The signal being reported, or 0.
 static SIGNAL: AtomicI32 = AtomicI32::new(0);
 static STARTED: AtomicBool = AtomicBool::new(false);
@@ -67,11 +66,6 @@ pub fn enable(on: bool) -> io::Result<()> {
         signals::handle(signal, handler, flags)?;
     }
     Ok(())
-}
-
-/// `use-exit-on-panic`: a failed assertion ends the process with status 1 and not with SIGABRT.
-pub fn exit_on_panic(on: bool) {
-    EXITS_ON_PANIC.store(on, Ordering::Relaxed);
 }
 
 /// Gives the calling thread a second stack for reports. The memory is never given back; it is touched only by a report.
@@ -234,10 +228,6 @@ fn trace_addresses(fd: i32) {
 fn finish(signal: i32) -> ! {
     raw(process::REPORT_END);
     files::remove_temporaries();
-    if signal == libc::SIGABRT && EXITS_ON_PANIC.load(Ordering::Relaxed) {
-        // SAFETY: ends the process without running anything else.
-        unsafe { libc::_exit(1) };
-    }
     let _ = signals::handle(signal, libc::SIG_DFL, 0);
     // SAFETY: an empty set is made and then unblocks the signal, which is raised; nothing of this takes foreign memory.
     unsafe {

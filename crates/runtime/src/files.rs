@@ -17,7 +17,6 @@
 use std::ffi::CString;
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -129,17 +128,6 @@ pub fn share_like(path: &Path, model: &Path) {
     }
 }
 
-/// Tells the system that a file's pages will not be needed again soon.
-pub fn forget_pages(file: &File) {
-    #[cfg(target_os = "linux")]
-    // SAFETY: takes no pointers; the descriptor is open.
-    unsafe {
-        libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED);
-    }
-    #[cfg(not(target_os = "linux"))]
-    let _ = file.as_raw_fd();
-}
-
 fn directory(path: &Path) -> &Path {
     match path.parent() {
         Some(dir) if !dir.as_os_str().is_empty() => dir,
@@ -167,7 +155,6 @@ mod tests {
         let mut buf = [0; 20];
         assert_eq!(read_full_at(&file, &mut buf, 5).unwrap(), 7);
         assert_eq!(&buf[..7], b"spooled");
-        forget_pages(&file);
     }
 
     #[test]

@@ -28,7 +28,6 @@ pub const UNWANTED: i32 = libc::SIGUSR1;
 static WAKER: OnceLock<Arc<Waker>> = OnceLock::new();
 static PENDING: AtomicI32 = AtomicI32::new(0);
 static ASKED: AtomicBool = AtomicBool::new(false);
-static LOADING: AtomicBool = AtomicBool::new(false);
 
 /// Installs the handlers. The waker is the one of the reactor that will call [`take`]; only the first call names one.
 pub fn install(waker: Arc<Waker>) -> io::Result<()> {
@@ -53,11 +52,6 @@ pub fn reset() {
     ASKED.store(false, Ordering::Release);
 }
 
-/// Whether data are being loaded; only the handler's words depend on it.
-pub fn set_loading(loading: bool) {
-    LOADING.store(loading, Ordering::Relaxed);
-}
-
 extern "C" fn on_shutdown(signal: libc::c_int) {
     if ASKED.swap(true, Ordering::AcqRel) && signal == libc::SIGINT {
         log::from_handler(process::INSIST);
@@ -66,7 +60,6 @@ extern "C" fn on_shutdown(signal: libc::c_int) {
         unsafe { libc::_exit(1) };
     }
     let text = match signal {
-        _ if LOADING.load(Ordering::Relaxed) => process::SIGNAL_WHILE_LOADING,
         libc::SIGINT => process::SIGINT,
         _ => process::SIGTERM,
     };

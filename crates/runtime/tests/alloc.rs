@@ -65,8 +65,6 @@ fn every_way_of_allocating_is_counted_and_aligned() {
         }
     }
     assert!(alloc::peak() >= 2 * BIG as u64, "the peak stays");
-    alloc::reset_peak();
-    assert!(alloc::peak() < 2 * BIG as u64);
 }
 
 fn what_other_threads_free_is_subtracted() {

@@ -98,11 +98,10 @@ fn abort_from_outside() {
 fn assertion() {
     if is_child("assertion") {
         prepare();
-        crash::exit_on_panic(true);
         panic!("two is not three");
     }
     let (status, log) = play("assertion");
-    assert_eq!(status.code(), Some(1), "{log}");
+    assert_eq!(status.signal(), Some(libc::SIGABRT), "{log}");
     assert_in_order(
         &log,
         &[

@@ -143,11 +143,6 @@ impl Library {
     pub fn name_in(code: &[u8]) -> Result<Vec<u8>, Error> {
         first_line::of_library(code).map(|heading| heading.name)
     }
-
-    /// Who runs it.
-    pub fn engine_name(&self) -> &'static [u8] {
-        LUA
-    }
 }
 
 /// Runs a library from its top and collects what it registers.

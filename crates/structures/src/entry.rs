@@ -94,12 +94,6 @@ impl<V> Entry<V> {
         Entry::build(key, 0, expire, Content::Value(value))
     }
 
-    /// The bytes that a string of `len` bytes with a key of `key_len` bytes takes, to decide whether it shall stand inside.
-    pub const fn size_with_bytes(key_len: usize, len: usize, expires: bool) -> usize {
-        let expiry = if expires { 6 } else { 0 };
-        size_class(KEY_LEN + length_size(key_len) + key_len + expiry + length_size(len) + len)
-    }
-
     fn build(key: &[u8], mark: u8, expire: Option<i64>, content: Content<'_, V>) -> Entry<V> {
         const { assert!(align_of::<V>() <= ALIGN) };
         let width = expire.map_or(0, expiry_width);
@@ -471,7 +465,6 @@ mod tests {
         assert_eq!(Plain::new_bytes(b"12345678", &[0; 10], false, Some(1 << 41)).allocation_size(), 32);
         assert_eq!(Plain::new_int(b"12345678", 7, None).allocation_size(), 24);
         assert_eq!(Plain::new_value(b"1234", 7, None).allocation_size(), 16);
-        assert_eq!(Plain::size_with_bytes(8, 100, false), 112);
         assert_eq!(size_of::<Option<Plain>>(), 8);
     }
 

@@ -116,11 +116,6 @@ pub fn prefix(pattern: &[u8]) -> &[u8] {
     &pattern[..special.unwrap_or(pattern.len())]
 }
 
-/// Whether the pattern has no special byte, so that it can only match itself.
-pub fn is_literal(pattern: &[u8]) -> bool {
-    !pattern.iter().any(|byte| matches!(byte, b'*' | b'?' | b'[' | b'\\'))
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -206,7 +201,6 @@ mod tests {
 
         #[test]
         fn a_literal_matches_itself_only(a in "[a-c{}.]{1,4}", b in "[a-c{}.]{1,4}") {
-            prop_assert!(is_literal(a.as_bytes()));
             prop_assert_eq!(matches(a.as_bytes(), b.as_bytes()), a == b);
         }
     }

@@ -10,7 +10,6 @@
 //!   What overflows to infinity or underflows to zero is refused.
 //! - [`int`] and [`double`] write into a [`Text`] on the stack. Doubles that are whole numbers are written as integers
 //!   below 2^62; others by the shortest digits (`shortest`).
-//! - [`fixed_point`] writes a chosen count of fractional digits (GEODIST).
 //! - INCRBYFLOAT computes in 80-bit extended precision: see [`crate::extended`].
 //!
 //! Costs: linear in the digits, no allocation.
@@ -228,25 +227,6 @@ pub fn whole(value: f64) -> Option<i64> {
     (truncated as f64 == value).then_some(truncated)
 }
 
-/// A double with exactly `fraction_digits` (1 to 17) digits after the point, rounded half to even, as GEODIST answers.
-/// The value times `10^fraction_digits` must fit an `i64`; it saturates otherwise.
-pub fn fixed_point(value: f64, fraction_digits: u32) -> Text {
-    debug_assert!((1..=17).contains(&fraction_digits));
-    let unit = 10u64.pow(fraction_digits);
-    let scaled = (value * unit as f64).round_ties_even() as i64;
-    let mut out = Text::EMPTY;
-    if scaled < 0 {
-        out.push(b"-");
-    }
-    let scaled = scaled.unsigned_abs();
-    push_digits(&mut out, scaled / unit);
-    out.push(b".");
-    let fraction = unsigned(scaled % unit);
-    out.push(&b"00000000000000000"[..fraction_digits as usize - fraction.len()]);
-    out.push(&fraction);
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -331,13 +311,6 @@ mod tests {
             assert_eq!(double(value).as_bytes(), text.as_bytes(), "{value:e}");
         }
         assert_eq!(shortest(1e17).as_bytes(), b"1e+17");
-    }
-
-    #[test]
-    fn fixed_points_round_and_pad() {
-        assert_eq!(fixed_point(166_274.151_561_9, 4).as_bytes(), b"166274.1516");
-        assert_eq!(fixed_point(0.0, 4).as_bytes(), b"0.0000");
-        assert_eq!(fixed_point(-0.05, 4).as_bytes(), b"-0.0500");
     }
 
     proptest! {

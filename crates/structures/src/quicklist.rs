@@ -133,11 +133,6 @@ impl Quicklist {
         list
     }
 
-    /// The only node, if there is one only and it is packed; else the list comes back.
-    pub fn into_listpack(mut self) -> Result<Listpack, Self> {
-        self.take_listpack().ok_or(self)
-    }
-
     /// Takes all elements out as one listpack, if there is no node or a single packed one.
     pub fn take_listpack(&mut self) -> Option<Listpack> {
         if self.nodes.len() > 1 || !matches!(self.nodes.front(), None | Some(Node::Packed { .. })) {

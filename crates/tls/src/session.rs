@@ -79,7 +79,8 @@ impl Session {
     }
 
     /// Whether it goes on with an earlier one.
-    pub fn is_resumed(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_resumed(&self) -> bool {
         self.connection().and_then(|connection| connection.handshake_kind()) == Some(HandshakeKind::Resumed)
     }
 

@@ -32,11 +32,6 @@ impl ScoreBound {
         (!value.is_nan()).then_some(Self { value, exclusive })
     }
 
-    /// The bound that includes `value`.
-    pub fn inclusive(value: f64) -> Self {
-        Self { value, exclusive: false }
-    }
-
     pub(crate) fn as_std(self) -> Bound<f64> {
         if self.exclusive { Bound::Excluded(self.value) } else { Bound::Included(self.value) }
     }

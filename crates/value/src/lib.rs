@@ -226,11 +226,6 @@ impl Value {
     }
 }
 
-/// The integer that a text is in canonical form: what strings are stored as where they can.
-pub fn canonical_int(text: &[u8]) -> Option<i64> {
-    number::parse_i64(text)
-}
-
 /// The encoding's name of a string, as OBJECT ENCODING answers it; `changed` is whether it was changed in place since it was
 /// set, `expires` whether its key has an expiry.
 ///

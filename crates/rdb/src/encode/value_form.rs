@@ -260,18 +260,6 @@ impl Form {
         Ok(times)
     }
 
-    /// Begins a list of `nodes` nodes; as many calls of [`Form::node`] must follow.
-    pub fn begin_list(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, nodes: usize) {
-        self.head(out, key, meta, Kind::QUICKLIST_2);
-        length(out, nodes as u64);
-    }
-
-    /// Begins a string of `len` bytes, which must follow as they are, in any number of pieces.
-    pub fn begin_string(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, len: usize) {
-        self.head(out, key, meta, Kind::STRING);
-        length(out, len as u64);
-    }
-
     /// Appends an element of a collection that was begun. `times` is what [`Form::begin_hash`] has answered, and means
     /// nothing to other types.
     pub fn element(self, out: &mut Vec<u8>, element: Element<'_>, times: FieldTimes) {
@@ -282,8 +270,8 @@ impl Form {
         }
     }
 
-    /// Appends a node of a list that was begun.
-    pub fn node(self, out: &mut Vec<u8>, node: NodeView<'_>) {
+    /// Appends a node of a list.
+    fn node(self, out: &mut Vec<u8>, node: NodeView<'_>) {
         match node {
             NodeView::Packed(pack) => {
                 length(out, PACKED_NODE);

@@ -56,7 +56,6 @@ pub fn in_declaration(word: &[u8], reason: &str) -> Vec<u8> {
 
 /// Reasons for which a rule is refused.
 pub mod reason {
-    pub const WRONG_FORMAT: &str = "Wrong format";
     pub const UNKNOWN: &str = "Unknown command or category name in ACL";
     pub const SYNTAX: &str = "Syntax error";
     pub const AFTER_ALLKEYS: &str = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does \

@@ -6,7 +6,6 @@ use super::{Error, cut, formatted, naming};
 pub const MAX_CLIENTS: Error = Error::fixed("ERR max number of clients reached");
 pub const MAX_CLIENTS_OF_ADDRESS: Error = Error::fixed("ERR max number of clients from this address reached");
 pub const MAX_CLIENTS_OF_USER: Error = Error::fixed("ERR max number of clients of this user reached");
-pub const MAX_CLIENTS_CLUSTER: Error = Error::fixed("ERR max number of clients + cluster connections reached");
 pub const PROTECTED_MODE: Error = Error::fixed(
     "DENIED Running in protected mode because protected mode is enabled and no password is set for the default user. \
      In this mode connections are only accepted from the loopback interface. If you want to connect from external \
@@ -42,10 +41,6 @@ pub fn setinfo_option(attribute: &[u8]) -> Error {
 pub fn setinfo_value(attribute: &[u8]) -> Error {
     naming("ERR ", attribute, " cannot contain spaces, newlines or special characters.")
 }
-
-// --- RESET, MONITOR
-pub const RESET_NOT_NORMAL: Error = Error::fixed("ERR can only reset normal client connections");
-pub const MONITOR_DENY_BLOCKING: Error = Error::fixed("ERR MONITOR isn't allowed for DENY BLOCKING client");
 
 // --- filters of CLIENT LIST and CLIENT KILL
 pub const NO_SUCH_CLIENT: Error = Error::fixed("ERR No such client");

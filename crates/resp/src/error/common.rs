@@ -145,10 +145,6 @@ pub fn busy_function(product: &str) -> Error {
     ))
 }
 
-pub fn busy_module(product: &str) -> Error {
-    formatted(format_args!("BUSY {product} is busy running a module command."))
-}
-
 pub fn misconf_rdb(product: &str) -> Error {
     formatted(format_args!(
         "MISCONF {product} is configured to save RDB snapshots, but it's currently unable to persist to disk. \

@@ -27,7 +27,6 @@ pub fn set_failed(name: &[u8], reason: &str) -> Error {
 pub mod reason {
     pub const YES_OR_NO: &str = "argument must be 'yes' or 'no'";
     pub const NOT_OCTAL: &str = "argument couldn't be parsed as an octal number";
-    pub const NOT_UNSIGNED: &str = "argument couldn't be parsed as an unsigned number";
     pub const NOT_INTEGER: &str = "argument couldn't be parsed into an integer";
     pub const NOT_MEMORY_OR_PERCENT: &str = "argument must be a memory or percent value";
     pub const NOT_MEMORY: &str = "argument must be a memory value";
@@ -67,20 +66,15 @@ pub mod reason {
     pub const BIND_FAILED: &str = "Failed to bind to specified addresses.";
     pub const LISTEN_FAILED: &str = "Unable to listen on this port. Check server logs.";
     pub const TLS_FAILED: &str = "Unable to update TLS configuration. Check server logs.";
-    pub const AOF_FAILED: &str = "Unable to turn on AOF. Check server logs.";
     /// `possible` is how many the system allows.
     pub fn too_many_clients(possible: u64) -> String {
         format!("The operating system is not able to handle the specified number of clients, try with {possible}")
     }
 
-    pub const MAXCLIENTS_LIMIT: &str = "The event loop API is not able to handle the specified number of clients";
     pub const PERCENTILES: &str = "Invalid latency-tracking-info-percentiles parameters";
     pub const PERCENTILES_RANGE: &str = "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]";
     pub const OOM_SCORE_VALUES: &str = "Invalid oom-score-adj-values, elements must be between -2000 and 2000.";
-    pub const OOM_SCORE_FAILED: &str = "Failed to set current oom_score_adj. Check server logs.";
     pub const PRIMARY_PORT: &str = "Invalid primary port";
-    pub const LOCALE: &str = "Invalid locale name";
-    pub const PROCTITLE: &str = "failed to set process title";
     pub const PROCTITLE_TEMPLATE: &str = "template format is invalid or contains unknown variables";
     pub const MPTCP: &str = "MPTCP is not supported on this platform";
     pub const BUFFER_LIMIT_ARITY: &str = "Wrong number of arguments in buffer limit configuration.";

@@ -8,7 +8,6 @@ pub const WIDTH_NOT_NUMERIC: Error = Error::fixed("ERR need numeric width");
 pub const HEIGHT_NOT_NUMERIC: Error = Error::fixed("ERR need numeric height");
 pub const RADIUS_NEGATIVE: Error = Error::fixed("ERR radius cannot be negative");
 pub const BOX_NEGATIVE: Error = Error::fixed("ERR height or width cannot be negative");
-pub const UNKNOWN_SEARCH: Error = Error::fixed("ERR Unknown georadius search type");
 pub const COUNT_NOT_POSITIVE: Error = Error::fixed("ERR COUNT must be > 0");
 pub const ANY_NEEDS_COUNT: Error = Error::fixed("ERR the ANY argument requires COUNT argument");
 pub const VERTICES: Error = Error::fixed("ERR invalid number of vertices");
@@ -25,10 +24,6 @@ pub fn invalid_pair(longitude: f64, latitude: f64) -> Error {
 
 pub fn no_member(member: &[u8]) -> Error {
     naming("ERR member ", member, " does not exist")
-}
-
-pub fn not_a_geohash(member: &[u8]) -> Error {
-    naming("ERR failed to decode, member ", member, " is not a valid geohash")
 }
 
 /// `command` as the client spelt it.

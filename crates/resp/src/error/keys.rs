@@ -21,9 +21,6 @@ pub fn unknown_type(name: &[u8]) -> Error {
     naming("ERR unknown type name '", name, "'")
 }
 
-// --- COPY
-pub const UNKNOWN_OBJECT_TYPE: Error = Error::fixed("ERR unknown type object");
-
 // --- OBJECT
 pub const LFU_NO_IDLETIME: Error = Error::fixed(
     "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between \

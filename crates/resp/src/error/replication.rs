@@ -3,7 +3,6 @@
 use super::{Error, formatted, naming};
 
 // --- SYNC and PSYNC
-pub const SYNC_FAILED: Error = Error::fixed("ERR BGSAVE failed, replication can't continue");
 pub const PSYNC_FAILOVER_PRIMARY: Error = Error::fixed("ERR PSYNC FAILOVER can't be sent to a master.");
 pub const PSYNC_FAILOVER_REPLID: Error = Error::fixed("ERR PSYNC FAILOVER replid must match my replid.");
 pub const PSYNC_FAILOVER_ELSEWHERE: Error =
@@ -30,10 +29,6 @@ pub fn unknown_filter(name: &[u8]) -> Error {
 
 pub fn version_format(version: &[u8]) -> Error {
     naming("ERR Unrecognized version format: ", version, "")
-}
-
-pub fn unknown_rdb_client(id: i64) -> Error {
-    formatted(format_args!("ERR Unrecognized RDB client id {id}"))
 }
 
 pub fn unknown_replconf(option: &[u8]) -> Error {

@@ -24,7 +24,6 @@ pub fn no_engine(name: &[u8]) -> Error {
 // --- SCRIPT
 pub const SCRIPT_FLUSH: Error = Error::fixed("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
 pub const SCRIPT_DEBUG: Error = Error::fixed("ERR Use SCRIPT DEBUG YES/SYNC/NO");
-pub const SCRIPT_DEBUG_PIPELINE: Error = Error::fixed("ERR SCRIPT DEBUG must be called outside a pipeline");
 pub const NOT_DEBUGGED: Error =
     Error::fixed("ERR This command cannot be rolled back, so it is not allowed while debugging a script.");
 pub const NOTBUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
@@ -75,7 +74,6 @@ pub const CALL_WRITE: Error = Error::fixed("ERR Write commands are not allowed f
 pub const CALL_STALE: Error = Error::fixed("ERR Can not execute the command on a stale replica");
 pub const CALL_CROSS_SLOT: Error =
     Error::fixed("ERR Script attempted to access keys that do not hash to the same slot");
-pub const CALL_UNDECLARED: Error = Error::fixed("ERR Script attempted to access a key that it has not declared");
 pub const CALL_NON_LOCAL: Error = Error::fixed("ERR Attempted to access a non local key in a cluster node");
 pub const REPL_FLAGS: Error =
     Error::fixed("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
@@ -129,10 +127,8 @@ pub const NO_FUNCTION: Error = Error::fixed("ERR Function not found");
 pub const BAD_NUMKEYS: Error = Error::fixed("ERR Bad number of keys provided");
 pub const LIBRARYNAME: Error = Error::fixed("ERR library name argument was not given");
 pub const FUNCTION_FLUSH: Error = Error::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-pub const CODE_MISSING: Error = Error::fixed("ERR Function code is missing");
 pub const RESTORE_POLICY: Error =
     Error::fixed("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-pub const RESTORE_TYPE: Error = Error::fixed("ERR can not read data type");
 pub const RESTORE_PRE_GA: Error = Error::fixed("ERR Pre-GA function format not supported");
 pub const RESTORE_NOT_FUNCTION: Error = Error::fixed("ERR given type is not a function");
 pub const RESTORE_FAILED: Error = Error::fixed("ERR failed loading the given functions payload");

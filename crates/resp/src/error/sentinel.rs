@@ -13,11 +13,7 @@ pub const INVALID_QUORUM: Error = Error::fixed("ERR Invalid quorum");
 pub const INVALID_PORT: Error = Error::fixed("ERR Invalid port");
 pub const ADDRESS: Error = Error::fixed("ERR Invalid IP address or hostname specified");
 pub const DUPLICATE_PRIMARY: Error = Error::fixed("ERR Duplicate master name.");
-pub const DUPLICATE_REPLICA: Error = Error::fixed("ERR Duplicate hostname and port for replica.");
-pub const DUPLICATE_SENTINEL: Error = Error::fixed("ERR Duplicate runid for sentinel.");
-pub const UNRESOLVED_HOST: Error = Error::fixed("ERR Can't resolve instance hostname.");
 pub const PORT: Error = Error::fixed("ERR Invalid port number.");
-pub const CREATE_FAILED: Error = Error::fixed("ERR Unknown Error for creating instances.");
 pub const CONFIG_SUBCOMMAND: Error = Error::fixed(
     "ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are \
      supported.",

@@ -3,12 +3,9 @@
 use super::{Error, naming};
 
 // --- SHUTDOWN
-pub const INVALID_KEYS: Error = Error::fixed("ERR Invalid arguments specified for command");
 pub const SHUTDOWN_FAILED: Error = Error::fixed("ERR Errors trying to SHUTDOWN. Check logs.");
 pub const SHUTDOWN_NOT_RUNNING: Error = Error::fixed("ERR No shutdown in progress.");
 pub const SHUTDOWN_FAILOVER: Error = Error::fixed("ERR SHUTDOWN FAILOVER is only supported in cluster mode.");
-pub const SHUTDOWN_DENY_BLOCKING: Error =
-    Error::fixed("ERR SHUTDOWN without NOW or ABORT isn't allowed for DENY BLOCKING client");
 
 // --- what a connection is told that came to the wrong port
 pub const PLAIN_ON_TLS_PORT: Error = Error::fixed("ERR I/O error: plaintext connection to a TLS port");
@@ -22,9 +19,6 @@ pub const COMMANDLOG_TYPE: Error =
 pub fn no_latency_samples(event: &[u8]) -> Error {
     naming("ERR No samples available for event '", event, "'")
 }
-
-pub const MEMORY_PURGE: Error = Error::fixed("ERR Error purging dirty pages");
-pub const LOLWUT: Error = Error::fixed("ERR Syntax error. Use: LOLWUT [columns rows] [real imaginary]");
 
 // --- MODULE
 pub const NO_MODULES: Error = Error::fixed("ERR This server has no loadable modules");

@@ -65,8 +65,6 @@ pub const XCLAIM_TIME: Error = Error::fixed("ERR Invalid TIME option argument fo
 pub const XCLAIM_RETRYCOUNT: Error = Error::fixed("ERR Invalid RETRYCOUNT option argument for XCLAIM");
 pub const XAUTOCLAIM_MIN_IDLE: Error = Error::fixed("ERR Invalid min-idle-time argument for XAUTOCLAIM");
 pub const XAUTOCLAIM_COUNT: Error = Error::fixed("ERR COUNT must be > 0");
-pub const XAUTOCLAIM_MEMORY: Error =
-    Error::fixed("ERR Insufficient memory, failed allocating transient memory, COUNT too high.");
 
 pub const NUMIDS: Error = Error::fixed("ERR Number of IDs must be a positive integer");
 pub const TOO_FEW_IDS: Error = Error::fixed("ERR The `numids` parameter must match the number of arguments");

@@ -11,8 +11,6 @@ pub const SCORE_NAN: Error = Error::fixed("ERR resulting score is not a number (
 pub const RANGE_NOT_FLOAT: Error = Error::fixed("ERR min or max is not a float");
 pub const RANGE_NOT_LEX: Error = Error::fixed("ERR min or max not valid string range item");
 pub const WEIGHT_NOT_FLOAT: Error = Error::fixed("ERR weight value is not a float");
-pub const TOO_MANY_ARGS: Error =
-    Error::fixed("ERR Insufficient memory, failed allocating transient memory, too many args.");
 pub const LIMIT_NEEDS_BY: Error =
     Error::fixed("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
 pub const WITHSCORES_BYLEX: Error =

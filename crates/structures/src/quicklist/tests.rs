@@ -178,11 +178,8 @@ proptest! {
                     for i in places.into_iter().rev() { model.remove(i); }
                 }
                 Step::Options(new) => options = new,
-                Step::Single => if list.node_count() <= 1 {
-                    list = match list.into_listpack() {
-                        Ok(pack) => Quicklist::from_listpack(pack),
-                        Err(list) => list,
-                    };
+                Step::Single => if let Some(pack) = list.take_listpack() {
+                    list = Quicklist::from_listpack(pack);
                 },
             }
             list.check();
