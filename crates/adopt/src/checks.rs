@@ -267,7 +267,7 @@ fn disk(old: &[&Server], folder: &Path) -> Option<Finding> {
 mod tests {
     use super::*;
     use client::Address;
-    use inspect::Fields;
+    use discovery::Fields;
 
     #[test]
     fn commands_that_are_not_here_are_named() {

@@ -110,8 +110,8 @@ impl Told {
 pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
     let reply = link.ask(&["CONFIG", "GET", "*"])?;
     let bytes = |value: &Value| value.as_bytes().unwrap_or_default().to_vec();
-    let settings = reply.as_array().unwrap_or_default().chunks_exact(2);
-    let settings = settings.map(|pair| (String::from_utf8_lossy(&bytes(&pair[0])).into_owned(), bytes(&pair[1])));
+    let settings =
+        reply.pairs().map(|(name, value)| (String::from_utf8_lossy(&bytes(name)).into_owned(), bytes(value)));
     // Servers before version 6 have no users.
     let users = link.try_ask(&["ACL", "LIST"])?;
     let users = users.as_array().unwrap_or_default().iter().map(bytes).collect();

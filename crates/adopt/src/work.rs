@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use client::{Address, Client, Value};
-use inspect::Fields;
+use discovery::Fields;
 use inspect::access::Access;
 use inspect::text::{shown, shown_bytes};
 use topology::interrupt::Interrupt;
@@ -97,7 +97,7 @@ impl Link {
     pub fn open(access: &Access, address: &Address) -> Result<Link, String> {
         match access.connect(address) {
             Ok(client) => Ok(Link { address: address.clone(), client }),
-            Err(why) => Err(format!("{address}: {}", shown(&why))),
+            Err(why) => Err(format!("{address}: {}", shown(&why.to_string()))),
         }
     }
 
@@ -122,8 +122,7 @@ impl Link {
     }
 
     pub fn info(&mut self) -> Result<Fields, String> {
-        let reply = self.ask(&["INFO", "all"])?;
-        Ok(Fields::of_lines(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default())))
+        Ok(Fields::of_info(&self.ask(&["INFO", "all"])?))
     }
 
     /// A setting; `None` if the server does not know it or does not tell.

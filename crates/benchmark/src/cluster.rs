@@ -13,7 +13,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use client::{Address, Client, Value};
+use client::{Address, Client};
+use discovery::{Error, Member, NodeId, Shard, SlotMap};
 use structures::crc16::{SLOTS, crc16};
 
 use crate::options::{Options, ReadFrom};
@@ -30,7 +31,7 @@ const LETTERS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRS
 /// One node.
 #[derive(Debug)]
 pub struct Node {
-    id: Vec<u8>,
+    pub id: NodeId,
     pub target: Target,
     pub is_replica: bool,
     pub settings: Option<Settings>,
@@ -40,7 +41,6 @@ pub struct Node {
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<Node>,
-    read_from: ReadFrom,
     slots: RwLock<Vec<Arc<[u16]>>>,
     /// Grows with each new distribution.
     version: AtomicU64,
@@ -49,21 +49,11 @@ pub struct Cluster {
     tags: Vec<[u8; 3]>,
 }
 
-/// A node in the answer to `CLUSTER SLOTS`.
-#[derive(Debug, PartialEq, Eq)]
+/// A node that receives requests, with the slots of its shard.
 struct Place {
-    id: Vec<u8>,
-    /// Empty when the node does not know it.
-    host: String,
-    port: u16,
+    member: Member,
     is_replica: bool,
-    slots: Vec<u16>,
-}
-
-impl Node {
-    pub fn id(&self) -> String {
-        String::from_utf8_lossy(&self.id).into_owned()
-    }
+    slots: Arc<[u16]>,
 }
 
 impl Cluster {
@@ -73,25 +63,23 @@ impl Cluster {
             Failure::Line(line) => Failure::Line(format!("{line}\nFailed to fetch cluster configuration from {entry}")),
             other => other,
         };
-        let places = ask(client, options.read_from).map_err(whole)?;
+        let places = ask(client, options).map_err(whole)?;
         if places.is_empty() {
             return Err(failure("Invalid cluster: 0 node(s)."));
         }
         let (mut nodes, mut slots) = (Vec::new(), Vec::new());
         for place in places {
-            let host = if place.host.is_empty() { options.server.host.clone() } else { place.host };
-            let name = Address::tcp(host, place.port);
+            let Member { id, address: name, .. } = place.member;
             let (target, mut client) = Target::reach(&name, options)?;
             let settings = settings(&name, &mut client)?;
             if settings.is_none() {
                 complain!("WARNING: Could not fetch node CONFIG {name}");
             }
-            nodes.push(Node { id: place.id, target, is_replica: place.is_replica, settings });
-            slots.push(Arc::from(place.slots));
+            nodes.push(Node { id, target, is_replica: place.is_replica, settings });
+            slots.push(place.slots);
         }
         Ok(Cluster {
             nodes,
-            read_from: options.read_from,
             slots: RwLock::new(slots),
             version: AtomicU64::new(0),
             refreshing: Mutex::new(()),
@@ -121,10 +109,10 @@ impl Cluster {
         }
         complain!("WARNING: Cluster slots configuration changed, fetching new one...");
         let (_, mut client) = Target::reach(&self.nodes[0].target.name, options)?;
-        let mut slots = vec![Vec::new(); self.nodes.len()];
-        for place in ask(&mut client, self.read_from)? {
-            let Some(at) = self.nodes.iter().position(|node| node.id == place.id) else {
-                let id = String::from_utf8_lossy(&place.id);
+        let mut slots = vec![Arc::default(); self.nodes.len()];
+        for place in ask(&mut client, options)? {
+            let id = place.member.id;
+            let Some(at) = self.nodes.iter().position(|node| node.id == id) else {
                 return Err(failure(format!(
                     "Failed to update cluster slots configuration: could not find node with ID {id} in current \
                      configuration."
@@ -132,54 +120,28 @@ impl Cluster {
             };
             slots[at] = place.slots;
         }
-        *self.slots.write().unwrap_or_else(PoisonError::into_inner) = slots.into_iter().map(Arc::from).collect();
+        *self.slots.write().unwrap_or_else(PoisonError::into_inner) = slots;
         self.version.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 }
 
-fn ask(client: &mut Client, read_from: ReadFrom) -> Result<Vec<Place>, Failure> {
-    match client.call(&["CLUSTER", "SLOTS"]) {
-        Ok(Value::Error(text)) => Err(failure(format!("CLUSTER SLOTS ERROR: {}", String::from_utf8_lossy(&text)))),
-        Ok(reply) => places(&reply, read_from).ok_or_else(|| failure("Unexpected CLUSTER SLOTS reply format.")),
-        Err(error) => Err(failure(format!("CLUSTER SLOTS ERROR: {error}"))),
+fn ask(client: &mut Client, options: &Options) -> Result<Vec<Place>, Failure> {
+    let reply = client.call(&["CLUSTER", "SLOTS"]).map_err(|error| failure(format!("CLUSTER SLOTS ERROR: {error}")))?;
+    match SlotMap::from_slots(&reply, &options.server.host) {
+        Ok(map) => Ok(map.shards().iter().flat_map(|shard| places(shard, options.read_from)).collect()),
+        Err(Error::Server(text)) => Err(failure(format!("CLUSTER SLOTS ERROR: {text}"))),
+        Err(Error::Malformed(_)) => Err(failure("Unexpected CLUSTER SLOTS reply format.")),
     }
 }
 
-/// Understands `[[first, last, [host, port, id, …] of the primary, …of its replicas] …]`.
-fn places(reply: &Value, read_from: ReadFrom) -> Option<Vec<Place>> {
-    let Value::Array(ranges) = reply else { return None };
-    let mut places: Vec<Place> = Vec::new();
-    for range in ranges {
-        let Value::Array(parts) = range else { return None };
-        let [Value::Integer(first), Value::Integer(last), nodes @ ..] = parts.as_slice() else { return None };
-        let slots = u16::try_from(*first).ok()?..=u16::try_from(*last).ok().filter(|last| *last < SLOTS)?;
-        for (at, node) in nodes.iter().enumerate() {
-            let is_replica = at > 0;
-            let is_asked = match read_from {
-                ReadFrom::Primaries => !is_replica,
-                ReadFrom::Replicas => is_replica,
-                ReadFrom::All => true,
-            };
-            if !is_asked {
-                continue;
-            }
-            let Value::Array(facts) = node else { return None };
-            let [host, Value::Integer(port), id, ..] = facts.as_slice() else { return None };
-            let id = id.as_bytes()?.to_vec();
-            let at = match places.iter().position(|place| place.id == id) {
-                Some(at) => at,
-                None => {
-                    let host = String::from_utf8_lossy(host.as_bytes().unwrap_or_default()).into_owned();
-                    let host = if host == "?" { String::new() } else { host };
-                    places.push(Place { id, host, port: u16::try_from(*port).ok()?, is_replica, slots: Vec::new() });
-                    places.len() - 1
-                }
-            };
-            places[at].slots.extend(slots.clone());
-        }
-    }
-    Some(places)
+/// The nodes of a shard that receive requests.
+fn places(shard: &Shard, read_from: ReadFrom) -> Vec<Place> {
+    let slots: Arc<[u16]> = shard.slots.iter().map(|slot| slot.number()).collect();
+    let primary = (!matches!(read_from, ReadFrom::Replicas)).then_some((&shard.primary, false));
+    let replicas = shard.replicas.iter().filter(|_| !matches!(read_from, ReadFrom::Primaries));
+    let members = primary.into_iter().chain(replicas.map(|replica| (replica, true)));
+    members.map(|(member, is_replica)| Place { member: member.clone(), is_replica, slots: slots.clone() }).collect()
 }
 
 /// A tag for each slot.
@@ -215,43 +177,15 @@ mod tests {
         }
     }
 
-    fn node(host: &str, port: i64, id: &str) -> Value {
-        Value::Array(vec![Value::Bulk(host.into()), Value::Integer(port), Value::Bulk(id.into()), Value::Array(vec![])])
-    }
-
-    fn range(first: i64, last: i64, nodes: Vec<Value>) -> Value {
-        Value::Array([Value::Integer(first), Value::Integer(last)].into_iter().chain(nodes).collect())
-    }
-
     #[test]
-    fn ranges_are_gathered_by_node() {
-        let reply = Value::Array(vec![
-            range(0, 1, vec![node("h", 1, "a"), node("h", 4, "d")]),
-            range(2, 2, vec![node("h", 2, "b")]),
-            range(5, 6, vec![node("h", 1, "a"), node("?", 4, "d")]),
-        ]);
-        let seen = |read_from| -> Vec<(String, bool, Vec<u16>)> {
-            let places = places(&reply, read_from).unwrap().into_iter();
-            places.map(|p| (format!("{}:{}", p.host, p.port), p.is_replica, p.slots)).collect()
+    fn read_from_selects_the_nodes_of_a_shard() {
+        let member = |port| Member { id: NodeId::new(""), address: Address::tcp("h", port), online: true };
+        let shard = Shard { primary: member(1), replicas: vec![member(2)], slots: Default::default() };
+        let seen = |read_from| -> Vec<_> {
+            places(&shard, read_from).into_iter().map(|place| (place.member, place.is_replica)).collect()
         };
-        let a = ("h:1".to_owned(), false, vec![0, 1, 5, 6]);
-        let b = ("h:2".to_owned(), false, vec![2]);
-        let d = ("h:4".to_owned(), true, vec![0, 1, 5, 6]);
-        assert_eq!(seen(ReadFrom::Primaries), [a.clone(), b.clone()]);
-        assert_eq!(seen(ReadFrom::Replicas), std::slice::from_ref(&d));
-        assert_eq!(seen(ReadFrom::All), [a, d, b]);
-    }
-
-    #[test]
-    fn an_answer_of_another_shape_is_no_cluster() {
-        for reply in [
-            Value::Null,
-            Value::Array(vec![Value::Integer(1)]),
-            Value::Array(vec![range(0, 99_999, vec![node("h", 1, "a")])]),
-            Value::Array(vec![range(0, 1, vec![node("h", 70_000, "a")])]),
-            Value::Array(vec![range(0, 1, vec![Value::Null])]),
-        ] {
-            assert_eq!(places(&reply, ReadFrom::All), None, "{reply:?}");
-        }
+        assert_eq!(seen(ReadFrom::Primaries), [(member(1), false)]);
+        assert_eq!(seen(ReadFrom::Replicas), [(member(2), true)]);
+        assert_eq!(seen(ReadFrom::All), [(member(1), false), (member(2), true)]);
     }
 }

@@ -138,7 +138,7 @@ fn introduce(cluster: &Cluster, options: &Options, screen: &mut Screen) -> Resul
     let mut text = format!("Cluster has {} {} nodes:\n\n", cluster.nodes.len(), options.read_from.noun());
     for (number, node) in cluster.nodes.iter().enumerate() {
         let role = if node.is_replica { "Replica" } else { "Primary" };
-        text.push_str(&format!("Node {number}({role}): {} {}\n", node.id(), node.target.name));
+        text.push_str(&format!("Node {number}({role}): {} {}\n", node.id, node.target.name));
     }
     screen.print(text + "\n")
 }

@@ -22,6 +22,7 @@ use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 use client::{Stream, os_text};
+use discovery::Refusal;
 use mio::event::Event;
 use mio::{Events, Interest, Poll, Token};
 use resp::chain::Chain;
@@ -330,8 +331,9 @@ impl<'a> Worker<'a> {
         let shown = String::from_utf8_lossy(text);
         let name = self.plan.name(self.clients[at].node);
         let Some(cluster) = self.plan.cluster else { return Err(refused(text, format!("Error from server: {shown}"))) };
-        let is_down = text.starts_with(b"CLUSTERDOWN");
-        if self.plan.tags.is_empty() || !(is_down || text.starts_with(b"MOVED") || text.starts_with(b"ASK")) {
+        let refusal = Refusal::parse(text);
+        let is_down = refusal == Some(Refusal::ClusterDown);
+        if self.plan.tags.is_empty() || !(is_down || matches!(refusal, Some(Refusal::Moved(_) | Refusal::Ask(_)))) {
             return Err(refused(text, format!("Error from server {name}: {shown}")));
         }
         if is_down {

@@ -11,6 +11,7 @@
 use std::thread;
 
 use client::Value;
+use discovery::{Redirect, Refusal};
 
 use crate::failure::{Failure, fatal};
 use crate::format;
@@ -224,26 +225,18 @@ impl Session {
         Ok(Some(value))
     }
 
-    /// `MOVED 3999 127.0.0.1:6381` or the same with ASK: aims at the node named. An empty host means
-    /// the host that answered.
+    /// If the error is `MOVED` or `ASK`, makes its target the session's server.
     fn follow_redirection(&mut self, text: &[u8]) -> Result<bool, Failure> {
-        let Ok(text) = std::str::from_utf8(text) else { return Ok(false) };
-        let mut words = text.split(' ');
-        let asks = match words.next() {
-            Some("ASK") => true,
-            Some("MOVED") => false,
+        let (Redirect { slot, host, port }, asks) = match Refusal::parse(text) {
+            Some(Refusal::Moved(redirect)) => (redirect, false),
+            Some(Refusal::Ask(redirect)) => (redirect, true),
             _ => return Ok(false),
         };
-        let (Some(slot), Some((host, port))) = (words.next(), words.next().and_then(|place| place.rsplit_once(':')))
-        else {
-            return Ok(false);
-        };
-        let Ok(port) = port.parse() else { return Ok(false) };
         // What would be sent elsewhere would run there at once, outside of the transaction.
         if self.in_multi && (asks || self.queued > 0) {
             return Ok(false);
         }
-        self.aim_at((!host.is_empty()).then(|| host.to_owned()), port);
+        self.aim_at(host, port);
         if self.interactive {
             let place = match &self.address {
                 client::Address::Tcp { host, port } => format!("{host}:{port}"),

@@ -27,6 +27,7 @@ mod help;
 mod import;
 mod keys;
 mod membership;
+mod plan_json;
 mod rebalance;
 mod request;
 mod reshard;
@@ -225,7 +226,7 @@ impl Manager {
             })?;
         }
         if self.request.dry_run {
-            let text = if self.is_silent { plan.to_json() + "\n" } else { plan.to_string() };
+            let text = if self.is_silent { plan_json::line(plan) } else { plan.to_string() };
             screen::print(text.as_bytes())?;
         }
         Ok(!self.request.dry_run)

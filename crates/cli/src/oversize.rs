@@ -3,7 +3,7 @@
 
 use crate::failure::Failure;
 use crate::screen::complain;
-use crate::session::{Session, member};
+use crate::session::Session;
 
 /// The lowest limit that a server can be given: nobody is asked for shorter arguments.
 const ALWAYS_TAKEN: usize = 1 << 20;
@@ -23,7 +23,7 @@ impl Session {
         // Where a reply would not be one, nothing is asked.
         let asks = !self.in_multi && !self.subscriptions.active && !self.debugger.active;
         let told = if asks { Some(self.call(&["CONFIG", "GET", NAME])?) } else { None };
-        let told = told.as_ref().and_then(|reply| member(reply, NAME)?.as_str()?.parse().ok());
+        let told = told.as_ref().and_then(|reply| reply.field(NAME)?.as_str()?.parse().ok());
         let limit: u64 = told.unwrap_or(USUAL);
         if word.len() as u64 <= limit {
             return Ok(());

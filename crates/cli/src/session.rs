@@ -235,7 +235,7 @@ impl Session {
         let reply = self.call(&["HELLO", "3"])?;
         let Some(text) = reply.as_error() else {
             self.resp3 = true;
-            self.server_version = member(&reply, "version").and_then(Value::as_str).map(str::to_owned);
+            self.server_version = reply.field("version").and_then(Value::as_str).map(str::to_owned);
             return Ok(());
         };
         complain!("HELLO 3 failed: {}", String::from_utf8_lossy(text));
@@ -322,16 +322,6 @@ fn is_refusal(error: &[u8]) -> bool {
     !error.starts_with(b"NOAUTH")
 }
 
-/// The value of a key in a map, or in the flat array that stands for one in RESP2.
-pub fn member<'a>(map: &'a Value, key: &str) -> Option<&'a Value> {
-    match map {
-        Value::Map(pairs) => pairs.iter().find(|(k, _)| k.as_str() == Some(key)).map(|(_, value)| value),
-        Value::Array(items) => items.chunks_exact(2).find(|pair| pair[0].as_str() == Some(key)).map(|pair| &pair[1]),
-        Value::Attributed(_, value) => member(value, key),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -355,15 +345,5 @@ mod tests {
         session.address = Address::unix("/run/s");
         session.db = 0;
         assert_eq!(session.prompt(), "redis /run/s(subscribed mode)> ");
-    }
-
-    #[test]
-    fn members_are_found_in_both_protocols() {
-        let text = |s: &str| Value::Bulk(s.as_bytes().to_vec());
-        let map = Value::Map(vec![(text("a"), Value::Integer(1)), (text("b"), Value::Integer(2))]);
-        let flat = Value::Array(vec![text("a"), Value::Integer(1), text("b"), Value::Integer(2)]);
-        assert_eq!(member(&map, "b"), member(&flat, "b"));
-        assert_eq!(member(&map, "b"), Some(&Value::Integer(2)));
-        assert_eq!(member(&flat, "1"), None);
     }
 }

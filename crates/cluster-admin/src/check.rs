@@ -2,76 +2,40 @@
 
 use std::collections::BTreeMap;
 
-use crate::NodeId;
 use crate::picture::Picture;
+use crate::{Node, NodeId};
 use newtypes::{Slot, SlotSet};
 
-/// What a node believes about everybody's slots, from its `CLUSTER NODES`, in a form in which two nodes can be compared. `None`
-/// when it knows of no slots at all.
-pub fn signature(nodes: &str) -> Option<String> {
-    let mut beliefs: Vec<String> = Vec::new();
-    for line in nodes.lines() {
-        let words: Vec<&str> = line.split(' ').collect();
-        let Some((id, slots)) = words.first().zip(words.get(8..)) else { continue };
-        let mut slots: Vec<&str> =
-            slots.iter().copied().filter(|word| !word.is_empty() && !word.starts_with('[')).collect();
-        if !slots.is_empty() {
-            slots.sort_unstable();
-            beliefs.push(format!("{id}:{}", slots.join(",")));
-        }
-    }
-    beliefs.sort_unstable();
-    (!beliefs.is_empty()).then(|| beliefs.join("|"))
+/// The slot owners in one node's `CLUSTER NODES`, in a form that can be compared. `None` if no slot has an owner.
+pub fn signature(nodes: Vec<Node>) -> Option<BTreeMap<NodeId, SlotSet>> {
+    let owners = nodes.into_iter().filter(|node| !node.slots.is_empty()).map(|node| (node.id, node.slots));
+    Some(owners.collect::<BTreeMap<_, _>>()).filter(|owners| !owners.is_empty())
 }
 
-/// Nodes that another node cannot reach, from its `CLUSTER NODES`: their addresses, as they stand there.
-pub fn disconnected(nodes: &str) -> Vec<String> {
-    let mut addresses = Vec::new();
-    for line in nodes.lines() {
-        let words: Vec<&str> = line.split(' ').collect();
-        let (Some(address), Some(flags), Some(link)) = (words.get(1), words.get(2), words.get(7)) else { continue };
-        let is_away = flags.contains("disconnected") || flags.contains("handshake") || link.contains("disconnected");
-        if is_away && !flags.contains("myself") {
-            addresses.push((*address).to_owned());
-        }
-    }
-    addresses
+/// The nodes in a `CLUSTER NODES` reply that the replying node cannot reach.
+pub fn disconnected(nodes: &[Node]) -> impl Iterator<Item = &Node> {
+    nodes.iter().filter(|node| (!node.connected || node.has_flag("handshake")) && !node.has_flag("myself"))
 }
 
-/// Who is not known to whom as what it says that it is: each node's id, and its `CLUSTER NODES`.
+/// Pairs of nodes where the second does not yet know the first as connected and in its current role. `views` has each node's ID and
+/// its `CLUSTER NODES`.
 ///
-/// A slot that is given to a stranger is refused by some ("I don't know about node"), and clients are sent to nobody.
-pub fn strangers(told: &[(NodeId, String)]) -> Vec<(NodeId, NodeId)> {
-    let beliefs: Vec<(&NodeId, BTreeMap<NodeId, Belief<'_>>)> =
-        told.iter().map(|(id, text)| (id, text.lines().filter_map(belief).collect())).collect();
+/// A node refuses to assign a slot to a node that it does not know.
+pub fn strangers(views: &[(NodeId, Vec<Node>)]) -> Vec<(NodeId, NodeId)> {
+    let is_linked = |node: &Node| {
+        node.connected && !["handshake", "noaddr", "fail", "fail?"].iter().any(|flag| node.has_flag(flag))
+    };
     let mut strangers = Vec::new();
-    for (about, own) in &beliefs {
-        let says = own.get(*about).map(|belief| (belief.is_replica, belief.primary));
-        for (by, known) in beliefs.iter().filter(|(by, _)| by != about) {
-            let believed = known.get(*about).filter(|belief| belief.is_linked);
-            if says.is_none() || believed.map(|belief| (belief.is_replica, belief.primary)) != says {
-                strangers.push(((*about).clone(), (*by).clone()));
+    for (about, own) in views {
+        let own = own.iter().find(|node| node.id == *about);
+        for (by, known) in views.iter().filter(|(by, _)| by != about) {
+            let known = known.iter().find(|node| node.id == *about);
+            if !own.zip(known).is_some_and(|(own, known)| is_linked(known) && known.primary == own.primary) {
+                strangers.push((about.clone(), by.clone()));
             }
         }
     }
     strangers
-}
-
-/// What a line of `CLUSTER NODES` says of a node's part.
-struct Belief<'a> {
-    is_replica: bool,
-    primary: &'a str,
-    /// It is connected, and nobody takes it for dead.
-    is_linked: bool,
-}
-
-fn belief(line: &str) -> Option<(NodeId, Belief<'_>)> {
-    let words: Vec<&str> = line.split(' ').collect();
-    let flags: Vec<&str> = words.get(2)?.split(',').collect();
-    let is_away = ["handshake", "noaddr", "fail", "fail?"].iter().any(|flag| flags.contains(flag));
-    let is_replica = flags.contains(&"slave") || flags.contains(&"replica");
-    let is_linked = !is_away && (flags.contains(&"myself") || words.get(7) == Some(&"connected"));
-    Some((NodeId::new(words.first()?), Belief { is_replica, primary: words.get(3)?, is_linked }))
 }
 
 /// Slots that some node is about to give or to receive, each with the other side that was named last.
@@ -105,13 +69,17 @@ mod tests {
                          aa 127.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-4 [7->-bb]\n\
                          cc 127.0.0.1:7002@17002 slave bb 0 0 2 disconnected\n";
 
+    fn parse(text: &str) -> Vec<Node> {
+        text.lines().filter_map(Node::parse).collect()
+    }
+
     #[test]
-    fn beliefs_are_compared_whatever_their_order() {
-        assert_eq!(signature(NODES).unwrap(), "aa:0-4|bb:5,8192-16383");
+    fn signatures_ignore_order_and_open_slots() {
         let other: Vec<&str> = NODES.lines().rev().collect();
-        assert_eq!(signature(&other.join("\n")), signature(NODES));
-        assert_eq!(signature("aa 127.0.0.1:7000@17000 myself,master - 0 0 0 connected\n"), None);
-        assert_eq!(disconnected(NODES), ["127.0.0.1:7002@17002"]);
+        assert_eq!(signature(parse(&other.join("\n").replace(" [7->-bb]", ""))), signature(parse(NODES)));
+        assert_ne!(signature(parse(&NODES.replace("0-4", "0-3"))), signature(parse(NODES)));
+        assert_eq!(signature(parse("aa 127.0.0.1:7000@17000 myself,master - 0 0 0 connected\n")), None);
+        assert_eq!(disconnected(&parse(NODES)).map(Node::address).collect::<Vec<_>>(), ["127.0.0.1:7002"]);
     }
 
     #[test]
@@ -119,7 +87,7 @@ mod tests {
         let a = "aa h:1@2 myself,master - 0 0 1 connected 0-9\nbb h:2@3 slave aa 0 0 1 connected\n";
         let b = "aa h:1@2 master - 0 0 1 connected 0-9\nbb h:2@3 myself,slave aa 0 0 1 connected\n";
         let (aa, bb) = (NodeId::new("aa"), NodeId::new("bb"));
-        let told = |a: &str, b: &str| strangers(&[(aa.clone(), a.to_owned()), (bb.clone(), b.to_owned())]);
+        let told = |a: &str, b: &str| strangers(&[(aa.clone(), parse(a)), (bb.clone(), parse(b))]);
         assert!(told(a, b).is_empty());
         for wrong in ["master - 0 0 1 connected", "slave aa 0 0 1 disconnected", "fail?,slave aa 0 0 1 connected"] {
             assert_eq!(told(&a.replace("slave aa 0 0 1 connected", wrong), b), [(bb.clone(), aa.clone())], "{wrong}");

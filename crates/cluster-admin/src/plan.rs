@@ -14,7 +14,6 @@
 use std::fmt;
 
 use newtypes::Slot;
-use plaintext::json::quoted;
 
 use crate::NodeId;
 use crate::picture::Picture;
@@ -92,28 +91,6 @@ impl Plan {
         }
         Ok(plan)
     }
-
-    /// As a JSON document, for programs.
-    pub fn to_json(&self) -> String {
-        let nodes: Vec<String> = self
-            .nodes
-            .iter()
-            .map(|(id, address)| format!("{{\"id\":{},\"address\":{}}}", quoted(id.as_str()), quoted(address)))
-            .collect();
-        let steps: Vec<String> = self.steps.iter().map(step_to_json).collect();
-        format!("{{\"plan\":{},\"nodes\":[{}],\"steps\":[{}]}}", quoted(&self.name), nodes.join(","), steps.join(","))
-    }
-}
-
-fn step_to_json(step: &Step) -> String {
-    let (verb, pairs) = step.words();
-    let mut text = format!("{{\"step\":{}", quoted(verb));
-    for (role, value) in pairs {
-        let is_number = matches!(role, "slot" | "first" | "last" | "epoch");
-        let value = if is_number { value } else { quoted(&value) };
-        text.push_str(&format!(",{}:{value}", quoted(role)));
-    }
-    text + "}"
 }
 
 /// The lines that [`Plan::parse`] reads. Moves of slots that follow each other are one line.
@@ -164,11 +141,6 @@ mod tests {
         assert_eq!(Plan::parse(""), Err(PlanError::NotAPlan));
         assert_eq!(Plan::parse("rubellite-plan 2 x"), Err(PlanError::NotAPlan));
         assert_eq!(Plan::parse(&(text.clone() + "move slots 0-99999 from a to b")), Err(PlanError::Line(8)));
-        assert!(plan.to_json().starts_with("{\"plan\":\"reshard\",\"nodes\":[{\"id\":\"0000"), "{}", plan.to_json());
-        assert!(
-            plan.to_json()
-                .ends_with("{\"step\":\"close\",\"slot\":3,\"at\":\"0000000000000000000000000000000000000002\"}]}")
-        );
     }
 
     #[test]

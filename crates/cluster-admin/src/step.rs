@@ -76,7 +76,7 @@ impl Step {
     }
 
     /// The words of the step: its verb, then pairs of a role and who or what has it.
-    pub(crate) fn words(&self) -> (&'static str, Vec<(&'static str, String)>) {
+    pub fn words(&self) -> (&'static str, Vec<(&'static str, String)>) {
         let id = |node: &NodeId| node.as_str().to_owned();
         match self {
             Step::Move { slot, from, to } => {

@@ -1,11 +1,13 @@
 //! Questions of the page to a server: each on a connection of its own, which ends with the answer.
 
-use client::Value;
+use client::{Address, Value};
 use cluster_admin::Slot;
 use command::Flags;
+use discovery::Refusal;
 use resp::{OwnedArgs, inline};
+use serde_json::{Value as Json, json};
 
-use crate::json::{Json, legible, object};
+use crate::json::legible;
 use crate::link::{Link, away, refusal};
 use crate::node::{Node, Role};
 use crate::permit::Permit;
@@ -70,14 +72,19 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Stri
     let mut place = route(watch, permit, &words, line.place)?;
     if let Some(effect) = permit.warning(&words).filter(|_| line.wants_confirmation) {
         let name = permit.row(&words).map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
-        return Ok(object! { "confirm": object! { "command": name.to_uppercase(), "effect": effect }, "node": place });
+        return Ok(json!({ "confirm": json!({ "command": name.to_uppercase(), "effect": effect }), "node": place }));
     }
     let send = |mut link: Link| link.client.call(&words).map_err(|why| away(why).to_string());
     let mut reply = send(connect(watch, &place, line.database)?)?;
     // The slot may have moved since the last poll.
-    if let Some(other) = moved(&reply) {
+    let refusal = reply.as_error().and_then(Refusal::parse);
+    if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
+        let other = match watch.board().nodes.get(&place).map(|node| &node.address) {
+            Some(Address::Tcp { host, .. }) => redirect.address(host).to_string(),
+            _ => redirect.address("").to_string(),
+        };
         let mut link = connect(watch, &other, line.database)?;
-        if reply.as_error().is_some_and(|text| text.starts_with(b"ASK ")) {
+        if matches!(refusal, Some(Refusal::Ask(_))) {
             call(&mut link, &["ASKING"])?;
         }
         reply = send(link)?;
@@ -89,7 +96,7 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Stri
     if is_cut {
         text.truncate(text.floor_char_boundary(LONGEST));
     }
-    Ok(object! { "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut })
+    Ok(json!({ "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut }))
 }
 
 /// Makes a replica the primary: in a cluster the replica itself is told, else a Sentinel that watches its group, which chooses one.
@@ -145,13 +152,6 @@ pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, String> {
     let reachable = board.nodes.values().filter(|node| node.is_up());
     let best = reachable.min_by_key(|node| (!node.is_primary(), node.place != *preferred));
     best.map(|node| node.place.clone()).ok_or_else(|| "No node is reachable.".to_owned())
-}
-
-/// Where `MOVED 1 host:port` or `ASK …` leads.
-fn moved(reply: &Value) -> Option<String> {
-    let text = std::str::from_utf8(reply.as_error()?).ok()?;
-    let rest = text.strip_prefix("MOVED ").or_else(|| text.strip_prefix("ASK "))?;
-    rest.split(' ').nth(1).map(str::to_owned)
 }
 
 /// A reply as people read it: elements are numbered, and what has lines keeps them.
@@ -232,12 +232,5 @@ mod tests {
         check(Value::Array(vec![inner, Value::Integer(7)]), "1) 1) \"a\\nb\"\n   2) (nil)\n2) 7");
         check(Value::Array(vec![]), "(empty array)");
         check(Value::Error(b"ERR no".to_vec()), "ERR no");
-    }
-
-    #[test]
-    fn a_moved_slot_names_its_server() {
-        assert_eq!(moved(&Value::Error(b"MOVED 7 h:1".to_vec())).as_deref(), Some("h:1"));
-        assert_eq!(moved(&Value::Error(b"ASK 7 h:2".to_vec())).as_deref(), Some("h:2"));
-        assert_eq!(moved(&Value::Error(b"ERR x".to_vec())), None);
     }
 }

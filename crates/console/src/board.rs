@@ -11,7 +11,8 @@
 use std::collections::BTreeMap;
 
 use client::{Address, Value};
-use inspect::{Fields, facts};
+use discovery::{Fields, sentinel};
+use inspect::facts;
 
 use crate::colours::Colours;
 use crate::link::{self, Trouble};
@@ -111,7 +112,7 @@ impl Board {
     }
 
     pub fn place_of(&self, host: &str, port: u16) -> String {
-        self.place(&link::address(host, port).to_string())
+        self.place(&Address::tcp(host, port).to_string())
     }
 
     /// How many bytes and seconds a replica is behind its primary, in the eyes of that.
@@ -163,20 +164,16 @@ impl Board {
                 continue;
             }
             node.refused.remove(subject.shows());
-            let text = answer.as_bytes().unwrap_or_default();
             match subject {
-                Subject::Nodes => {
-                    let text = String::from_utf8_lossy(text);
-                    node.cluster = text.lines().filter_map(cluster_admin::Node::parse).collect();
-                }
+                Subject::Nodes => node.cluster = cluster_admin::Node::parse_valid(&answer),
                 Subject::Patience => {
                     node.patience =
                         Fields::of_reply(&answer).int("cluster-node-timeout").and_then(|ms| ms.try_into().ok());
                 }
-                Subject::Commands => calls = Some(facts::commands(&Fields::of_lines(&String::from_utf8_lossy(text)))),
+                Subject::Commands => calls = Some(facts::commands(&Fields::of_info(&answer))),
                 Subject::Histograms => histograms = Some(facts::histograms(&answer)),
                 Subject::Slow => node.slow = facts::slow_log(&answer),
-                Subject::Clients => node.take_clients(&String::from_utf8_lossy(text)),
+                Subject::Clients => node.take_clients(&String::from_utf8_lossy(answer.as_bytes().unwrap_or_default())),
                 Subject::Masters => node.watched = watched(&answer, None),
                 Subject::Around => node.watched.extend(watched(&answer, group)),
             }
@@ -369,7 +366,7 @@ impl Board {
         let mut all: Vec<(String, u16)> = Vec::new();
         if let Some(own) = node.myself() {
             // The address by which the others know it leads here, even if it cannot be reached from where we are.
-            let address = link::address(&own.host, own.port).to_string();
+            let address = Address::tcp(&own.host, own.port).to_string();
             if !own.host.is_empty() && address != place && !self.nodes.contains_key(&address) {
                 self.aliases.insert(address, place.to_owned());
             }
@@ -387,7 +384,7 @@ impl Board {
             all.extend(node.watched.iter().map(|other| (other.host.clone(), other.port)));
         }
         all.retain(|(host, port)| !host.is_empty() && *port != 0);
-        let mut addresses: Vec<Address> = all.iter().map(|(host, port)| link::address(host, *port)).collect();
+        let mut addresses: Vec<Address> = all.iter().map(|(host, port)| Address::tcp(host, *port)).collect();
         addresses.retain(|address| self.follow(now, address));
         addresses
     }
@@ -395,17 +392,17 @@ impl Board {
 
 /// What a Sentinel says of servers; of primaries, `group` is their own name.
 fn watched(answer: &Value, group: Option<String>) -> Vec<Watched> {
-    let server = |server: &Value| {
-        let fields = Fields::of_reply(server);
+    let server = |sentinel::Instance { address, fields }| {
+        let Address::Tcp { host, port } = address else { return None };
         Some(Watched {
             group: group.clone().or_else(|| fields.get("name").map(str::to_owned))?,
-            host: fields.get("ip")?.to_owned(),
-            port: fields.get("port")?.parse().ok()?,
+            host,
+            port,
             flags: fields.get("flags")?.to_owned(),
             patience: fields.int("down-after-milliseconds").and_then(|ms| ms.try_into().ok()),
         })
     };
-    answer.as_array().unwrap_or_default().iter().filter_map(server).collect()
+    sentinel::instances(answer).filter_map(server).collect()
 }
 
 /// What a server is, in a few words.

@@ -3,7 +3,7 @@
 //! A rule looks at one server (or at the group) and adds a finding or none. Limits are where a person on duty would look up, not where
 //! something is merely unusual.
 
-use inspect::Fields;
+use discovery::Fields;
 
 use crate::board::Board;
 use crate::growth;

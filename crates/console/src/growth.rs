@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::board::Reading;
     use client::Address;
-    use inspect::Fields;
+    use discovery::Fields;
 
     fn check(now: &str, expect: &str) {
         let mut board = Board::default();

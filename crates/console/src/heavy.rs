@@ -9,9 +9,10 @@ use std::thread;
 use std::time::Duration;
 
 use client::Value;
+use serde_json::{Value as Json, json};
 
 use crate::ask::{call, connect, primaries};
-use crate::json::{self, Json, object};
+use crate::json;
 use crate::keys::{Search, details, walk};
 use crate::link::{Link, away, refusal};
 use crate::watch::Watch;
@@ -36,7 +37,7 @@ pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, String
     for (place, own) in by_place(heaviest) {
         keys.extend(details(&mut connect(watch, &place, database)?, &place, own)?);
     }
-    Ok(object! { "keys": keys, "after": after, "looked": looked })
+    Ok(json!({ "keys": keys, "after": after, "looked": looked }))
 }
 
 /// A number with whose key it is, and where that is.
@@ -106,15 +107,15 @@ pub fn busiest(watch: &Watch, place: &str) -> Result<Json, String> {
     rows.sort_by_key(|(_, _, cost)| std::cmp::Reverse((cost.micros, cost.bytes)));
     let seconds = millis as f64 / 1000.0;
     let row = |(place, key, cost): (String, Vec<u8>, Cost)| {
-        object! {
+        json!({
             "id": json::hex(&key),
             "key": json::bytes(&key, NAME),
             "node": place,
             "share": cost.micros.map(|micros| micros as f64 / all.max(1) as f64),
             "bytes": cost.bytes.map(|bytes| bytes as f64 / seconds.max(0.001)),
-        }
+        })
     };
-    Ok(object! { "seconds": seconds, "keys": Json::list(rows.into_iter().take(SHOWN).map(row)) })
+    Ok(json!({ "seconds": seconds, "keys": Json::from_iter(rows.into_iter().take(SHOWN).map(row)) }))
 }
 
 /// What a key has cost; nothing where it was not among those with the most.
@@ -136,7 +137,7 @@ struct Counted {
 impl Counted {
     /// The answer of `HOTKEYS GET`; `None` when nobody counts.
     fn read(reply: &Value) -> Option<Counted> {
-        let fields = pairs(reply.as_array()?.first()?);
+        let fields = reply.as_array()?.first()?.pairs();
         let number = |value: &Value| value.as_int().and_then(|number| u64::try_from(number).ok()).unwrap_or(0);
         let mut counted = Counted::default();
         for (name, value) in fields {
@@ -144,12 +145,12 @@ impl Counted {
                 b"collection-duration-ms" => counted.millis = number(value),
                 b"all-commands-all-slots-us" => counted.micros = number(value),
                 b"by-cpu-time-us" => {
-                    for (key, micros) in pairs(value) {
+                    for (key, micros) in value.pairs() {
                         counted.keys.entry(key.as_bytes()?.to_vec()).or_default().micros = Some(number(micros));
                     }
                 }
                 b"by-net-bytes" => {
-                    for (key, bytes) in pairs(value) {
+                    for (key, bytes) in value.pairs() {
                         counted.keys.entry(key.as_bytes()?.to_vec()).or_default().bytes = Some(number(bytes));
                     }
                 }
@@ -157,14 +158,6 @@ impl Counted {
             }
         }
         Some(counted)
-    }
-}
-
-/// A map, or the array that stands for one.
-fn pairs(value: &Value) -> Vec<(&Value, &Value)> {
-    match value {
-        Value::Map(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
-        other => other.as_array().unwrap_or_default().chunks_exact(2).map(|pair| (&pair[0], &pair[1])).collect(),
     }
 }
 
@@ -177,11 +170,9 @@ fn most_used(watch: &Watch) -> Result<Json, String> {
             .to_owned());
     }
     let (used, after, looked) = ranked(watch, &Search::default(), &["OBJECT", "FREQ"])?;
-    let row = |(count, place, key): Ranked| {
-        object! { "id": json::hex(&key), "key": json::bytes(&key, NAME), "node": place, "counter": count }
-    };
-    let rows = Json::list(used.into_iter().map(row));
-    Ok(object! { "keys": rows, "looked": looked, "all": after.is_none() })
+    let row = |(count, place, key): Ranked| json!({ "id": json::hex(&key), "key": json::bytes(&key, NAME), "node": place, "counter": count });
+    let rows = Json::from_iter(used.into_iter().map(row));
+    Ok(json!({ "keys": rows, "looked": looked, "all": after.is_none() }))
 }
 
 #[cfg(test)]

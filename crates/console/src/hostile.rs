@@ -1,9 +1,10 @@
 //! Whatever a browser sends and a server answers, for the trials of the crate `hostile`.
 
 use client::{Address, Value};
-use inspect::Fields;
+use discovery::Fields;
 use resp::Decoder;
 use resp::value::Limits;
+use serde_json::{Value as Json, json};
 
 use crate::board::{Board, Reading, Subject};
 use crate::{http, json, view};
@@ -43,13 +44,12 @@ pub fn read(bytes: &[u8]) {
         said.push(value);
     }
     for (round, said) in said.chunks(1 + SUBJECTS.len()).enumerate() {
-        let info = Fields::of_lines(&String::from_utf8_lossy(said[0].as_bytes().unwrap_or_default()));
+        let info = Fields::of_info(&said[0]);
         let answers: Vec<(Subject, Value)> = SUBJECTS.into_iter().zip(said[1..].iter().cloned()).collect();
         let reading = Reading { info, answers, groups: vec!["group".to_owned()] };
         board.take(round as u64 * 1000, &address.to_string(), Ok(reading));
-        let mut page = String::new();
-        view::state(&board, round as u64 * 1000, json::Json::Null).write(&mut page);
-        view::now(&board, "").write(&mut page);
+        let state = view::state(&board, round as u64 * 1000, Json::Null);
+        let page = json::to_string(json!([state, view::now(&board, "")]));
         assert!(!page.contains('<'), "{page}");
     }
 }

@@ -1,110 +1,29 @@
-//! What the page is told, as JSON; and bytes of users as text that can be read.
+//! JSON responses of the console, and legible text for users' bytes.
 //!
-//! Texts of users (keys, values, names of clients, errors) travel as JSON strings and nothing else, and the page puts them into text
-//! nodes. `<` is escaped as well, so that an answer that somebody opens as a page is still none.
+//! Users' text (keys, values, client names, errors) travels only in JSON strings, and the page puts it into text nodes.
 
 use std::fmt::Write;
 
-use plaintext::json::quoted;
+use plaintext::json::printable;
+use serde_json::{Value as Json, json};
 
-/// A value for the page.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Json {
-    Null,
-    Bool(bool),
-    Int(i64),
-    Real(f64),
-    Text(String),
-    List(Vec<Json>),
-    Object(Vec<(&'static str, Json)>),
+/// Serializes a response. `<` is escaped, so that a response that is opened as a page contains no markup.
+pub fn to_string(mut document: Json) -> String {
+    round(&mut document);
+    printable(&document.to_string()).replace('<', "\\u003c")
 }
 
-/// An object, written as in JavaScript.
-macro_rules! object {
-    ($($name:literal: $value:expr),* $(,)?) => {
-        $crate::json::Json::Object(vec![$(($name, $crate::json::Json::from($value))),*])
-    };
-}
-pub(crate) use object;
-
-impl Json {
-    pub fn list<T: Into<Json>>(items: impl IntoIterator<Item = T>) -> Json {
-        Json::List(items.into_iter().map(Into::into).collect())
-    }
-
-    pub fn write(&self, out: &mut String) {
-        // Writing to a string cannot fail.
-        match self {
-            Json::Null => out.push_str("null"),
-            Json::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
-            Json::Int(value) => {
-                let _ = write!(out, "{value}");
-            }
-            Json::Real(value) if !value.is_finite() => out.push_str("null"),
-            // The page draws it: more digits are finer than any picture.
-            Json::Real(value) => {
-                let unit = if value.abs() < 1.0 { 1e6 } else { 1e3 };
-                let _ = write!(out, "{}", (value * unit).round() / unit);
-            }
-            Json::Text(text) => write_text(out, text),
-            Json::List(items) => {
-                out.push('[');
-                for (at, item) in items.iter().enumerate() {
-                    if at > 0 {
-                        out.push(',');
-                    }
-                    item.write(out);
-                }
-                out.push(']');
-            }
-            Json::Object(fields) => {
-                out.push('{');
-                for (at, (name, value)) in fields.iter().enumerate() {
-                    if at > 0 {
-                        out.push(',');
-                    }
-                    write_text(out, name);
-                    out.push(':');
-                    value.write(out);
-                }
-                out.push('}');
-            }
+/// Rounds fractions to the digits that a chart can show.
+fn round(value: &mut Json) {
+    match value {
+        Json::Array(items) => items.iter_mut().for_each(round),
+        Json::Object(fields) => fields.values_mut().for_each(round),
+        Json::Number(number) if number.is_f64() => {
+            let real = number.as_f64().unwrap_or_default();
+            let unit = if real.abs() < 1.0 { 1e6 } else { 1e3 };
+            *value = ((real * unit).round() / unit).to_string().parse().map_or(Json::Null, Json::Number);
         }
-    }
-}
-
-/// An answer that somebody opens as a page is still none.
-fn write_text(out: &mut String, text: &str) {
-    out.push_str(&quoted(text).replace('<', "\\u003c"));
-}
-
-macro_rules! from {
-    ($($kind:ty: $make:expr;)*) => {
-        $(impl From<$kind> for Json {
-            fn from(value: $kind) -> Json {
-                $make(value)
-            }
-        })*
-    };
-}
-
-from! {
-    bool: Json::Bool;
-    i64: Json::Int;
-    u16: |value| Json::Int(i64::from(value));
-    u32: |value| Json::Int(i64::from(value));
-    u64: |value| Json::Int(i64::try_from(value).unwrap_or(i64::MAX));
-    usize: |value| Json::Int(i64::try_from(value).unwrap_or(i64::MAX));
-    f64: Json::Real;
-    String: Json::Text;
-    &String: |value: &String| Json::Text(value.clone());
-    &str: |value: &str| Json::Text(value.to_owned());
-    Vec<Json>: Json::List;
-}
-
-impl<T: Into<Json>> From<Option<T>> for Json {
-    fn from(value: Option<T>) -> Json {
-        value.map_or(Json::Null, Into::into)
+        _ => (),
     }
 }
 
@@ -152,7 +71,7 @@ fn is_hidden(letter: char) -> bool {
 pub fn bytes(value: &[u8], limit: usize) -> Json {
     let (text, is_escaped) = legible(&value[..value.len().min(limit)]);
     let whole = (value.len() > limit).then_some(value.len());
-    object! { "text": text, "escaped": is_escaped, "whole": whole }
+    json!({ "text": text, "escaped": is_escaped, "whole": whole })
 }
 
 /// The name by which the page gives bytes back.
@@ -173,21 +92,15 @@ pub fn unhex(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn written(value: Json) -> String {
-        let mut text = String::new();
-        value.write(&mut text);
-        text
-    }
-
     #[test]
     fn texts_of_users_stay_texts() {
         let nasty = "</script><b>\"\\\n\u{1}";
-        assert_eq!(written(Json::from(nasty)), r#""\u003c/script>\u003cb>\"\\\n\u0001""#);
+        assert_eq!(to_string(Json::from(nasty)), r#""\u003c/script>\u003cb>\"\\\n\u0001""#);
         assert_eq!(
-            written(object! { "a": 1.23456, "b": f64::NAN, "c": None::<i64> }),
-            r#"{"a":1.235,"b":null,"c":null}"#
+            to_string(json!({ "a": 1.23456, "b": f64::NAN, "c": None::<i64>, "d": [2.0, 1e-6] })),
+            r#"{"a":1.235,"b":null,"c":null,"d":[2,0.000001]}"#
         );
-        assert_eq!(written(Json::list([1_i64, 2])), "[1,2]");
+        assert_eq!(to_string(Json::from_iter([1_i64, 2])), "[1,2]");
     }
 
     #[test]
@@ -195,7 +108,7 @@ mod tests {
         assert_eq!(legible("größe\n\\".as_bytes()), ("größe\n\\".to_owned(), false));
         assert_eq!(legible(b"a\\\x00\xffb"), (r"a\\\x00\xffb".to_owned(), true));
         assert_eq!(legible("x\u{202e}y".as_bytes()), (r"x\xe2\x80\xaey".to_owned(), true));
-        assert_eq!(written(bytes(b"abc", 2)), r#"{"text":"ab","escaped":false,"whole":3}"#);
+        assert_eq!(to_string(bytes(b"abc", 2)), r#"{"text":"ab","escaped":false,"whole":3}"#);
     }
 
     #[test]

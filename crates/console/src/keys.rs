@@ -6,9 +6,10 @@
 use std::time::{Duration, Instant};
 
 use client::Value;
+use serde_json::{Value as Json, json};
 
 use crate::ask::{call, connect, primaries};
-use crate::json::{self, Json, object};
+use crate::json;
 use crate::link::{Link, away, refusal};
 use crate::watch::Watch;
 
@@ -42,7 +43,7 @@ pub fn list(watch: &Watch, search: &Search<'_>) -> Result<Json, String> {
         found.extend(details(client, place, keys)?);
         Ok(found.len() >= PAGE)
     })?;
-    Ok(object! { "keys": found, "after": after, "looked": looked })
+    Ok(json!({ "keys": found, "after": after, "looked": looked }))
 }
 
 /// Goes on through the keys of all primaries, for a while or until `take` has enough; `count` of them at once. Tells where the next page
@@ -148,7 +149,7 @@ pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec
         return Err(refusal(text));
     }
     let tell = |(key, replies): (&Vec<u8>, &[Value])| {
-        object! {
+        json!({
             "id": json::hex(key),
             "key": json::bytes(key, CELL),
             "node": place,
@@ -156,7 +157,7 @@ pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec
             "ttl": replies[1].as_int().filter(|time| *time >= 0),
             "memory": replies[2].as_int(),
             "encoding": replies[3].as_str(),
-        }
+        })
     };
     // A key that is gone meanwhile has no type.
     let is_there = |(_, replies): &(&Vec<u8>, &[Value])| replies[0].as_str() != Some("none");

@@ -153,8 +153,3 @@ pub fn refusal(text: &[u8]) -> String {
 pub fn is_forbidden(reply: &Value) -> bool {
     reply.as_error().is_some_and(|text| text.starts_with(b"NOPERM"))
 }
-
-/// An address as servers announce it: `host:port`, without brackets around an IPv6 host.
-pub fn address(host: &str, port: u16) -> Address {
-    Address::tcp(host, port)
-}

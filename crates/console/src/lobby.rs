@@ -16,10 +16,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arguments::Server;
 use resp::inline;
+use serde_json::json;
 
 use crate::door::{Door, Entry, PAGE, turn_away};
 use crate::http::{Request, Response};
-use crate::json::object;
 use crate::link::Access;
 use crate::pages::{self, Room};
 use crate::watch::Watch;
@@ -74,8 +74,7 @@ impl Lobby {
                     Response::new(200, "application/json", "null")
                 }
                 Entry::Inside("/api/run") if !self.may_run(request) => {
-                    let mut text = String::new();
-                    object! { "error": "The server allows this command only from its own host." }.write(&mut text);
+                    let text = json!({ "error": "The server allows this command only from its own host." }).to_string();
                     Response::new(400, "application/json", text)
                 }
                 Entry::Inside(path) => pages::answer(&room, path, request),

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use client::Address;
-use inspect::Fields;
+use discovery::Fields;
 use inspect::facts::{self, BUCKETS, Calls, Histogram, Slow};
 
 use crate::link::{self, Trouble};

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use serde_json::{Value as Json, json};
+
 use crate::ask::{self, Line};
 use crate::edit::{self, Edit};
 use crate::heavy;
 use crate::http::{Request, Response};
-use crate::json::{self, Json, object};
+use crate::json;
 use crate::keys::{self, Search};
 use crate::permit::Permit;
 use crate::plans::{Plans, Wish};
@@ -77,12 +79,10 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     room.watch.look();
     let (status, json) = match question(room, path, request) {
         Some(Ok(json)) => (200, json),
-        Some(Err(why)) => (400, object! { "error": why }),
-        None => (404, object! { "error": "not found" }),
+        Some(Err(why)) => (400, json!({ "error": why })),
+        None => (404, json!({ "error": "not found" })),
     };
-    let mut text = String::new();
-    json.write(&mut text);
-    Response::new(status, "application/json", text)
+    Response::new(status, "application/json", json::to_string(json))
 }
 
 fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, String>> {
@@ -171,15 +171,15 @@ fn about(room: &Room) -> Json {
     let Room { watch, permit, entrance, .. } = room;
     let command = |(row, may_run): (&'static command::Row, bool)| {
         let name = row.fullname.replace('|', " ").to_uppercase();
-        object! { "name": name, "syntax": syntax::of(row.args), "summary": row.summary, "may": may_run }
+        json!({ "name": name, "syntax": syntax::of(row.args), "summary": row.summary, "may": may_run })
     };
-    object! {
+    json!({
         "target": watch.access.first().to_string(),
         "database": watch.access.database(),
         "write": permit.may_write(),
         "entrance": *entrance,
-        "commands": Json::list(permit.all().map(command)),
-    }
+        "commands": Json::from_iter(permit.all().map(command)),
+    })
 }
 
 #[cfg(test)]

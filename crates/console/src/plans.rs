@@ -21,9 +21,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use client::Address;
 use cluster_admin::{NodeId, Plan, PlanError, Slot, Step};
+use serde_json::{Value as Json, json};
 
 use crate::board::Board;
-use crate::json::{Json, object};
 use crate::node::Node;
 use crate::watch::{Watch, now};
 
@@ -270,26 +270,26 @@ impl Work {
                 None => ways.push((from, to, 1)),
             }
         }
-        let way = |(from, to, count): (&str, &str, usize)| object! { "from": from, "to": to, "slots": count };
+        let way = |(from, to, count): (&str, &str, usize)| json!({ "from": from, "to": to, "slots": count });
         let others = self.plan.iter().flat_map(|plan| &plan.steps).filter(|step| !matches!(step, Step::Move { .. }));
         let stretch = |(first, last, owner): (usize, usize, Option<&str>)| {
-            Json::List(vec![first.into(), last.into(), owner.into()])
+            Json::Array(vec![first.into(), last.into(), owner.into()])
         };
         let afterwards = board.slots.with(&left);
-        object! {
+        json!({
             "line": &self.line,
             "phase": phase,
             "has_plan": self.plan.is_some(),
             "slots": goals.len(),
             "left": left.len(),
-            "ways": Json::list(ways.into_iter().map(way)),
-            "afterwards": Json::list(afterwards.stretches().into_iter().map(stretch)),
+            "ways": Json::from_iter(ways.into_iter().map(way)),
+            "afterwards": Json::from_iter(afterwards.stretches().into_iter().map(stretch)),
             "others": others.clone().count(),
-            "steps": Json::list(others.take(STEPS).map(|step| in_places(board, self.plan.as_ref(), step))),
-            "said": Json::list(said),
+            "steps": Json::from_iter(others.take(STEPS).map(|step| in_places(board, self.plan.as_ref(), step))),
+            "said": Json::from_iter(said),
             "began": self.began,
             "ended": self.ended,
-        }
+        })
     }
 }
 

@@ -1,10 +1,11 @@
 //! The value of a key, read in pages and laid out for its type.
 
 use client::Value;
-use inspect::Fields;
+use discovery::Fields;
+use serde_json::{Value as Json, json};
 
 use crate::ask::{call, connect};
-use crate::json::{self, Json, object};
+use crate::json;
 use crate::keys::{CELL, PAGE, details, page};
 use crate::link::{Link, away, refusal};
 use crate::watch::Watch;
@@ -30,16 +31,10 @@ pub fn show(watch: &Watch, place: &str, database: i64, key: &[u8], part: &Part<'
     let mut client = connect(watch, place, database)?;
     let about = details(&mut client, place, vec![key.to_vec()])?.into_iter().next();
     let Some(about) = about else { return Err("The key no longer exists: it was deleted or has expired.".to_owned()) };
-    let field = |name: &str| match &about {
-        Json::Object(fields) => fields.iter().find(|(own, _)| *own == name).map(|(_, value)| value.clone()),
-        _ => None,
-    };
-    let Some(Json::Text(kind)) = field("type") else {
-        return Err("The server did not report the key's type.".to_owned());
-    };
-    let memory = if let Some(Json::Int(memory)) = field("memory") { memory as u64 } else { 0 };
-    let value = Reader { client: &mut client, key, memory, after: part.after, view: part.view }.read(&kind)?;
-    Ok(object! { "about": about, "value": value })
+    let kind = about["type"].as_str().ok_or("The server did not report the key's type.")?;
+    let memory = about["memory"].as_u64().unwrap_or(0);
+    let value = Reader { client: &mut client, key, memory, after: part.after, view: part.view }.read(kind)?;
+    Ok(json!({ "about": about, "value": value }))
 }
 
 /// Reads one value of any type as a table.
@@ -83,11 +78,11 @@ impl Reader<'_> {
             "array" => self.array(page)?,
             _ => self.scanned(kind, page)?,
         };
-        let rows = Json::list(rows);
+        let rows = Json::from_iter(rows);
         let has_groups = kind == "stream" && self.view == "auto" && self.after.is_empty();
         let groups = if has_groups { self.groups()? } else { Json::Null };
-        let columns = Json::list(columns.iter().copied());
-        Ok(object! { "count": count, "columns": columns, "rows": rows, "after": next, "groups": groups })
+        let columns = Json::from_iter(columns.iter().copied());
+        Ok(json!({ "count": count, "columns": columns, "rows": rows, "after": next, "groups": groups }))
     }
 
     /// The consumer groups of a stream; null if the user may not list them.
@@ -95,15 +90,15 @@ impl Reader<'_> {
         let reply = call(self.client, &[b"XINFO", &b"GROUPS"[..], self.key])?;
         let group = |group: &Value| {
             let fields = Fields::of_reply(group);
-            object! {
+            json!({
                 "name": group.as_array().and_then(|pairs| pairs.get(1)).map(cell),
                 "consumers": fields.int("consumers"),
                 "pending": fields.int("pending"),
                 "delivered": fields.get("last-delivered-id"),
                 "lag": fields.int("lag"),
-            }
+            })
         };
-        Ok(reply.as_array().map(|groups| Json::list(groups.iter().take(GROUPS).map(group))).into())
+        Ok(reply.as_array().map(|groups| Json::from_iter(groups.iter().take(GROUPS).map(group))).into())
     }
 
     /// The estimate and encoding of a HyperLogLog, or null if the string that starts with `head` is none.
@@ -112,7 +107,7 @@ impl Reader<'_> {
         // With a single key, PFCOUNT writes its cached result into the value, and replicates that.
         let estimate = call(self.client, &[b"PFCOUNT", self.key, self.key])?.as_int();
         let encoding = if *encoding == 0 { "dense" } else { "sparse" };
-        Ok(estimate.map(|estimate| object! { "cardinality": estimate, "encoding": encoding }).into())
+        Ok(estimate.map(|estimate| json!({ "cardinality": estimate, "encoding": encoding })).into())
     }
 
     fn ask(&mut self, verb: &str, rest: &[&str]) -> Result<Value, String> {
@@ -135,7 +130,7 @@ impl Reader<'_> {
         let text = text.as_bytes().unwrap_or_default();
         let hyperloglog = if self.view == "auto" && from == 0 { self.hyperloglog(text)? } else { Json::Null };
         let (text, after) = (json::bytes(text, TEXT), (end < count).then(|| end.to_string()));
-        Ok(object! { "count": count, "text": text, "from": from, "after": after, "hyperloglog": hyperloglog })
+        Ok(json!({ "count": count, "text": text, "from": from, "after": after, "hyperloglog": hyperloglog }))
     }
 
     fn list(&mut self, count: u64, page: u64) -> Result<Table, String> {

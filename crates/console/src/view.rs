@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use inspect::Fields;
+use discovery::Fields;
 use inspect::facts::{BUCKETS, Histogram, Slow, percentile};
+use serde_json::{Value as Json, json};
 
 use crate::board::{Board, MOST};
 use crate::explain;
-use crate::json::{self, Json, object};
+use crate::json;
 use crate::node::{Node, Role, Sample, State, memory, rank};
 use crate::timeline::{Event, Step, Witness};
 
@@ -31,26 +32,24 @@ const WORDS: usize = 300;
 pub fn state(board: &Board, now: u64, plan: Json) -> Json {
     let slots = &board.slots;
     let stretch =
-        |(first, last, owner): (usize, usize, Option<&str>)| Json::List(vec![first.into(), last.into(), owner.into()]);
+        |(first, last, owner): (usize, usize, Option<&str>)| Json::Array(vec![first.into(), last.into(), owner.into()]);
     let moving = slots.moving.iter().take(MOVING);
-    let moving = moving.map(|(slot, from, to)| object! { "slot": *slot, "from": from, "to": to });
-    let finding = |finding: explain::Finding| {
-        object! { "weight": finding.weight.name(), "nodes": Json::list(finding.places), "text": finding.text, "help": finding.help }
-    };
+    let moving = moving.map(|(slot, from, to)| json!({ "slot": *slot, "from": from, "to": to }));
+    let finding = |finding: explain::Finding| json!({ "weight": finding.weight.name(), "nodes": Json::from_iter(finding.places), "text": finding.text, "help": finding.help });
     let mut events: Vec<&Event> = board.timeline.events.iter().collect();
     events.sort_by_key(|event| std::cmp::Reverse((event.until, event.id)));
-    object! {
+    json!({
         "now": now,
         "cluster": slots.is_cluster(),
         "full": board.nodes.len() >= MOST,
-        "nodes": Json::list(board.nodes.values().map(|node| server(board, node, now / 1000))),
-        "slots": Json::list(slots.stretches().into_iter().map(stretch)),
-        "moving": Json::list(moving),
-        "migrations": Json::list(board.timeline.migrations(now).map(|it| object! { "from": &it.from, "to": &it.to })),
+        "nodes": Json::from_iter(board.nodes.values().map(|node| server(board, node, now / 1000))),
+        "slots": Json::from_iter(slots.stretches().into_iter().map(stretch)),
+        "moving": Json::from_iter(moving),
+        "migrations": Json::from_iter(board.timeline.migrations(now).map(|it| json!({ "from": &it.from, "to": &it.to }))),
         "plan": plan,
-        "events": Json::list(events.into_iter().map(event)),
-        "findings": Json::list(explain::findings(board).into_iter().map(finding)),
-    }
+        "events": Json::from_iter(events.into_iter().map(event)),
+        "findings": Json::from_iter(explain::findings(board).into_iter().map(finding)),
+    })
 }
 
 fn server(board: &Board, node: &Node, second: u64) -> Json {
@@ -70,7 +69,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
     let version = version.into_iter().zip(["Rubellite", "Valkey", "Redis"]).find(|(version, _)| !version.is_empty());
     let lookups = now.hits + now.misses;
     let groups = node.watched.iter().filter(|other| other.flags.contains("master"));
-    object! {
+    json!({
         "place": &node.place,
         "role": role,
         "colour": board.colours.of(&node.place),
@@ -93,10 +92,10 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "hits": (lookups > 0.0).then(|| now.hits / lookups),
         "cpu": now.cpu,
         "busy": busy(info.number("loading"), info.number("rdb_bgsave_in_progress"), info.number("aof_rewrite_in_progress")),
-        "groups": Json::list(groups.map(|other| format!("{}: {}:{}", other.group, other.host, other.port))),
-        "refused": Json::list(node.refused.iter().copied()),
-        "spark": Json::list(node.seconds(second.saturating_sub(59), second).map(|now| now.map(|now| now.ops.round()))),
-    }
+        "groups": Json::from_iter(groups.map(|other| format!("{}: {}:{}", other.group, other.host, other.port))),
+        "refused": Json::from_iter(node.refused.iter().copied()),
+        "spark": Json::from_iter(node.seconds(second.saturating_sub(59), second).map(|now| now.map(|now| now.ops.round()))),
+    })
 }
 
 /// What a server does beside answering.
@@ -110,11 +109,10 @@ fn busy(loading: u64, saving: u64, rewriting: u64) -> Option<&'static str> {
 }
 
 fn event(event: &Event) -> Json {
-    let step = |step: &Step| object! { "at": step.at, "text": &step.text };
-    let witness = |witness: &Witness| {
-        object! { "node": &witness.place, "suspected": witness.suspected, "failed": witness.failed }
-    };
-    object! {
+    let step = |step: &Step| json!({ "at": step.at, "text": &step.text });
+    let witness =
+        |witness: &Witness| json!({ "node": &witness.place, "suspected": witness.suspected, "failed": witness.failed });
+    json!({
         "id": event.id,
         "at": event.at,
         "until": event.until,
@@ -124,9 +122,9 @@ fn event(event: &Event) -> Json {
         "title": &event.title,
         "before": &event.before,
         "after": &event.after,
-        "steps": Json::list(event.steps.iter().map(step)),
-        "witnesses": Json::list(event.witnesses.iter().map(witness)),
-    }
+        "steps": Json::from_iter(event.steps.iter().map(step)),
+        "witnesses": Json::from_iter(event.witnesses.iter().map(witness)),
+    })
 }
 
 /// The last minutes of one server, or of all that have data where `place` is empty.
@@ -137,12 +135,12 @@ pub fn now(board: &Board, place: &str) -> Json {
     let nodes: Vec<&Node> = board.nodes.values().filter(is_meant).collect();
     // A sum would count each write again on every replica.
     let with_replication = nodes.len() == 1 && matches!(nodes[0].role, Role::Replica(_));
-    object! {
+    json!({
         "series": series(&nodes, with_replication),
         "commands": commands(&nodes, with_replication),
         "slow": slow(&nodes),
         "clients": clients(&nodes),
-    }
+    })
 }
 
 /// One value per second: the sum over the servers, or the maximum for replication lag. Null where none was reachable.
@@ -171,9 +169,9 @@ fn series(nodes: &[&Node], with_replication: bool) -> Json {
             sum.cpu += sample.cpu;
         }
     }
-    let line = |value: fn(&Sample) -> f64| Json::list(seconds.iter().map(|sum| sum.as_ref().map(value)));
-    object! {
-        "at": Json::list((first..=last).take(seconds.len())),
+    let line = |value: fn(&Sample) -> f64| Json::from_iter(seconds.iter().map(|sum| sum.as_ref().map(value)));
+    json!({
+        "at": Json::from_iter((first..=last).take(seconds.len())),
         "ops": line(|sample| sample.ops.round()),
         "memory": line(|sample| sample.memory),
         "clients": line(|sample| sample.clients),
@@ -184,8 +182,8 @@ fn series(nodes: &[&Node], with_replication: bool) -> Json {
         "evicted": line(|sample| sample.evicted),
         "expired": line(|sample| sample.expired),
         "errors": line(|sample| sample.errors),
-        "lag": Json::list(seconds.iter().map(|sum| sum.and_then(|sum| sum.lag))),
-    }
+        "lag": Json::from_iter(seconds.iter().map(|sum| sum.and_then(|sum| sum.lag))),
+    })
 }
 
 /// What one command did, in one column or in all.
@@ -237,18 +235,18 @@ fn commands(nodes: &[&Node], with_replication: bool) -> Json {
     let mut rows: Vec<_> = all.into_iter().collect();
     rows.sort_by_key(|(_, (sum, _))| std::cmp::Reverse(sum.micros));
     let row = |(name, (sum, cells)): &(&str, (Sum, BTreeMap<u64, Sum>))| {
-        let cell = |at: u64| cells.get(&at).map(|sum| Json::List(vec![sum.slowest().into(), sum.calls.into()]));
-        object! {
+        let cell = |at: u64| cells.get(&at).map(|sum| Json::Array(vec![sum.slowest().into(), sum.calls.into()]));
+        json!({
             "name": name.replace('|', " ").to_uppercase(),
             "rate": sum.calls as f64 / seconds,
             "mean": sum.micros as f64 / sum.calls.max(1) as f64,
             "slowest": sum.slowest(),
             "share": sum.micros as f64 / 1e6 / seconds,
-            "cells": Json::list((first..=last).map(cell)),
-        }
+            "cells": Json::from_iter((first..=last).map(cell)),
+        })
     };
     let more = rows.len().saturating_sub(ROWS);
-    object! { "from": first * (WIDTH / 1000), "step": WIDTH / 1000, "rows": Json::list(rows.iter().take(ROWS).map(row)), "more": more }
+    json!({ "from": first * (WIDTH / 1000), "step": WIDTH / 1000, "rows": Json::from_iter(rows.iter().take(ROWS).map(row)), "more": more })
 }
 
 fn slow(nodes: &[&Node]) -> Json {
@@ -267,16 +265,16 @@ fn slow(nodes: &[&Node]) -> Json {
         line
     };
     let tell = |(node, entry): &(&Node, &Slow)| {
-        object! {
+        json!({
             "at": entry.at,
             "node": &node.place,
             "micros": entry.micros,
             "words": words(&entry.words),
             "client": json::legible(&entry.client).0,
             "name": json::legible(&entry.name).0,
-        }
+        })
     };
-    Json::list(all.iter().take(LIST).map(tell))
+    Json::from_iter(all.iter().take(LIST).map(tell))
 }
 
 /// Those that take the most memory; consoles stand at the end.
@@ -284,7 +282,7 @@ fn clients(nodes: &[&Node]) -> Json {
     let mut all: Vec<_> = nodes.iter().flat_map(|node| node.clients.0.iter().map(|client| (*node, client))).collect();
     all.sort_by_cached_key(|(_, client)| rank(client));
     let tell = |(node, client): &(&Node, &Fields)| {
-        object! {
+        json!({
             "node": &node.place,
             "address": client.text("addr"),
             "name": client.text("name"),
@@ -296,10 +294,10 @@ fn clients(nodes: &[&Node]) -> Json {
             "idle": client.number("idle"),
             "memory": memory(client),
             "unread": client.number("omem"),
-        }
+        })
     };
     let count: usize = nodes.iter().map(|node| node.clients.1).sum();
-    object! { "count": count, "list": Json::list(all.iter().take(LIST).map(tell)) }
+    json!({ "count": count, "list": Json::from_iter(all.iter().take(LIST).map(tell)) })
 }
 
 /// What a client is, from its flags.
@@ -356,11 +354,7 @@ mod tests {
     #[test]
     fn load_is_what_clients_send() {
         let board = polled();
-        let [all, replica] = ["", "h:2"].map(|place| {
-            let mut text = String::new();
-            now(&board, place).write(&mut text);
-            text
-        });
+        let [all, replica] = ["", "h:2"].map(|place| json::to_string(now(&board, place)));
         for expect in [
             r#""GET","rate":20,"#,
             r#""HINCRBY","rate":20,"#,
@@ -384,9 +378,7 @@ mod tests {
         let clients = Value::Bulk(b"addr=h:9 name=<script>alert(1)</script> cmd=get\n".to_vec());
         let answers = vec![(Subject::Clients, clients)];
         board.take(1000, "h:1", Ok(Reading { info, answers, groups: vec![] }));
-        let mut text = String::new();
-        now(&board, "").write(&mut text);
-        state(&board, 2000, Json::Null).write(&mut text);
+        let text = json::to_string(json!([now(&board, ""), state(&board, 2000, Json::Null)]));
         assert!(text.contains("\\u003cscript>alert(1)") && !text.contains('<'), "{text}");
         assert!(text.contains(r#""memory":[5]"#) && text.contains(r#""role":"primary""#), "{text}");
     }

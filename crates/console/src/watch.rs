@@ -18,7 +18,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Address, Error, Value};
-use inspect::{Fields, facts};
+use discovery::Fields;
+use inspect::facts;
 
 use crate::board::{Board, Reading, Subject};
 use crate::link::{self, Access, Link, PATIENCE, Trouble, away};
@@ -206,14 +207,14 @@ impl Probe {
                 _ => format!("INFO failed: {text}"),
             }));
         }
-        let info = Fields::of_lines(&String::from_utf8_lossy(info.as_bytes().unwrap_or_default()));
+        let info = Fields::of_info(&info);
         let mut asked: Vec<(Subject, Vec<&str>)> = Vec::new();
         let is_sentinel = info.is_sentinel();
         self.refused.retain(|(_, at)| at.elapsed() < AGAIN);
         let may_ask = |subject| self.refused.iter().all(|(refused, _)| *refused != subject);
         if is_sentinel {
             asked.push((Subject::Masters, vec!["SENTINEL", "MASTERS"]));
-        } else if info.text("cluster_enabled") == "1" && may_ask(Subject::Nodes) {
+        } else if info.is_cluster() && may_ask(Subject::Nodes) {
             asked.push((Subject::Nodes, vec!["CLUSTER", "NODES"]));
             // It hardly ever changes.
             if !std::mem::replace(&mut self.has_asked_patience, true) {

@@ -45,6 +45,8 @@ pub struct Node {
     /// The primary of a replica.
     pub primary: Option<NodeId>,
     pub config_epoch: u64,
+    /// The node that replied has a bus link to this one.
+    pub connected: bool,
     pub slots: SlotSet,
     /// Slots in the migrating state, with their targets.
     pub migrating: Vec<(Slot, NodeId)>,
@@ -64,6 +66,7 @@ impl Node {
             flags: Vec::new(),
             primary: None,
             config_epoch: 0,
+            connected: true,
             slots: SlotSet::default(),
             migrating: Vec::new(),
             importing: Vec::new(),
@@ -100,6 +103,11 @@ impl Node {
         nodes.ok_or_else(|| Error::of("CLUSTER NODES", reply))
     }
 
+    /// The lines of a reply that can be parsed. An error reply has none.
+    pub fn parse_valid(reply: &Value) -> Vec<Node> {
+        String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).lines().filter_map(Node::parse).collect()
+    }
+
     /// Parses one line. The ID, address and flags are required; later fields may be missing.
     pub fn parse(line: &str) -> Option<Node> {
         let mut words = line.split(' ');
@@ -113,7 +121,7 @@ impl Node {
         }
         let (_ping, _pong) = (words.next(), words.next());
         node.config_epoch = words.next().and_then(|text| text.parse().ok()).unwrap_or(0);
-        let _link = words.next();
+        node.connected = words.next() != Some("disconnected");
         words.for_each(|word| node.parse_slots(word));
         Some(node)
     }

@@ -21,10 +21,6 @@ impl Instance {
         Some(Instance { address: fields.address("ip", "port")?, fields })
     }
 
-    pub fn has_flag(&self, flag: &str) -> bool {
-        self.fields.text("flags").split(',').any(|own| own == flag)
-    }
-
     /// Whether this is a replica that the Sentinel reaches and that is connected to its primary.
     pub fn is_healthy_replica(&self) -> bool {
         self.fields.is("flags", "slave") && self.fields.is("master-link-status", "ok")
@@ -100,7 +96,7 @@ mod tests {
         assert!(primary_address(&words("h 70000")).is_err());
         let reply = ["ip a port 1 flags slave master-link-status ok", "ip b port 2 flags s_down,slave", "ip c"];
         let found: Vec<Instance> = instances(&Value::Array(reply.map(words).into())).collect();
-        let states: Vec<_> = found.iter().map(|one| (one.is_healthy_replica(), one.has_flag("s_down"))).collect();
-        assert_eq!((states, &found[1].address), (vec![(true, false), (false, true)], &Address::tcp("b", 2)));
+        let states: Vec<_> = found.iter().map(|one| one.is_healthy_replica()).collect();
+        assert_eq!((states, &found[1].address), (vec![true, false], &Address::tcp("b", 2)));
     }
 }

@@ -7,8 +7,10 @@ pub fn cluster_nodes(bytes: &[u8]) {
     let Some((&choice, text)) = bytes.split_first() else { return };
     let text = String::from_utf8_lossy(text);
     let mut picture = Picture::new(text.lines().filter_map(Node::parse).take(8).collect());
-    let told: Vec<(NodeId, String)> = picture.nodes.iter().map(|node| (node.id.clone(), text.to_string())).collect();
-    let _ = (check::signature(&text), check::disconnected(&text), check::strangers(&told));
+    let told: Vec<(NodeId, Vec<Node>)> =
+        picture.nodes.iter().map(|node| (node.id.clone(), picture.nodes.clone())).collect();
+    let _ =
+        (check::signature(picture.nodes.clone()), check::disconnected(&picture.nodes).count(), check::strangers(&told));
     for slot in check::open_slots(&picture).into_keys().take(4) {
         for (at, (id, _)) in told.iter().enumerate() {
             picture.set_keys(slot, id, u64::from(choice >> at & 1));
@@ -30,7 +32,6 @@ pub fn plan(bytes: &[u8]) {
     // A line may stand for thousands of steps, which are all alike.
     let plan = Plan { steps: plan.steps.into_iter().take(64).collect(), ..plan };
     assert_eq!(Plan::parse(&plan.to_string()).as_ref(), Ok(&plan));
-    assert!(!plan.to_json().contains(char::is_control));
     let mut picture = Picture::new(plan.nodes.iter().map(|(id, _)| Node::new(id.clone(), "h", 1)).collect());
     let _ = plan.remaining(&picture);
     plan.steps.iter().for_each(|step| picture.apply(step));

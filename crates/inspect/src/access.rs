@@ -1,5 +1,6 @@
 //! How servers are reached, and how a person would reach them by hand.
 
+use std::fmt;
 use std::time::Duration;
 
 use arguments::{Login, Server, bytes};
@@ -20,6 +21,23 @@ pub struct Access {
     pub patience: Duration,
 }
 
+/// Why a server gave no usable connection.
+#[derive(Debug)]
+pub enum ConnectError {
+    Connection(client::Error),
+    /// The error reply to `AUTH`.
+    Login(String),
+}
+
+impl fmt::Display for ConnectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ConnectError::Connection(error) => error.fmt(f),
+            ConnectError::Login(text) => f.write_str(text),
+        }
+    }
+}
+
 impl Access {
     /// From what the flags have said. A password that they do not tell is asked for, or stands in the environment.
     pub fn prepare(mut server: Server, asks_password: bool, patience: Duration) -> Result<Access, String> {
@@ -34,8 +52,8 @@ impl Access {
         Ok(Access { server, flags, patience })
     }
 
-    /// A connection on which questions may be asked. The error is a text for people.
-    pub fn connect(&self, address: &Address) -> Result<Client, String> {
+    /// Connects and authenticates.
+    pub fn connect(&self, address: &Address) -> Result<Client, ConnectError> {
         let options = Options {
             connect_timeout: Some(CONNECT),
             read_timeout: Some(self.patience),
@@ -44,9 +62,9 @@ impl Access {
             secure: self.server.caller.clone(),
             ..Options::default()
         };
-        let mut client = Client::connect(address, &options).map_err(|error| error.to_string())?;
-        match self.server.log_in(&mut client).map_err(|error| error.to_string())? {
-            Login::Refused(text) => Err(text),
+        let mut client = Client::connect(address, &options).map_err(ConnectError::Connection)?;
+        match self.server.log_in(&mut client).map_err(ConnectError::Connection)? {
+            Login::Refused(text) => Err(ConnectError::Login(text)),
             Login::Done | Login::Needless(_) => Ok(client),
         }
     }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use command::Flags;
+use discovery::Fields;
 use resp::Value;
 
-use crate::Fields;
 use crate::text::{shortened, shown_bytes};
 
 /// Bytes of a slow command that are kept.
@@ -52,15 +52,11 @@ pub type Histogram = [u64; BUCKETS];
 /// The answer of `LATENCY HISTOGRAM`.
 pub fn histograms(reply: &Value) -> BTreeMap<String, Histogram> {
     let mut found = BTreeMap::new();
-    for pair in reply.as_array().unwrap_or_default().chunks_exact(2) {
-        let fields = pair[1].as_array().unwrap_or_default();
-        let buckets = fields.chunks_exact(2).find(|field| field[0].as_str() == Some("histogram_usec"));
-        let (Some(name), Some(buckets)) = (pair[0].as_str(), buckets.and_then(|field| field[1].as_array())) else {
-            continue;
-        };
+    for (name, details) in reply.pairs() {
+        let (Some(name), Some(buckets)) = (name.as_str(), details.field("histogram_usec")) else { continue };
         let (mut histogram, mut before) = ([0; BUCKETS], 0);
-        for bucket in buckets.chunks_exact(2) {
-            let (Some(limit), Some(sum)) = (bucket[0].as_int(), bucket[1].as_int()) else { continue };
+        for (limit, sum) in buckets.pairs() {
+            let (Some(limit), Some(sum)) = (limit.as_int(), sum.as_int()) else { continue };
             // Peers name a bucket by its last member, a little above the power of two.
             let place = (limit.max(1) as u64).ilog2() as usize;
             let count = &mut histogram[place.min(BUCKETS - 1)];

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use client::{Address, Value};
+use client::Address;
+use discovery::sentinel::{HELLO_CHANNEL, hello_sender};
 
 use crate::access::Access;
 use crate::picture::Server;
 
-const CHANNEL: &str = "__sentinel__:hello";
 /// A little longer than the pause between two greetings.
 const PATIENCE: Duration = Duration::from_millis(2500);
 
@@ -23,7 +23,7 @@ pub fn listen(access: &Access, server: &Server) -> Vec<Address> {
     let mut heard = Vec::new();
     let until = Instant::now() + PATIENCE;
     let Ok(mut client) = access.connect(&server.address) else { return heard };
-    client.queue(&["SUBSCRIBE", CHANNEL]);
+    client.queue(&["SUBSCRIBE", HELLO_CHANNEL]);
     while heard.len() < expected(server) {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() || client.stream().set_timeouts(Some(left), Some(left)).is_err() {
@@ -33,34 +33,17 @@ pub fn listen(access: &Access, server: &Server) -> Vec<Address> {
         if message.as_error().is_some() {
             break;
         }
-        if let Some(address) = greeting(&message).filter(|address| !heard.contains(address)) {
+        if let Some(address) = hello_sender(&message).filter(|address| !heard.contains(address)) {
             heard.push(address);
         }
     }
     heard
 }
 
-/// `message`, the channel, and `ip,port,run id,…`.
-fn greeting(message: &Value) -> Option<Address> {
-    let (Value::Array(parts) | Value::Push(parts)) = message else { return None };
-    let [kind, _, text] = parts.as_slice() else { return None };
-    let mut words = text.as_str().filter(|_| kind.as_bytes() == Some(b"message"))?.split(',');
-    Some(Address::tcp(words.next()?, words.next()?.parse().ok()?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fields;
-
-    #[test]
-    fn greetings_name_a_place() {
-        let bulk = |text: &str| Value::Bulk(text.as_bytes().to_vec());
-        let message = |kind, text| Value::Array(vec![bulk(kind), bulk(CHANNEL), bulk(text)]);
-        assert_eq!(greeting(&message("message", "10.0.0.1,26379,id,0,m")), Some(Address::tcp("10.0.0.1", 26379)));
-        assert_eq!(greeting(&message("subscribe", "10.0.0.1,26379")), None);
-        assert_eq!(greeting(&message("message", "nonsense")), None);
-    }
+    use discovery::Fields;
 
     #[test]
     fn both_connections_of_a_sentinel_are_one() {

@@ -33,8 +33,6 @@ mod words;
 use std::ffi::OsString;
 use std::io::Write;
 
-pub use discovery::Fields;
-
 /// Runs `rubellite doctor`: `args` begins with the program's name. The result is the exit code: 0 when nothing was found, 1 when
 /// something was, 2 when nobody could look.
 pub fn doctor_main(args: &[OsString]) -> i32 {

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::Fields;
+use discovery::Fields;
 
 /// Ticks of a second in `/proc`, on all processors that Linux runs on.
 const TICKS: i64 = 100;

@@ -2,8 +2,8 @@
 
 use client::Address;
 use cluster_admin::{Node, Picture as Cluster};
+use discovery::Fields;
 
-use crate::Fields;
 use crate::facts::Slow;
 use crate::text::{shell_word, shown};
 
@@ -125,7 +125,7 @@ impl Server {
     }
 
     pub fn is_in_cluster(&self) -> bool {
-        self.info.is("cluster_enabled", "1")
+        self.info.is_cluster()
     }
 
     /// The program and its version.

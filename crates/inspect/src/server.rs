@@ -3,10 +3,9 @@
 use std::time::Instant;
 
 use client::{Address, Client, Error, Value};
-use cluster_admin::Node;
+use discovery::{Fields, Node, sentinel};
 use runtime::clock::unix_ms;
 
-use crate::Fields;
 use crate::access::Access;
 use crate::facts;
 use crate::picture::Server;
@@ -35,7 +34,7 @@ pub fn look(access: &Access, address: &Address) -> Server {
     let mut server = Server::new(address.clone(), access.tool());
     match access.connect(address) {
         Ok(mut client) => ask(&mut client, &mut server, WHOLE),
-        Err(why) => server.away = Some(why),
+        Err(why) => server.away = Some(why.to_string()),
     }
     server
 }
@@ -55,26 +54,20 @@ struct Questions<'a> {
 }
 
 impl Questions<'_> {
-    /// The answer; `None` when the server refuses, which is noted.
-    fn ask(&mut self, words: &[&str]) -> Result<Option<Value>, Error> {
+    /// The reply, or null if it is an error, which is recorded.
+    fn ask(&mut self, words: &[&str]) -> Result<Value, Error> {
         let reply = self.client.call(words)?;
-        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(Some(reply)) };
+        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(reply) };
         self.server.unseen.push((words.join(" "), refusal));
-        Ok(None)
-    }
-
-    fn text(&mut self, words: &[&str]) -> Result<String, Error> {
-        let reply = self.ask(words)?;
-        let text = reply.as_ref().and_then(Value::as_bytes).unwrap_or_default();
-        Ok(String::from_utf8_lossy(text).into_owned())
+        Ok(Value::Null)
     }
 
     fn list(&mut self, words: &[&str]) -> Result<Vec<Value>, Error> {
-        Ok(self.ask(words)?.as_ref().and_then(Value::as_array).unwrap_or_default().to_vec())
+        Ok(self.ask(words)?.as_array().unwrap_or_default().to_vec())
     }
 
     fn all(&mut self, depth: Depth) -> Result<(), Error> {
-        self.server.info = Fields::of_lines(&self.text(&["INFO", "all"])?);
+        self.server.info = Fields::of_info(&self.ask(&["INFO", "all"])?);
         if self.server.info.is_empty() {
             return Ok(());
         }
@@ -82,11 +75,12 @@ impl Questions<'_> {
             return self.watched();
         }
         if self.server.is_in_cluster() && depth.nodes {
-            self.server.nodes = self.text(&["CLUSTER", "NODES"])?.lines().filter_map(Node::parse).collect();
+            self.server.nodes = Node::parse_valid(&self.ask(&["CLUSTER", "NODES"])?);
         }
-        self.server.slow = self.ask(&["SLOWLOG", "GET", "128"])?.as_ref().map(facts::slow_log).unwrap_or_default();
+        self.server.slow = facts::slow_log(&self.ask(&["SLOWLOG", "GET", "128"])?);
         if depth.clients {
-            self.server.clients = facts::clients(&self.text(&["CLIENT", "LIST"])?);
+            let list = self.ask(&["CLIENT", "LIST"])?;
+            self.server.clients = facts::clients(&String::from_utf8_lossy(list.as_bytes().unwrap_or_default()));
         }
         if depth.settings {
             self.settings()?;
@@ -97,10 +91,8 @@ impl Questions<'_> {
 
     fn settings(&mut self) -> Result<(), Error> {
         self.certificate();
-        if let Some(reply) = self.ask(&["CONFIG", "GET", "*"])? {
-            self.server.config = Fields::of_reply(&reply);
-            self.server.config.hide(&SECRETS);
-        }
+        self.server.config = Fields::of_reply(&self.ask(&["CONFIG", "GET", "*"])?);
+        self.server.config.hide(&SECRETS);
         let events = self.list(&["LATENCY", "LATEST"])?;
         self.server.events = events.iter().filter_map(event).collect();
         let users = self.list(&["ACL", "LIST"])?;
@@ -133,25 +125,21 @@ impl Questions<'_> {
 
     /// What a Sentinel watches, and whom it names.
     fn watched(&mut self) -> Result<(), Error> {
-        for reply in self.list(&["SENTINEL", "MASTERS"])? {
-            let mut primary = Fields::of_reply(&reply);
+        for instance in sentinel::instances(&self.ask(&["SENTINEL", "MASTERS"])?) {
+            let mut primary = instance.fields;
             let name = primary.text("name").to_owned();
-            self.server.named.extend(place(&primary));
+            self.server.named.push(instance.address);
             // An error is the answer here: it says who is missing.
             let verdict = self.client.call(&["SENTINEL", "CKQUORUM", &name])?;
             primary.set("usable", verdict.as_error().map_or("yes".to_owned(), shown_bytes));
             for question in ["SENTINELS", "REPLICAS"] {
-                let others = self.list(&["SENTINEL", question, &name])?;
-                self.server.named.extend(others.iter().filter_map(|other| place(&Fields::of_reply(other))));
+                let others = self.ask(&["SENTINEL", question, &name])?;
+                self.server.named.extend(sentinel::instances(&others).map(|other| other.address));
             }
             self.server.watched.push(primary);
         }
         Ok(())
     }
-}
-
-fn place(fields: &Fields) -> Option<Address> {
-    Some(Address::tcp(fields.get("ip")?, u16::try_from(fields.int("port")?).ok()?))
 }
 
 fn event(entry: &Value) -> Option<(String, i64)> {

@@ -91,8 +91,8 @@ pub fn neighbours(server: &Server) -> Vec<Address> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fields;
     use cluster_admin::Node;
+    use discovery::Fields;
 
     #[test]
     fn servers_name_each_other() {

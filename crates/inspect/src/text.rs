@@ -38,11 +38,6 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", shown(word).replace('\'', r"'\''"))
 }
 
-/// A list of JSON.
-pub fn json_list(items: impl IntoIterator<Item = String>) -> String {
-    format!("[{}]", items.into_iter().collect::<Vec<_>>().join(","))
-}
-
 /// Bytes as people say them, in at most six columns: `512`, `1.2K`, `340M`, `12G`.
 pub fn bytes(count: i64) -> String {
     let mut value = count.max(0) as f64;

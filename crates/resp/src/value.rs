@@ -504,6 +504,15 @@ mod tests {
     }
 
     #[test]
+    fn maps_and_flat_arrays_have_the_same_fields() {
+        let (name, value) = (Value::Bulk(b"a".to_vec()), Value::Bulk(b"b".to_vec()));
+        let map = Value::Map(vec![(name.clone(), value.clone())]);
+        for reply in [Value::Array(vec![name, value.clone()]), map.clone(), Value::Attributed(vec![], Box::new(map))] {
+            assert_eq!((reply.field("a"), reply.field("b")), (Some(&value), None));
+        }
+    }
+
+    #[test]
     fn a_promise_costs_nothing() {
         let mut decoder = Decoder::new(Limits::default());
         assert_eq!(decoder.decode(b"*1000000000\r\n$1000000000\r\nab"), Ok((28, None)));

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use rustls::client::ClientConnection;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, Connection, HandshakeKind};
+use rustls::{ClientConfig, Connection};
 
 use crate::accept::{Greeting, ServerConfig};
 use crate::certificate::{self, Names, Validity};
@@ -81,7 +81,7 @@ impl Session {
     /// Whether it goes on with an earlier one.
     #[cfg(test)]
     pub(crate) fn is_resumed(&self) -> bool {
-        self.connection().and_then(|connection| connection.handshake_kind()) == Some(HandshakeKind::Resumed)
+        self.connection().and_then(|connection| connection.handshake_kind()) == Some(rustls::HandshakeKind::Resumed)
     }
 
     /// Whom the other side's certificate names; `None` when it has shown none.

@@ -44,8 +44,7 @@ fn known(node: &Node, files: &Files) -> Result<Vec<cluster_admin::Node>, String>
     let silent = || format!("{} is unreachable", node.name);
     let reply = facts::connect(node, files).ok_or_else(silent)?.call(&["CLUSTER", "NODES"]);
     let reply = reply.map_err(|_| silent())?;
-    let nodes = reply.as_str().and_then(|text| text.lines().map(cluster_admin::Node::parse).collect());
-    nodes.ok_or_else(|| format!("{} is not a cluster node", node.name))
+    cluster_admin::Node::parse_all(&reply).map_err(|_| format!("{} is not a cluster node", node.name))
 }
 
 /// Runs the manager, and gives its last lines where it fails.

@@ -1,7 +1,6 @@
 //! Starting, recognising and stopping the process of a node.
 
 use std::net::TcpListener;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -73,7 +72,7 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, String> {
     let facts = facts::ask(node, files);
     if let Some(facts) = facts
         && facts.process_id == process_id
-        && facts.config_file == files.config.as_os_str().as_bytes()
+        && facts.config_file == files.config.to_string_lossy()
     {
         return Ok(Some(process_id));
     }

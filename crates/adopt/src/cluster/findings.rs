@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use crate::deployment::Kind;
     use crate::finding::Weight;
-    use inspect::Fields;
+    use discovery::Fields;
     use inspect::picture::Picture;
 
     const LINES: &str = "aa h:1@2 master - 0 0 1 connected 0-16383\nbb h:2@3 slave aa 0 0 1 connected\n";

@@ -134,10 +134,9 @@ fn told_by_old(work: &Work) -> Result<Vec<Node>, String> {
 }
 
 /// What everybody who answers says of everybody.
-fn beliefs(work: &Work) -> Vec<(NodeId, String)> {
+fn beliefs(work: &Work) -> Vec<(NodeId, Vec<Node>)> {
     let told = |member: members::Member| {
-        let text = work.connect(&member.address).ok()?.ask(&["CLUSTER", "NODES"]).ok()?;
-        Some((member.node.id, String::from_utf8_lossy(text.as_bytes()?).into_owned()))
+        Some((member.node.id, members::nodes(&mut work.connect(&member.address).ok()?).ok()?))
     };
     members::all(work).into_iter().filter_map(told).collect()
 }

@@ -4,7 +4,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 
 use client::Address;
 use cluster_admin::{Node, NodeId, Slot, SlotSet};
-use inspect::Fields;
+use discovery::Fields;
 
 use crate::recipe::Pair;
 use crate::work::{Link, Work};
@@ -50,10 +50,7 @@ fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Memb
 
 /// Whom a node knows, itself included. The error is a line for people.
 pub fn nodes(link: &mut Link) -> Result<Vec<Node>, String> {
-    let reply = link.ask(&["CLUSTER", "NODES"])?;
-    let text = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned();
-    let nodes: Option<Vec<Node>> = text.lines().map(Node::parse).collect();
-    nodes.ok_or_else(|| format!("{}: cannot parse the reply to CLUSTER NODES", link.address))
+    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|error| format!("{}: {error}", link.address))
 }
 
 /// What a node says of itself.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use inspect::Fields;
+use discovery::Fields;
 use inspect::text;
 
 use super::doors::{self, Door};

@@ -2,7 +2,7 @@
 //! Sentinels forget ours in the same way.
 
 use client::Address;
-use inspect::Fields;
+use discovery::sentinel::Instance;
 
 use super::doors::{self, Who};
 use super::seat;
@@ -143,16 +143,15 @@ impl Step for Watcher {
 fn forget(work: &mut Work, sentinel: &Address) -> Result<(), String> {
     let names: Vec<String> = work.record.note("watched").unwrap_or_default().split(' ').map(str::to_owned).collect();
     for name in names.iter().filter(|name| !name.is_empty()) {
-        let reply = work.connect(sentinel)?.ask(&["SENTINEL", "MASTER", name])?;
-        let primary = Fields::of_reply(&reply);
-        let others = primary.int("num-other-sentinels").unwrap_or(0);
-        let port = primary.int("port").and_then(|port| u16::try_from(port).ok()).unwrap_or(0);
-        let info = work.info(&Address::tcp(primary.text("ip"), port))?;
+        let primary = monitored(work, sentinel, name)?;
+        let others = primary.fields.int("num-other-sentinels").unwrap_or(0);
+        let info = work.info(&primary.address)?;
         let replicas = info.int("connected_slaves").unwrap_or(0).min(1);
         work.connect(sentinel)?.ask(&["SENTINEL", "RESET", name])?;
         // A failover needs a majority that knows whom to promote: the next one forgets when this one has found everybody.
         work.wait("waiting for the Sentinels to rediscover each other", |work| {
-            let (found, followers) = count(work, sentinel, name)?;
+            let primary = monitored(work, sentinel, name)?.fields;
+            let [found, followers] = ["num-other-sentinels", "num-slaves"].map(|name| primary.int(name).unwrap_or(0));
             if found >= others && followers >= replicas {
                 return Ok(Seen::Is(()));
             }
@@ -162,10 +161,8 @@ fn forget(work: &mut Work, sentinel: &Address) -> Result<(), String> {
     Ok(())
 }
 
-/// How many other Sentinels, and how many replicas, one knows.
-fn count(work: &Work, sentinel: &Address, name: &str) -> Result<(i64, i64), String> {
+/// The primary that a Sentinel monitors under this name.
+fn monitored(work: &Work, sentinel: &Address, name: &str) -> Result<Instance, String> {
     let reply = work.connect(sentinel)?.ask(&["SENTINEL", "MASTER", name])?;
-    let primary = Fields::of_reply(&reply);
-    let number = |name: &str| primary.int(name).unwrap_or(0);
-    Ok((number("num-other-sentinels"), number("num-slaves")))
+    Instance::parse(&reply).ok_or_else(|| format!("{sentinel}: cannot parse the reply to SENTINEL MASTER"))
 }

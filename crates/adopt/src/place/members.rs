@@ -108,7 +108,7 @@ fn is_at_least(version: &str, (major, minor): (u32, u32)) -> bool {
 mod tests {
     use super::*;
     use crate::deployment::Kind;
-    use inspect::Fields;
+    use discovery::Fields;
     use inspect::picture::Picture;
 
     fn server(host: &str, port: u16, info: &str, is_here: bool) -> Server {

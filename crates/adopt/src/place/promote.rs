@@ -13,7 +13,7 @@
 
 use std::time::{Duration, Instant};
 
-use inspect::Fields;
+use discovery::Fields;
 use inspect::text::shown_bytes;
 
 use super::doors::Door;
@@ -78,8 +78,7 @@ impl Succession<'_> {
         if let Some(refusal) = replies.iter().find_map(|reply| reply.as_error()) {
             return Err(format!("{}: {}", self.leader.link.address, shown_bytes(refusal)));
         }
-        let info = replies.last().and_then(|reply| reply.as_str()).unwrap_or_default();
-        let after = Fields::of_lines(info).int("master_repl_offset");
+        let after = replies.last().and_then(|info| Fields::of_info(info).int("master_repl_offset"));
         // This program may have been held up for longer than the pause.
         if !matches!((before, after), (Some(before), Some(after)) if [0, PING].contains(&(after - before))) {
             return Err("a write arrived during the switchover; try again".to_owned());
@@ -184,6 +183,5 @@ fn keyspace(link: &mut Link) -> Result<Fields, String> {
 }
 
 fn section(link: &mut Link, name: &str) -> Result<Fields, String> {
-    let reply = link.ask(&["INFO", name])?;
-    Ok(Fields::of_lines(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default())))
+    Ok(Fields::of_info(&link.ask(&["INFO", name])?))
 }

@@ -9,7 +9,7 @@
 //! as it should be. What counts is who has the public port: there clients write.
 
 use client::Address;
-use inspect::Fields;
+use discovery::Fields;
 
 use super::copy::{ANNOUNCED, link_door};
 use super::doors::{self, Door, Who};

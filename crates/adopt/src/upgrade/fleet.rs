@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use client::Address;
-use inspect::Fields;
+use discovery::Fields;
 use inspect::access::Access;
 use inspect::machine;
 use inspect::picture::Server;
@@ -109,7 +109,7 @@ impl Seat {
         let mut server = self.silent();
         match self.access.connect(&self.address) {
             Ok(mut client) => ask(&mut client, &mut server, Depth { settings: true, clients: false, nodes: true }),
-            Err(why) => server.away = Some(why),
+            Err(why) => server.away = Some(why.to_string()),
         }
         server.process = machine::process(&server.info, &server.config);
         server

@@ -4,7 +4,8 @@
 use std::time::{Duration, Instant};
 
 use client::Value;
-use inspect::Fields;
+use discovery::Fields;
+use discovery::sentinel::instances;
 use inspect::picture::order;
 
 use super::order::{Members, Part, Way};
@@ -149,7 +150,7 @@ impl Upgrade {
         let id = self.fleet.info(replica)?.text("run_id").to_owned();
         self.wait("waiting for the Sentinels to see the new replica-priority", |fleet| {
             let known = fleet.connect(sentinel)?.ask(&["SENTINEL", "REPLICAS", name])?;
-            let mut known = known.as_array().unwrap_or_default().iter().map(Fields::of_reply);
+            let mut known = instances(&known).map(|known| known.fields);
             let is_known = known.any(|known| known.is("runid", &id) && known.is("slave-priority", FIRST));
             Ok(if is_known { Seen::Is(()) } else { Seen::NotYet("the Sentinels poll every ten seconds".to_owned()) })
         })?;

@@ -165,7 +165,7 @@ fn way(primary: &Server, servers: &[Server]) -> Way {
         return Way::Cluster;
     }
     let watched = servers.iter().flat_map(|server| &server.watched);
-    let is_it = |group: &&inspect::Fields| {
+    let is_it = |group: &&discovery::Fields| {
         let port = group.int("port").and_then(|port| u16::try_from(port).ok()).unwrap_or(0);
         by_address(servers, group.text("ip"), port).is_some_and(|at| servers[at].address == primary.address)
     };
@@ -181,7 +181,7 @@ pub fn offset(server: &Server) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use inspect::Fields;
+    use discovery::Fields;
 
     fn ours() -> Release {
         Release {

@@ -6,35 +6,38 @@
 //!    "distribution":[{"percent":0,"ms":0.039,"count":12},…]}
 //! ```
 
-use plaintext::json::quoted;
+use plaintext::json::printable;
+use serde_json::{Value, json};
 
 use crate::plan::Plan;
 use crate::run::Outcome;
 
 pub fn object(plan: &Plan<'_>, outcome: &Outcome) -> String {
     let options = plan.options;
-    let summary = outcome.latencies.summary();
-    let columns = summary.columns().map(|(name, ms)| format!("\"{name}\":{ms:.3}")).join(",");
-    let steps: Vec<String> = outcome
-        .latencies
-        .by_percentile()
+    let latencies = outcome.latencies.summary().columns().map(|(name, ms)| (name, fixed(ms, 3)));
+    let steps = outcome.latencies.by_percentile();
+    let steps = steps
         .iter()
-        .map(|step| format!("{{\"percent\":{:.3},\"ms\":{:.3},\"count\":{}}}", step.percent, step.ms, step.count))
-        .collect();
-    format!(
-        "{{\"test\":{},\"requests\":{},\"seconds\":{:.6},\"rps\":{:.2},\"clients\":{},\"threads\":{},\"pipeline\":{},\
-         \"payload_bytes\":{},\"keep_alive\":{},\"latency_ms\":{{{columns}}},\"distribution\":[{}]}}\n",
-        quoted(&plan.title),
-        outcome.requests,
-        outcome.elapsed.as_secs_f64(),
-        outcome.requests_per_second(),
-        options.clients,
-        options.threads,
-        options.pipeline,
-        plan.payload,
-        options.keep_alive,
-        steps.join(","),
-    )
+        .map(|step| json!({ "percent": fixed(step.percent, 3), "ms": fixed(step.ms, 3), "count": step.count }));
+    let report = json!({
+        "test": plan.title,
+        "requests": outcome.requests,
+        "seconds": fixed(outcome.elapsed.as_secs_f64(), 6),
+        "rps": fixed(outcome.requests_per_second(), 2),
+        "clients": options.clients,
+        "threads": options.threads,
+        "pipeline": options.pipeline,
+        "payload_bytes": plan.payload,
+        "keep_alive": options.keep_alive,
+        "latency_ms": Value::from_iter(latencies),
+        "distribution": Value::from_iter(steps),
+    });
+    printable(&report.to_string()) + "\n"
+}
+
+/// A number with exactly this many decimals.
+fn fixed(number: f64, decimals: usize) -> Value {
+    format!("{number:.decimals$}").parse().map_or(Value::Null, Value::Number)
 }
 
 #[cfg(test)]

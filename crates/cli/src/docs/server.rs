@@ -1,11 +1,12 @@
 //! The table as the server tells it: `COMMAND DOCS`, and for old servers `COMMAND`.
 
 use client::Value;
+use discovery::Fields;
 
 use super::{Argument, CommandTable, Entry, Kind};
 use crate::failure::Failure;
 use crate::hint;
-use crate::session::{Session, member};
+use crate::session::Session;
 
 impl CommandTable {
     /// Asks the server, if there is a connection.
@@ -16,7 +17,7 @@ impl CommandTable {
         let docs = session.call(&["COMMAND", "DOCS"])?;
         if docs.as_error().is_none() {
             let mut table = CommandTable::default();
-            pairs(&docs).into_iter().for_each(|(name, details)| table.add(None, name, details));
+            docs.pairs().for_each(|(name, details)| table.add(None, name, details));
             table.sort();
             return Ok(table);
         }
@@ -33,8 +34,8 @@ impl CommandTable {
         // Subcommands are called `container|name`.
         let own = name.rsplit('|').next().unwrap_or(name).to_uppercase();
         let words: Vec<String> = container.map(str::to_uppercase).into_iter().chain([own]).collect();
-        let text = |key| member(details, key).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let arguments = arguments(member(details, "arguments"));
+        let text = |key| details.field(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let arguments = arguments(details.field("arguments"));
         let group = text("group");
         self.groups.insert(group.clone());
         self.entries.push(Entry {
@@ -47,9 +48,9 @@ impl CommandTable {
             arguments,
         });
         if container.is_none()
-            && let Some(subcommands) = member(details, "subcommands")
+            && let Some(subcommands) = details.field("subcommands")
         {
-            for (sub, details) in pairs(subcommands) {
+            for (sub, details) in subcommands.pairs() {
                 self.add(Some(name), sub, details);
             }
         }
@@ -91,11 +92,8 @@ impl CommandTable {
 /// From `HELLO`, if it was said, else from INFO.
 fn server_version(session: &mut Session) -> Result<Option<String>, Failure> {
     if session.server_version.is_none() {
-        let reply = session.call(&["INFO", "SERVER"])?;
-        let info = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned();
-        let field = format!("{}:", session.vocabulary.version_field);
-        let version = info.lines().find_map(|line| line.strip_prefix(&field));
-        session.server_version = version.map(str::to_owned);
+        let info = Fields::of_info(&session.call(&["INFO", "SERVER"])?);
+        session.server_version = info.get(session.vocabulary.version_field).map(str::to_owned);
     }
     Ok(session.server_version.clone())
 }
@@ -105,8 +103,8 @@ fn arguments(value: Option<&Value>) -> Vec<Argument> {
 }
 
 fn argument(details: &Value) -> Argument {
-    let text = |key| member(details, key).and_then(Value::as_str);
-    let flags = member(details, "flags").and_then(Value::as_array).unwrap_or_default();
+    let text = |key| details.field(key).and_then(Value::as_str);
+    let flags = details.field("flags").and_then(Value::as_array).unwrap_or_default();
     let has = |flag: &str| flags.iter().any(|value| value.as_str() == Some(flag));
     Argument {
         display: text("display_text").or(text("name")).unwrap_or_default().to_owned(),
@@ -122,16 +120,7 @@ fn argument(details: &Value) -> Argument {
         optional: has("optional"),
         multiple: has("multiple"),
         repeats_token: has("multiple_token"),
-        parts: arguments(member(details, "arguments")),
-    }
-}
-
-/// The entries of a map, or of the flat array that stands for one in RESP2.
-fn pairs(value: &Value) -> Vec<(&Value, &Value)> {
-    match value {
-        Value::Map(entries) => entries.iter().map(|(key, value)| (key, value)).collect(),
-        Value::Array(items) => items.chunks_exact(2).map(|pair| (&pair[0], &pair[1])).collect(),
-        _ => Vec::new(),
+        parts: arguments(details.field("arguments")),
     }
 }
 

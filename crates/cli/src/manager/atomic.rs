@@ -9,7 +9,6 @@ use cluster_admin::{NodeId, Slot};
 use super::cluster::Cluster;
 use super::execute::Voice;
 use crate::failure::Failure;
-use crate::session::member;
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -52,7 +51,7 @@ impl Cluster<'_> {
 
 /// Whether the migration of these ranges has succeeded; `None` while it is under way.
 fn progress(migrations: &Value, ranges: &str) -> Result<Option<()>, String> {
-    let text = |migration: &Value, name: &str| member(migration, name).and_then(Value::as_str).map(str::to_owned);
+    let text = |migration: &Value, name: &str| migration.field(name).and_then(Value::as_str).map(str::to_owned);
     let mut all = migrations.as_array().unwrap_or_default().iter();
     let Some(own) = all.find(|migration| text(migration, "slot_ranges").as_deref() == Some(ranges)) else {
         return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());

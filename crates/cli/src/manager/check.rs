@@ -5,8 +5,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cluster_admin::{NodeId, Slot, check};
+use discovery::Fields;
 
-use super::cluster::{Cluster, info_field};
+use super::cluster::Cluster;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
 
@@ -122,8 +123,7 @@ impl Cluster<'_> {
         if ids.len() < 2 {
             return true;
         }
-        let beliefs: Vec<Option<String>> =
-            ids.iter().map(|id| self.nodes_text(id).ok().and_then(|text| check::signature(&text))).collect();
+        let beliefs: Vec<_> = ids.iter().map(|id| self.nodes(id).ok().and_then(check::signature)).collect();
         beliefs.iter().all(|belief| belief.is_some() && *belief == beliefs[0])
     }
 
@@ -170,8 +170,7 @@ impl Cluster<'_> {
     /// What is still to come: a node that is not known to another, or does not serve yet.
     fn unready(&mut self) -> Option<String> {
         let ids: Vec<NodeId> = self.picture.nodes.iter().filter(|node| node.reachable).map(|n| n.id.clone()).collect();
-        let told: Vec<(NodeId, String)> =
-            ids.iter().filter_map(|id| Some((id.clone(), self.nodes_text(id).ok()?))).collect();
+        let told: Vec<_> = ids.iter().filter_map(|id| Some((id.clone(), self.nodes(id).ok()?))).collect();
         if let Some((about, by)) = check::strangers(&told).first() {
             return Some(format!("Node {} does not know {} yet", self.address(by), self.address(about)));
         }
@@ -180,18 +179,18 @@ impl Cluster<'_> {
         }
         ids.iter().find_map(|id| {
             let info = self.ask(id, &["CLUSTER", "INFO"]).ok()?;
-            let is_up = info_field(&info, "cluster_state").is_none_or(|state| state == "ok");
+            let is_up = Fields::of_info(&info).get("cluster_state").is_none_or(|state| state == "ok");
             (!is_up).then(|| format!("Node {} is not ready yet", self.address(id)))
         })
     }
 
     /// The nodes that others cannot reach, and which those are.
     fn tell_unreachable(&mut self) -> Result<(), Failure> {
-        let mut unreachable: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut unreachable: BTreeMap<(String, u16, u16), Vec<String>> = BTreeMap::new();
         for id in self.ids() {
             let from = self.address(&id);
-            for address in self.nodes_text(&id).map(|text| check::disconnected(&text)).unwrap_or_default() {
-                unreachable.entry(address).or_default().push(from.clone());
+            for node in check::disconnected(&self.nodes(&id).unwrap_or_default()) {
+                unreachable.entry((node.host.clone(), node.port, node.bus_port)).or_default().push(from.clone());
             }
         }
         if unreachable.is_empty() {
@@ -199,15 +198,14 @@ impl Cluster<'_> {
         }
         self.manager.print("\n")?;
         self.manager.error(&format!("Warning: {} node(s) may be unreachable\n", unreachable.len()))?;
-        for (address, from) in unreachable {
-            let place = address.split(',').next().unwrap_or_default();
-            let bus = place.rsplit_once('@').and_then(|(place, bus)| Some((place.rsplit_once(':')?.0, bus)));
-            match bus {
-                Some((host, bus)) => {
-                    self.manager.error(&format!(" - The port {bus} of node {host} may be unreachable from:\n"))?
-                }
-                None => self.manager.error(&format!(" - Node {address} may be unreachable from:\n"))?,
-            }
+        for ((host, port, bus), from) in unreachable {
+            // Servers before Redis 4 do not report a bus port.
+            let what = if bus == 0 && port != 0 {
+                format!("Node {host}:{port}")
+            } else {
+                format!("The port {bus} of node {host}")
+            };
+            self.manager.error(&format!(" - {what} may be unreachable from:\n"))?;
             for from in from {
                 self.manager.error(&format!("   {from}\n"))?;
             }

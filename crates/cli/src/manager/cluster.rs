@@ -8,6 +8,7 @@ use std::time::Duration;
 use arguments::Login;
 use client::{Address, Client, Family, Value};
 use cluster_admin::{Node, NodeId, Picture, Slot};
+use discovery::Fields;
 
 use super::{FAILED, Manager};
 use crate::failure::Failure;
@@ -118,19 +119,15 @@ impl Manager {
         let mut link = self.connect(host, port).ok_or(FAILED)?;
         let place = format!("{host}:{port}");
         let is_cluster = match call(&mut link, &["INFO"]) {
-            Ok(info) => info_field(&info, "cluster_enabled") == Some("1".to_owned()),
+            Ok(info) => Fields::of_info(&info).is_cluster(),
             Err(refusal) => return self.fail(&format!("[ERR] Node {place} {}\n", refusal.text())),
         };
         if !is_cluster {
             return self.fail(&format!("[ERR] Node {place} is not configured as a cluster node.\n"));
         }
-        let text = match call(&mut link, &["CLUSTER", "NODES"]) {
-            Ok(value) => String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned(),
+        let nodes = match call(&mut link, &["CLUSTER", "NODES"]) {
+            Ok(reply) => Node::parse_all(&reply).unwrap_or_default(),
             Err(refusal) => return self.fail(&refused(&place, refusal.text())),
-        };
-        let Some(nodes) = text.lines().map(Node::parse).collect::<Option<Vec<Node>>>() else {
-            complain!("Error: invalid CLUSTER NODES reply");
-            return Err(FAILED);
         };
         let (mut myself, friends): (Vec<Node>, Vec<Node>) = nodes.into_iter().partition(|node| node.has_flag("myself"));
         let Some(mut node) = myself.pop() else {
@@ -194,14 +191,8 @@ impl<'a> Cluster<'a> {
             return Ok(None);
         }
         let Some(mut link) = self.manager.connect(&friend.host, friend.port) else { return Ok(None) };
-        let own = match call(&mut link, &["CLUSTER", "NODES"]) {
-            Ok(value) => {
-                let text = String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned();
-                text.lines().filter_map(Node::parse).find(|node| node.has_flag("myself"))
-            }
-            Err(_) => None,
-        };
-        let Some(own) = own else {
+        let nodes = call(&mut link, &["CLUSTER", "NODES"]).map(|reply| Node::parse_valid(&reply)).unwrap_or_default();
+        let Some(own) = nodes.into_iter().find(|node| node.has_flag("myself")) else {
             self.manager.error(&format!("[ERR] Unable to load info for node {}\n", friend.address()))?;
             return Ok(None);
         };
@@ -216,10 +207,8 @@ impl<'a> Cluster<'a> {
     pub fn settle(&mut self) -> Result<(), Failure> {
         for _ in 0..ROUNDS {
             let mut picture = std::mem::take(&mut self.picture);
-            let is_same = picture.look_again(|id| {
-                let text = self.nodes_text(id).ok()?;
-                text.lines().filter_map(Node::parse).find(|node| node.has_flag("myself"))
-            });
+            let is_same =
+                picture.look_again(|id| self.nodes(id).ok()?.into_iter().find(|node| node.has_flag("myself")));
             self.picture = picture;
             if is_same {
                 return Ok(());
@@ -263,9 +252,8 @@ impl<'a> Cluster<'a> {
     }
 
     /// What a node answers to `CLUSTER NODES`.
-    pub fn nodes_text(&mut self, id: &NodeId) -> Result<String, Refusal> {
-        let value = self.ask(id, &["CLUSTER", "NODES"])?;
-        Ok(String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned())
+    pub fn nodes(&mut self, id: &NodeId) -> Result<Vec<Node>, Refusal> {
+        Ok(Node::parse_valid(&self.ask(id, &["CLUSTER", "NODES"])?))
     }
 
     pub fn ids(&self) -> Vec<NodeId> {
@@ -330,13 +318,6 @@ pub fn call<S: AsRef<[u8]>>(link: &mut Client, words: &[S]) -> Result<Value, Ref
 /// How an error reply is told.
 pub fn refused(place: &str, text: &str) -> String {
     format!("Node {place} replied with error:\n{text}\n")
-}
-
-/// The value of a line of INFO.
-pub fn info_field(info: &Value, name: &str) -> Option<String> {
-    let text = String::from_utf8_lossy(info.as_bytes()?).into_owned();
-    let mut lines = text.lines().filter_map(|line| line.trim_end().split_once(':'));
-    lines.find(|(own, _)| *own == name).map(|(_, value)| value.to_owned())
 }
 
 #[cfg(test)]

@@ -4,8 +4,9 @@ use std::hash::{BuildHasher, RandomState};
 
 use cluster_admin::Node;
 use cluster_admin::create::{Affinity, Layout};
+use discovery::Fields;
 
-use super::cluster::{Cluster, call, info_field};
+use super::cluster::{Cluster, call};
 use super::show::node_info;
 use super::{FAILED, Manager, address_of};
 use crate::failure::{Failure, fatal};
@@ -120,8 +121,8 @@ impl Cluster<'_> {
                 return manager.fail(&format!("[ERR] Node {} {}\n", node.address(), refusal.text()));
             }
         };
-        let has_keys = info_field(&info, "db0").is_some();
-        let is_alone = info_field(&cluster, "cluster_known_nodes").as_deref() == Some("1");
+        let has_keys = Fields::of_info(&info).get("db0").is_some();
+        let is_alone = Fields::of_info(&cluster).is("cluster_known_nodes", "1");
         if has_keys || !is_alone {
             return manager.fail(&format!(
                 "[ERR] Node {} is not empty. Either the node already knows other nodes (check with CLUSTER NODES) or contains \

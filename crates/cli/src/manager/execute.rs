@@ -4,6 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cluster_admin::{NodeId, Plan, Slot, Step};
+use discovery::SlotMap;
 
 use super::FAILED;
 use super::cluster::{Cluster, Refusal, refused};
@@ -264,11 +265,7 @@ impl Cluster<'_> {
     /// Whether the node knows an owner of the slot.
     pub fn is_served(&mut self, at: &NodeId, slot: Slot) -> bool {
         let Ok(reply) = self.ask(at, &["CLUSTER", "SLOTS"]) else { return true };
-        let wanted = slot.number() as i64;
-        reply.as_array().unwrap_or_default().iter().filter_map(|range| range.as_array()).any(|range| {
-            let bound = |at: usize| range.get(at).and_then(|value| value.as_int()).unwrap_or(-1);
-            (bound(0)..=bound(1)).contains(&wanted)
-        })
+        SlotMap::from_slots(&reply, "").ok().is_none_or(|map| map.owner(slot).is_some())
     }
 
     fn introduce(&mut self, at: &NodeId, with: &NodeId) -> Result<(), Halt> {

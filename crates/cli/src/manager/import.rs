@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use client::{Address, Client, Value};
 use cluster_admin::{Node, Slot};
+use discovery::Fields;
 
-use super::cluster::{Cluster, Refusal, call, info_field};
+use super::cluster::{Cluster, Refusal, call};
 use super::{FAILED, Manager, address_of};
 use crate::failure::{Failure, fatal};
 use crate::screen;
@@ -34,7 +35,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         FAILED
     };
     let info = call(&mut source, &["INFO"]).map_err(told)?;
-    if info_field(&info, "cluster_enabled").is_some_and(|value| value != "0") {
+    if Fields::of_info(&info).is_cluster() {
         return manager.fail("[ERR] The source node should not be a cluster node.\n");
     }
     let size = call(&mut source, &["DBSIZE"]).map_err(told)?.as_int().unwrap_or(0);

@@ -3,11 +3,12 @@
 use std::thread;
 use std::time::Duration;
 
+use discovery::Fields;
+
 use super::{call_persistently, human_bytes};
 use crate::failure::{Failure, fatal};
 use crate::screen;
 use crate::session::Session;
-use arguments::number::leading_int;
 
 const HEADER: &str = "------- data ------ --------------------- load -------------------- - child -\n\
                       keys       mem      clients blocked requests            connections          ";
@@ -25,7 +26,7 @@ pub fn run(session: &mut Session) -> Result<(), Failure> {
         if let Some(text) = reply.as_error() {
             return Err(fatal(format_args!("ERROR: {}", String::from_utf8_lossy(text))));
         }
-        let info = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned();
+        let info = Fields::of_info(&reply);
         if turn % HEADER_EVERY == 0 {
             screen::print_line(HEADER)?;
         }
@@ -35,17 +36,9 @@ pub fn run(session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
-fn line(info: &str, requests_before: &mut Option<i64>) -> String {
-    let field = |name: &str| {
-        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        leading_int(value.unwrap_or_default().as_bytes())
-    };
-    let keys: i64 = info
-        .lines()
-        .filter(|line| line.starts_with("db"))
-        .filter_map(|line| line.split_once(":keys="))
-        .map(|(_, count)| leading_int(count.as_bytes()))
-        .sum();
+fn line(info: &Fields, requests_before: &mut Option<i64>) -> String {
+    let field = |name: &str| info.int(name).unwrap_or(0);
+    let keys = info.keys();
     let requests = field("total_commands_processed");
     let more = requests - requests_before.replace(requests).unwrap_or(requests);
     let child = match (field("rdb_bgsave_in_progress"), field("aof_rewrite_in_progress"), field("loading")) {
@@ -75,10 +68,10 @@ mod tests {
                     total_commands_processed:100\r\ntotal_connections_received:7\r\nrdb_bgsave_in_progress:1\r\n\
                     db0:keys=10,expires=0\r\ndb3:keys=5,expires=1\r\n";
         let mut before = None;
-        let first = line(info, &mut before);
+        let first = line(&Fields::of_lines(info), &mut before);
         assert_eq!(first, "15         1.00M    3       1       100 (+0)            7           SAVE");
         let later = info.replace("processed:100", "processed:150");
-        assert!(line(&later, &mut before).contains("150 (+50)"));
+        assert!(line(&Fields::of_lines(&later), &mut before).contains("150 (+50)"));
     }
 
     #[test]

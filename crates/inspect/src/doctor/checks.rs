@@ -11,7 +11,8 @@ mod replication;
 mod sentinel;
 mod speed;
 
-use crate::Fields;
+use discovery::Fields;
+
 use crate::picture::{Picture, Server};
 
 /// One thing that can be wrong.

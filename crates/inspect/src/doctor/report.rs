@@ -9,11 +9,12 @@
 
 use std::io::IsTerminal;
 
-use plaintext::json::quoted;
+use plaintext::json::printable;
+use serde_json::{Value, json};
 
 use super::checks::{Case, Finding, Gravity, Remedy};
 use crate::picture::{Picture, Server};
-use crate::text::{bytes, json_list, several, shown, span};
+use crate::text::{bytes, several, shown, span};
 
 /// Where sentences begin, and where they are wrapped.
 const MARGIN: usize = 9;
@@ -174,47 +175,38 @@ fn wrap(out: &mut String, text: &str) {
 }
 
 pub fn json(picture: &Picture, findings: &[Finding]) -> String {
-    let servers = json_list(picture.servers.iter().map(|server| {
+    let servers = picture.servers.iter().map(|server| {
         let (program, version) = server.program();
-        let unseen = server
-            .unseen
-            .iter()
-            .map(|(question, why)| format!("{{\"question\":{},\"why\":{}}}", quoted(question), quoted(why)));
-        format!(
-            "{{\"address\":{},\"role\":{},\"program\":{},\"version\":{},\"away\":{},\"unseen\":{}}}",
-            quoted(&server.address.to_string()),
-            quoted(server.role()),
-            quoted(program),
-            quoted(version),
-            server.away.as_deref().map_or("null".to_owned(), quoted),
-            json_list(unseen),
-        )
-    }));
-    let findings = json_list(findings.iter().map(|finding| {
-        let check = finding.check;
+        let unseen = server.unseen.iter().map(|(question, why)| json!({ "question": question, "why": why }));
+        json!({
+            "address": server.address.to_string(),
+            "role": server.role(),
+            "program": program,
+            "version": version,
+            "away": server.away,
+            "unseen": Value::from_iter(unseen),
+        })
+    });
+    let findings = findings.iter().map(|Finding { check, cases }| {
         let gravity = match check.gravity {
             Gravity::Danger => "danger",
             Gravity::Warning => "warning",
             Gravity::Advice => "advice",
         };
-        format!(
-            "{{\"check\":{},\"gravity\":\"{gravity}\",\"title\":{},\"why\":{},\"cases\":{}}}",
-            quoted(check.name),
-            quoted(check.title),
-            quoted(check.why),
-            json_list(finding.cases.iter().map(case)),
-        )
-    }));
-    format!("{{\"servers\":{servers},\"left_out\":{},\"findings\":{findings}}}\n", picture.left_out)
+        let cases = Value::from_iter(cases.iter().map(case));
+        json!({ "check": check.name, "gravity": gravity, "title": check.title, "why": check.why, "cases": cases })
+    });
+    let (servers, findings) = (Value::from_iter(servers), Value::from_iter(findings));
+    printable(&json!({ "servers": servers, "left_out": picture.left_out, "findings": findings }).to_string()) + "\n"
 }
 
-fn case(case: &Case) -> String {
+fn case(case: &Case) -> Value {
     let remedies = case.remedies.iter().map(|remedy| match remedy {
-        Remedy::Run(command) => format!("{{\"run\":{}}}", quoted(command)),
-        Remedy::Say(text) => format!("{{\"say\":{}}}", quoted(text)),
+        Remedy::Run(command) => json!({ "run": command }),
+        Remedy::Say(text) => json!({ "say": text }),
     });
-    let server = if case.place.is_empty() { "null".to_owned() } else { quoted(&case.place) };
-    format!("{{\"server\":{server},\"fact\":{},\"do\":{}}}", quoted(&case.fact), json_list(remedies))
+    let server = Some(&case.place).filter(|place| !place.is_empty());
+    json!({ "server": server, "fact": case.fact, "do": Value::from_iter(remedies) })
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ impl Board {
             server::ask(&mut client, &mut first, Depth { settings: false, clients: false, nodes: true });
             client
         });
-        let client = client.map_err(|why| first.away = Some(why)).ok();
+        let client = client.map_err(|why| first.away = Some(why.to_string())).ok();
         if first.info.is_empty() {
             return Err(Box::new(first));
         }
@@ -119,7 +119,7 @@ impl Shared {
                     // After an answer that came too late the next one would be taken for another question's.
                     client = server.away.is_none().then_some(open);
                 }
-                Err(why) => server.away = Some(why),
+                Err(why) => server.away = Some(why.to_string()),
             }
             self.put(at, server);
             thread::sleep(self.interval.saturating_sub(began.elapsed()).max(Duration::from_millis(20)));

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use discovery::Fields;
+
 use super::board::Seat;
-use crate::Fields;
 use crate::facts;
 use crate::picture::Server;
 

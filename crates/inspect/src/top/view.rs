@@ -335,10 +335,10 @@ fn tail(text: &str, most: usize) -> String {
 mod tests {
     use super::super::board::Sample;
     use super::*;
-    use crate::Fields;
     use crate::facts::Slow;
     use crate::picture::Server;
     use client::Address;
+    use discovery::Fields;
     use std::time::Instant;
 
     fn seat(port: u16, before: &str, now: &str) -> Seat {

@@ -1,6 +1,6 @@
 //! Errors of transactions.
 
-use super::{Error, formatted};
+use super::{Error, cut, formatted};
 
 pub const DISCARD_WITHOUT_MULTI: Error = Error::fixed("ERR DISCARD without MULTI");
 pub const EXEC_WITHOUT_MULTI: Error = Error::fixed("ERR EXEC without MULTI");

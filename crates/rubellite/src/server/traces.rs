@@ -15,9 +15,9 @@ use std::time::Duration;
 use config::Config;
 use node::server::Server;
 use node::stats::commandlog::Kind;
-use plaintext::json::quoted;
 use runtime::dial::Dial;
 use runtime::{entropy, log};
+use serde_json::{Value, json};
 
 /// How often is looked for new ones.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -116,8 +116,7 @@ fn fresh(server: &Server, next: &mut u64) -> Vec<Span> {
 
 /// `ExportTraceServiceRequest`.
 fn document(name: &str, spans: &[Span]) -> String {
-    let text =
-        |name: &str, value: &str| format!("{{\"key\":\"{name}\",\"value\":{{\"stringValue\":{}}}}}", quoted(value));
+    let text = |name: &str, value: &str| json!({ "key": name, "value": { "stringValue": value } });
     let span = |span: &Span| {
         let id = String::from_utf8_lossy(&span.id);
         let mut about = vec![text("db.system.name", "redis"), text("db.operation.name", &span.command)];
@@ -125,29 +124,25 @@ fn document(name: &str, spans: &[Span]) -> String {
         let (address, port) = span.peer.rsplit_once(':').unwrap_or((&span.peer, ""));
         about.push(text("network.peer.address", address.trim_start_matches('[').trim_end_matches(']')));
         if let Ok(port @ 1..) = port.parse::<u16>() {
-            about.push(format!("{{\"key\":\"network.peer.port\",\"value\":{{\"intValue\":\"{port}\"}}}}"));
+            about.push(json!({ "key": "network.peer.port", "value": { "intValue": port.to_string() } }));
         }
         if !span.client.is_empty() {
             about.push(text("client.name", &span.client));
         }
         let end = i128::from(span.at) * 1_000_000;
-        format!(
-            "{{\"traceId\":\"{}\",\"spanId\":\"{}\",\"name\":{},\"kind\":2,\"startTimeUnixNano\":\"{}\",\
-             \"endTimeUnixNano\":\"{end}\",\"attributes\":[{}]}}",
-            &id[..32],
-            &id[24..],
-            quoted(&span.command),
-            (end - i128::from(span.micros) * 1000).max(0),
-            about.join(",")
-        )
+        json!({
+            "traceId": id[..32],
+            "spanId": id[24..],
+            "name": span.command,
+            "kind": 2,
+            "startTimeUnixNano": (end - i128::from(span.micros) * 1000).max(0).to_string(),
+            "endTimeUnixNano": end.to_string(),
+            "attributes": about,
+        })
     };
-    format!(
-        "{{\"resourceSpans\":[{{\"resource\":{{\"attributes\":[{},{}]}},\
-         \"scopeSpans\":[{{\"scope\":{{\"name\":\"rubellite\"}},\"spans\":[{}]}}]}}]}}",
-        text("service.name", "rubellite"),
-        text("service.instance.id", name),
-        spans.iter().map(span).collect::<Vec<_>>().join(",")
-    )
+    let resource = json!({ "attributes": [text("service.name", "rubellite"), text("service.instance.id", name)] });
+    let scope = json!({ "scope": { "name": "rubellite" }, "spans": Value::from_iter(spans.iter().map(span)) });
+    json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [scope] }] }).to_string()
 }
 
 impl Collector {

@@ -78,8 +78,7 @@ fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
 }
 
 fn known_nodes(link: &mut Client) -> Option<Vec<cluster_admin::Node>> {
-    let reply = link.call(&["CLUSTER", "NODES"]).ok()?;
-    reply.as_str()?.lines().map(cluster_admin::Node::parse).collect()
+    cluster_admin::Node::parse_all(&link.call(&["CLUSTER", "NODES"]).ok()?).ok()
 }
 
 /// The command of a step, and to whom.

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use discovery::Fields;
+
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look, percent};
-use crate::Fields;
 use crate::text::{bytes, shown, span};
 
 const HOUR: i64 = 3600;

@@ -1,8 +1,8 @@
 //! What happens next when a primary is down, for the checks that fire during a failover.
 
 use client::Address;
+use discovery::Fields;
 
-use crate::Fields;
 use crate::hello;
 use crate::picture::{Picture, Server};
 
@@ -23,7 +23,7 @@ pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
         return is_unreachable(picture, &primary).then(|| in_cluster(picture, &primary));
     }
     let mut monitored = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
-    if let Some(entry) = monitored.find(|entry| address(entry, "ip", "port").as_ref() == Some(&primary)) {
+    if let Some(entry) = monitored.find(|entry| entry.address("ip", "port").as_ref() == Some(&primary)) {
         return of_monitored(picture, entry);
     }
     // Sentinels that already monitor another address have promoted a replica, and will reconfigure this one.
@@ -37,7 +37,7 @@ pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
 
 /// The outlook for an entry of `SENTINEL MASTERS`; `None` if that primary appears to be up.
 pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
-    let primary = address(entry, "ip", "port")?;
+    let primary = entry.address("ip", "port")?;
     let has_flag = |entry: &Fields, flags: &[&str]| entry.text("flags").split(',').any(|flag| flags.contains(&flag));
     // Only the elected leader reports the failover.
     let all = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
@@ -82,11 +82,7 @@ fn replicas<'p>(picture: &'p Picture, primary: &'p Address) -> impl Iterator<Ite
 }
 
 fn primary_of(replica: &Server) -> Option<Address> {
-    address(&replica.info, "master_host", "master_port")
-}
-
-fn address(fields: &Fields, host: &str, port: &str) -> Option<Address> {
-    Some(Address::tcp(fields.get(host)?, u16::try_from(fields.int(port)?).ok()?))
+    replica.info.address("master_host", "master_port")
 }
 
 /// A server that rejects the password is up, and does not count.
