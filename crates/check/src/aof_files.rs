@@ -246,7 +246,7 @@ impl Check<'_, '_> {
         last: bool,
     ) -> Result<Scan, Aborted> {
         let mut chunk = vec![0; CHUNK];
-        let mut renamed = node::run::replay::Renamed::default();
+        let mut renamed = node::import::Renamed::default();
         loop {
             let (start, unit) = (scanner.offset(), scanner.good_up_to());
             match scanner.next() {
@@ -260,7 +260,7 @@ impl Check<'_, '_> {
                 Ok(Some(Item::Command(args, _))) => {
                     if self.unknown.is_none()
                         && let Err(error) =
-                            node::run::replay::knows(&self.registry, &node::commands::ALL, &mut renamed, &args)
+                            node::import::knows(&self.registry, &node::commands::ALL, &mut renamed, &args)
                     {
                         let error = String::from_utf8_lossy(&error).into_owned();
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));

@@ -16,22 +16,7 @@ use pubsub::Subscriber;
 use rdb::Version;
 use value::Limits;
 
-/// Whom this server follows.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Role {
-    /// Nobody: it takes writes.
-    #[default]
-    Primary,
-    /// A primary; writes come from there.
-    Replica {
-        /// The primary's host as it was named.
-        host: String,
-        /// The primary's port.
-        port: u16,
-        /// Whether the link is up and the initial sync is done.
-        online: bool,
-    },
-}
+pub use replication::Role;
 
 /// CLIENT PAUSE.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -88,7 +73,7 @@ pub struct Paused {
 pub enum Guard {
     /// They are refused until then, or until it is told its role (`sentinel-guard-ms`).
     Refuses(UnixMillis),
-    /// They wait for the word of those who watch it ([`crate::life::watched`]).
+    /// They wait for the word of those who watch it ([`sentinel::monitored`]).
     Waits,
     /// They wait because a replica has newer data, and Sentinels are told so.
     Stale,

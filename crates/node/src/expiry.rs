@@ -12,7 +12,6 @@
 //! Fields of hashes end in the same way: the keyspace knows the hashes that have fields with a time, and when the first of each
 //! is due.
 
-use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use command::context::Random;
@@ -48,11 +47,11 @@ const MOST_OWN: usize = 64;
 
 /// A client has written to a writable replica: remembers that, and the keys that it has given an expiry.
 pub(crate) fn note_own(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
-    server.replication.has_local_writes.store(true, std::sync::atomic::Ordering::Relaxed);
+    server.replication.note_local_write();
     for at in row.keys_of(&args).into_iter().flatten() {
         let name = args.at(at.index as usize);
         if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {
-            server.replication.own_expiring.lock().insert((space.db, name.into()));
+            server.replication.add_local_expiry(space.db, name);
         }
     }
 }
@@ -272,14 +271,10 @@ impl<'s> Expirer<'s> {
     /// Deletes what is due of the keys that clients of this replica have given an expiry, and forgets the others that will
     /// not be: those without one, and all when this is no replica any more.
     fn own_keys(&mut self) {
-        let after = self.own_at.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let names: Vec<_> = {
-            let own = self.server.replication.own_expiring.lock();
-            own.range((after, Bound::Unbounded)).take(MOST_OWN).cloned().collect()
-        };
-        for (db, name) in &names {
+        let names = self.server.replication.local_expiries(self.own_at.take(), MOST_OWN);
+        for key @ (db, name) in &names {
             if !self.own_key(*db, &self.server.engine.map.key(name)) {
-                self.server.replication.own_expiring.lock().remove(&(*db, name.clone()));
+                self.server.replication.remove_local_expiry(key);
             }
         }
         self.own_at = names.into_iter().next_back();

@@ -14,10 +14,11 @@
 //! | command execution | `client/worker.rs`, then `run/` |
 //! | blocked, parked and paused clients | `client/waiting.rs` |
 //! | client limits and timeouts | `client/limits.rs` |
-//! | primary and replica roles | `replication/` |
+//! | primary and replica roles | `replication/`, `replica/` |
+//! | applying commands and snapshots of other servers and of files | `import/` |
 //! | Sentinel mode | `sentinel.rs` |
-//! | restart of a primary that Sentinels monitor | `life/watched.rs` |
-//! | `FAILOVER` | `life/failover.rs` |
+//! | restart of a primary that Sentinels monitor | `replication/watched.rs` |
+//! | `FAILOVER` | `replication/failover.rs` |
 //! | function libraries | `data/functions.rs` |
 //! | the AOF, and loading at startup | `persistence/` |
 //! | side effects of a commit | `run/hooks.rs` |
@@ -35,10 +36,12 @@ pub mod control;
 pub mod drive;
 pub mod expiry;
 pub mod functions;
+pub mod import;
 pub mod info;
 pub mod life;
 pub mod migrate;
 pub mod persistence;
+pub mod replica;
 pub mod replication;
 pub mod run;
 pub mod sentinel;
@@ -47,4 +50,5 @@ pub mod shutdown;
 pub mod stats;
 pub mod testing;
 pub mod watchdog;
+pub mod watched;
 pub mod worker;

@@ -1,6 +1,7 @@
 //! What a server consists of.
 
 pub mod memory;
+mod replicas;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -10,16 +11,17 @@ use command::registry::{Mode, Registry, RowId};
 use config::Config;
 use engine::Engine;
 use engine::control::Published;
-use engine::ticket::Wake;
 use journal::{History, Journal, ReplOffset};
 use keyspace::{ShardMap, WaitState};
 use log_text::Complaint;
 use persistence::aof::Aof;
 use pubsub::PubSub;
+use replication::Replication;
 use resp::error::Error;
 use script::{Product, Scripts};
 use session::{ClientCard, Flag, Letter};
 
+use self::replicas::NoLog;
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
@@ -28,13 +30,14 @@ use crate::functions::Functions;
 use crate::life::Life;
 use crate::migrate::Frozen;
 use crate::persistence::Persistence;
-use crate::replication::{NoLog, Replication};
+use crate::replication::sync::Transfers;
 use crate::run::busy::Busy;
 use crate::run::call::Commands;
 use crate::run::eviction::Pressure;
 use crate::run::handlers::Handlers;
 use crate::sentinel::SentinelHost;
 use crate::stats::{CommandTotals, Stats, Totals};
+use crate::watched::Watched;
 use platform::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
 use platform::{Disk, Host, Platform, replication_id};
 
@@ -63,7 +66,7 @@ pub struct Server {
     pub engine: Engine,
     /// The one log of changes.
     pub journal: Arc<Journal>,
-    /// Where the log of those goes who may not add to it.
+    /// Discards writes that must not be propagated.
     pub quiet: NoLog,
     /// Names of commands.
     pub registry: Registry,
@@ -81,6 +84,10 @@ pub struct Server {
     pub persistence: Persistence,
     /// Replicas, and the link to a primary.
     pub replication: Replication,
+    /// The snapshots that replicas are receiving.
+    pub transfers: Transfers,
+    /// The Sentinels that monitor this server.
+    pub watched: Watched,
     /// Libraries of functions. They change only inside a world unit, or while a file is loaded.
     pub functions: Functions,
     /// The cache of scripts.
@@ -154,8 +161,10 @@ impl Server {
             clients: Clients::new(io_threads),
             pubsub: PubSub::default(),
             stats: Stats::new(rows, io_threads, executors, host.used_memory()),
+            replication: Replication::new(&control.role),
+            transfers: Transfers::default(),
+            watched: Watched::default(),
             control: Published::new(control),
-            replication: Replication::default(),
             functions: Functions::new(scripting.clone()),
             scripts: Scripts::new(scripting),
             busy: Busy::default(),
@@ -210,19 +219,12 @@ impl Server {
         }
         self.clients.cards.remove(card.id);
         if card.is(Flag::Primary) {
-            self.hang_up();
+            self.replication.close_link();
             return true;
         }
         card.line.with_socket(|socket| self.host.hang_up(socket));
         self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id, after_reply: false });
         true
-    }
-
-    /// Ends the connection to our primary. Its thread will find out; the primary knows at once.
-    pub fn hang_up(&self) {
-        if let Some(hang_up) = &*self.replication.hang_up.lock() {
-            hang_up();
-        }
     }
 
     /// Ends the wait of a client for keys or for replicas, as after its timeout or with an error. False when it does not
@@ -258,7 +260,7 @@ impl Server {
         self.life.exit_code.store(exit_code, Ordering::Relaxed);
         self.life.over.store(true, Ordering::Release);
         self.recheck();
-        self.replication.idle.wake(0);
+        self.replication.wake_link();
         self.persistence.snapshots.wake();
         self.host.wake_control();
     }

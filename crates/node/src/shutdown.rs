@@ -25,7 +25,6 @@
 //! that is alone, and no write follows: what it has acknowledged is in the stream before the command. Redis sends the
 //! command and ends at once, whether it has left or not.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -38,7 +37,7 @@ use session::Letter;
 
 use crate::control::{Change, Control, Pause, PauseReason};
 use crate::persistence::saving::Exit;
-use crate::replication::{Replica, Stage as Sync, primary};
+use crate::replication::primary;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
 use persistence::aof::Trouble;
@@ -222,10 +221,8 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
         }
         Stage::HandOver => *hand_over_attempt = Some(hand_over(executor, attempt)),
         Stage::HandedOver { until, heir, offset } => {
-            let replicas = server.replication.replicas.lock();
-            let waits =
-                |replica: &Arc<Replica>| replica.card.id == heir && replica.acked.load(Ordering::Relaxed) < offset;
-            if until <= now || !replicas.iter().any(waits) {
+            let acked = server.replication.with(|state| state.replica(heir).map(|replica| replica.acked()));
+            if until <= now || acked.is_none_or(|acked| acked >= offset) {
                 leave(server);
             }
         }
@@ -315,7 +312,7 @@ fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
         });
         match heir(server).filter(|_| !executor.control().is_replica()) {
             Some((heir, id)) => {
-                primary::append_take_over(server, &id);
+                primary::append_take_over(server, id.as_bytes());
                 primary::append_get_ack(server);
                 server.host.log(LogLevel::Notice, &log_text::shutdown::hands_over(&id.to_string()));
                 let until = UnixMillis(server.engine.now().0 + HEIR_MS);
@@ -333,14 +330,14 @@ fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
 /// What has come since, a PING or a write before the pause, reaches it before the word to take over.
 fn heir(server: &Server) -> Option<(u64, NodeId)> {
     let wanted = server.life.shutdown.lock().as_ref()?.offset;
-    let replicas = server.replication.replicas.lock();
-    if replicas.iter().any(|replica| !replica.announced.takes_over()) {
+    let replicas = server.replication.replicas();
+    if replicas.iter().any(|replica| !replica.announced().takes_over()) {
         server.host.log(LogLevel::Notice, log_text::shutdown::OLD_HEIRS);
         return None;
     }
-    let acked = |replica: &Replica| replica.acked.load(Ordering::Relaxed);
-    let fit = replicas.iter().filter(|replica| replica.stage() == Sync::Online && acked(replica) >= wanted);
-    let named = fit.filter_map(|replica| Some((acked(replica), (replica.card.id, replica.announced.node_id?))));
+    let fit = replicas.iter().filter(|replica| replica.is_online() && replica.acked() >= wanted);
+    let named = fit
+        .filter_map(|replica| Some((replica.acked(), (replica.id(), NodeId::parse(&replica.announced().node_id?)?))));
     let heir = named.max_by_key(|(acked, _)| *acked).map(|(_, heir)| heir);
     if heir.is_none() {
         server.host.log(LogLevel::Notice, log_text::shutdown::NO_HEIR);
@@ -362,21 +359,21 @@ fn pause_writes(executor: &mut Executor<'_>) {
 
 fn all_in_sync(server: &Server) -> bool {
     let end = server.journal.end().0;
-    server.replication.replicas.lock().iter().all(|replica| replica.acked.load(Ordering::Relaxed) == end)
+    server.replication.replicas().iter().all(|replica| replica.acked() == end)
 }
 
 fn log_replicas(server: &Server) {
-    let replicas = server.replication.replicas.lock().clone();
+    let replicas = server.replication.replicas();
     let end = server.journal.end().0;
     let now = server.engine.now().0;
     let mut in_sync = 0;
     for replica in &replicas {
-        let acked = replica.acked.load(Ordering::Relaxed);
+        let acked = replica.acked();
         if acked == end {
             in_sync += 1;
             continue;
         }
-        let seconds = (now - replica.acked_at.load(Ordering::Relaxed)) / 1000;
+        let seconds = replica.lag(now);
         let text =
             log_text::shutdown::lagging(&replica.name(), end.saturating_sub(acked), seconds, replica.stage_name());
         server.host.log(LogLevel::Notice, &text);

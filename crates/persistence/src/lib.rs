@@ -14,3 +14,4 @@ pub mod missing;
 pub mod records;
 pub mod snapshot;
 pub mod spool;
+pub mod staging;

@@ -1,16 +1,32 @@
-//! The replica side of replication, as state machines without I/O.
+//! Replication, without I/O.
 //!
 //! ```text
-//!   bytes of the primary ─► Link ─┬─ Send …            handshake: PING, AUTH, REPLCONF, PSYNC
-//!                                 ├─ Full · Payload … · Loaded      a snapshot, of known length or up to a mark
-//!                                 └─ Stream … ─► Cutter ─► units: a command, or MULTI … EXEC whole
+//!                    ┌──────────────────── State ────────────────────┐
+//!   REPLICAOF ─────► │ role · link to the primary · replicas · FAILOVER │ ─► Action, FailoverStep
+//!   PSYNC, ACK, tick └───────────────────────────────────────────────┘
+//!
+//!   bytes of the primary ─► Follower ─► Link ─┬─ handshake: PING, AUTH, REPLCONF, PSYNC
+//!                                             ├─ a snapshot ────────────────────────────┬─► Local: the server's data
+//!                                             └─ the stream ─► Cutter ─► atomic units ──┘
 //! ```
 //!
-//! - [`link`]: the handshake and full sync, from the first PING to the command stream.
-//! - [`stream`]: splits the command stream into atomic operations.
+//! - [`State`] is the state machine. It takes time and offsets as arguments. [`Replication`] shares it between threads.
+//! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
+//!   command stream into atomic operations.
 //!
-//! The driver owns the socket, the clock and the file.
+//! The driver owns sockets and files, runs commands, and takes the global lock.
 #![forbid(unsafe_code)]
 
+mod announced;
+pub mod follower;
 pub mod link;
+mod shared;
+mod state;
 pub mod stream;
+
+pub use announced::{Announced, NEWER_DATA, Version, Wants};
+pub use shared::Replication;
+pub use state::{
+    Action, FailoverRequest, FailoverStep, LinkStage, LinkStatus, Replica, Role, Stage, State, Target, Tick,
+    backlog_info,
+};

@@ -43,13 +43,14 @@
 //! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
-//! [`machine`] holds the state and the periodic tick.
+//! [`machine`] holds the state and the periodic tick. [`monitored`] is the other side: what a data server knows of its Sentinels.
 
 #![forbid(unsafe_code)]
 
 pub mod dataset;
 pub mod event;
 pub mod machine;
+pub mod monitored;
 
 mod address;
 mod commands;

@@ -38,9 +38,9 @@ use structures::number;
 
 use crate::control::Control;
 use crate::persistence::jobs::Job;
-use crate::replication::staging::Staging;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
+use persistence::staging::Staging;
 use platform::disk;
 use platform::product::COMPATIBLE_VERSION;
 use platform::sockets::{Order, Sent};

@@ -31,7 +31,6 @@ mod open;
 pub(crate) mod route;
 mod settings;
 pub mod stats;
-pub(crate) mod sync_checks;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -105,7 +105,7 @@ impl Executor<'_> {
                 if resync {
                     // Nobody knows this name: the primary cannot but send everything.
                     server.journal.set_history(History::new(replication_id(&*server.host)));
-                    server.replication.hollow.store(true, Ordering::Relaxed);
+                    server.replication.with(|state| state.set_hollow(true));
                 }
                 let host = String::from_utf8_lossy(&ip).into_owned();
                 change_role(self, Role::Replica { host, port, online: false });
@@ -114,7 +114,7 @@ impl Executor<'_> {
                 if self.control().is_replica() {
                     change_role(self, Role::Primary);
                 }
-                server.replication.hollow.store(false, Ordering::Relaxed);
+                server.replication.with(|state| state.set_hollow(false));
                 let view = node.view();
                 self.bring_back(|slot| view.is_mine(slot));
                 let held = self.held_slots();
@@ -215,47 +215,37 @@ impl Executor<'_> {
 /// How replication stands, as the machine wants to know it.
 pub fn standing(server: &Server) -> ::cluster::Replication {
     use ::cluster::{PrimaryLink, Replication};
-    let link = server.replication.link.lock();
-    let syncs = link.stage == crate::replication::LinkStage::Sync;
-    let hollow = server.replication.hollow.load(Ordering::Relaxed);
+    let (link, hollow) = server.replication.with(|state| (state.link(), state.is_hollow()));
+    let syncs = link.stage == replication::LinkStage::Sync;
     let link = match link.stage {
-        crate::replication::LinkStage::Connected => PrimaryLink::Up { heard: UnixMillis(link.last_io) },
+        replication::LinkStage::Connected => PrimaryLink::Up { heard: UnixMillis(link.last_io) },
         // Silence counts from its beginning, not from the moment in which the link was given up for it.
         _ if link.fresh_until > 0 => PrimaryLink::Down { since: UnixMillis(link.fresh_until) },
         _ => PrimaryLink::Down { since: UnixMillis(link.down_since) },
     };
     // Whoever has no version of the data has no offset, whatever the journal was at.
     let end = if hollow { 0 } else { server.journal.end().0 };
-    let data_offset = end.saturating_sub(server.replication.keepalive_bytes.load(Ordering::Relaxed));
+    let data_offset = end.saturating_sub(server.replication.keepalive_bytes());
     Replication { offset: if syncs { 0 } else { end }, data_offset, link, hollow }
 }
 
 #[cfg(test)]
 mod tests {
     use ::cluster::PrimaryLink;
-    use session::ClientCard;
 
     use super::standing;
-    use crate::replication::LinkStage;
-    use crate::replication::replica::Applier;
     use crate::testing::Node;
+    use replication::LinkStage;
 
     /// A link that nobody has closed is given up after `repl-timeout`; the data were not fresh until then.
     #[test]
     fn data_are_as_old_as_the_last_word_of_the_primary() {
-        let mut node = Node::start("");
-        let mut applier = Applier::new(node.server, 1);
-        applier.attach(0, ClientCard::new(1, 0, 7, 0));
-        applier.note_stage(LinkStage::Connected);
-        applier.heard(1);
-        let heard = node.server.engine.now();
-        node.pass(60_000);
-        applier.detach(false);
-        assert_eq!(standing(node.server).link, PrimaryLink::Down { since: heard });
-        // The next connection stands, and has brought nothing of the stream yet.
-        applier.attach(0, ClientCard::new(2, 0, 7, 0));
-        applier.heard(1);
-        assert_eq!(standing(node.server).link, PrimaryLink::Down { since: heard });
-        applier.detach(false);
+        let node = Node::start("");
+        node.server.replication.with(|state| {
+            state.link_reached(LinkStage::Connected);
+            state.link_received(1_000);
+            state.link_closed(61_000);
+        });
+        assert_eq!(standing(node.server).link, PrimaryLink::Down { since: keyspace::UnixMillis(1_000) });
     }
 }

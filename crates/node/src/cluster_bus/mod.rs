@@ -9,6 +9,7 @@
 //! connections by numbers of his own, and is asked to connect, send and close.
 
 mod actions;
+pub(crate) mod sync_checks;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};

@@ -1,12 +1,11 @@
 //! REPLICAOF, FAILOVER, PSYNC, REPLCONF, ROLE, WAIT.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use journal::watermark::Reached;
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
-use parking_lot::Mutex;
+use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
 use session::{Flag, Letter, Mailbox, Waiting};
 use structures::number;
@@ -14,10 +13,8 @@ use structures::number;
 use super::{Call, ControlBinding, Done, free, world};
 use crate::clients::line;
 use crate::control::Role;
-use crate::life::{failover, watched};
 use crate::replication::role::change_role;
-use crate::replication::trust::NEWER_DATA;
-use crate::replication::{Announced, Feed, LinkStage, Replica, Stage, Version, Wants, primary, wait};
+use crate::replication::{Feed, failover, primary, wait, watched};
 use crate::server::{LogLevel, Server};
 use crate::stats::add;
 use platform::replication_id;
@@ -40,7 +37,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     if args.len().is_multiple_of(2) {
         return Err(error::common::SYNTAX);
     }
-    let mut announced = server.replication.announced.lock().get(&call.client.id()).cloned().unwrap_or_default();
+    let client = call.client.id();
+    let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {
         let (option, value) = (args.at(i).to_ascii_lowercase(), args.at(i + 1));
         let number = number::parse_i64(value);
@@ -74,9 +72,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
                 let id = node.ask(|machine| machine.node_named(value));
                 if id.is_none() {
-                    server.replication.announced.lock().entry(call.client.id()).or_default().is_unknown_node = true;
+                    server.replication.with(|state| state.announce(client).is_unknown_node = true);
                 }
-                announced.node_id = Some(id.ok_or_else(|| error::cluster::unknown_node(value))?);
+                announced.node_id = Some(*id.ok_or_else(|| error::cluster::unknown_node(value))?.as_bytes());
             }
             b"rdb-filter-only" => announced.wants = filter(value)?,
             b"rdb-only" => announced.rdb_only = number.ok_or(error::common::NOT_INTEGER)? == 1,
@@ -93,7 +91,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             _ => return Err(error::replication::unknown_replconf(args.at(i))),
         }
     }
-    server.replication.announced.lock().insert(call.client.id(), announced);
+    server.replication.with(|state| *state.announce(client) = announced);
     call.client.out.ok();
     Ok(())
 }
@@ -121,16 +119,14 @@ fn filter(value: &[u8]) -> Result<Wants, Error> {
 const MAX_ADDRESS: usize = 255;
 
 fn sync(call: &mut Call<'_, '_>) -> Done {
-    let mut announced = call.executor.server.replication.announced.lock();
-    announced.entry(call.client.id()).or_default().old_sync = true;
-    drop(announced);
+    call.executor.server.replication.with(|state| state.announce(call.client.id()).old_sync = true);
     begin(call, None)
 }
 
 fn psync(call: &mut Call<'_, '_>) -> Done {
     let Some(number) = number::parse_i64(call.args.at(2)) else {
         let server = call.executor.server;
-        let port = server.replication.announced.lock().get(&call.client.id()).map_or(0, |announced| announced.port);
+        let port = server.replication.with(|state| state.announced(call.client.id()).port);
         let ip = call.client.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
         server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&format!("{ip}:{port}")));
         return Err(error::common::NOT_INTEGER);
@@ -178,8 +174,8 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         return Err(error::replication::PSYNC_FAILOVER_REPLID);
     }
     // Until the one that we were told to follow has been reached, what is here shows the id of the one before.
-    let link = *server.replication.link.lock();
-    if !link.has_stood {
+    let link = server.replication.with(|state| state.link());
+    if !link.was_up {
         return Err(error::replication::PSYNC_FAILOVER_ELSEWHERE);
     }
     // A primary that hands over keeps its replicas, and lets them go when it takes the order back. This one may have been on
@@ -224,44 +220,29 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if client.card.is(Flag::Replica) {
         return Ok(());
     }
-    if failover::is_under_way(server) {
+    if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::SYNC_WHILE_FAILING_OVER);
     }
     if let Role::Replica { online: false, .. } = call.executor.control().role {
         return Err(error::replication::SYNC_WITHOUT_LINK);
     }
-    let verifies = server.replication.announced.lock().get(&client.id()).is_some_and(|it| it.verifies_primary);
-    if !watched::admits_sync(server, wish.filter(|_| !verifies)) {
+    let announced = server.replication.with(|state| state.announced(client.id()));
+    if !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary)) {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
-    crate::cluster::sync_checks::may_serve_replica(server, &client.card)?;
+    crate::cluster_bus::sync_checks::may_serve_replica(server, &client.card, &announced)?;
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }
     if call.executor.control().config.replication.repl_disable_tcp_nodelay {
         server.host.gather_packets(client.card.fd);
     }
-    let announced: Announced = server.replication.announced.lock().remove(&client.id()).unwrap_or_default();
-    let wants = announced.wants;
-    if wants != Wants::All && !announced.eof {
+    if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
-    let psync2 = announced.psync2;
-    let replica = Arc::new(Replica {
-        card: client.card.clone(),
-        announced,
-        stage: Mutex::new(Stage::Waits),
-        sync: Mutex::new(None),
-        acked: AtomicU64::new(0),
-        fsynced: AtomicU64::new(0),
-        acked_at: AtomicI64::new(server.engine.now().0),
-        sent: AtomicU64::new(0),
-        until: AtomicU64::new(u64::MAX),
-        behind_since: AtomicI64::new(0),
-        since: server.engine.now().0,
-        has_acked: AtomicBool::new(false),
-        has_all_so_far: AtomicBool::new(false),
-    });
+    let resumes_at = wish.filter(|(id, from)| server.journal.can_continue(id, *from)).map(|(_, from)| from.0);
+    client.card.set(Flag::Replica, true);
+    let replica = server.replication.with(|it| it.add_replica(client.card.clone(), resumes_at, server.engine.now().0));
     let name = replica.name();
     let notice = |text: &str| server.host.log(LogLevel::Notice, text);
     notice(&log_text::primary::asks(&name));
@@ -270,24 +251,19 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         server.journal.wake(id);
         notice(&log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()));
     }
-    if !replica.announced.rdb_only {
+    if !announced.rdb_only {
         server.persistence.aof.record_position();
     }
-    client.card.set(Flag::Replica, true);
-    server.replication.replicas.lock().push(replica.clone());
-    server.replication.alone_since.store(0, Ordering::Relaxed);
     let history = server.journal.history();
     if let Some((id, from)) = wish {
-        if server.journal.can_continue(&id, from) {
-            if psync2 {
+        if resumes_at.is_some() {
+            if announced.psync2 {
                 client.out.raw(format!("+CONTINUE {}\r\n", history.id).as_bytes());
             } else {
                 client.out.raw(b"+CONTINUE\r\n");
             }
             let bytes = server.journal.end().0 - from.0;
             notice(&log_text::primary::partial_accepted(&name, bytes, from.next_byte()));
-            *replica.stage.lock() = Stage::Online;
-            replica.sent.store(from.0, Ordering::Relaxed);
             add(&call.executor.counters.sync_partial_ok, 1);
             call.executor.pending.feeds.add(Feed::stream(&server.journal, replica, from));
             server.host.wake_control();
@@ -304,7 +280,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         notice(&log_text::primary::full_resync(&name));
     }
     add(&call.executor.counters.sync_full, 1);
-    if wants != Wants::All {
+    if announced.wants != Wants::All {
         primary::send_part(call.executor, &replica);
     }
     call.executor.pending.feeds.add(Feed::full(replica));
@@ -319,7 +295,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     if control.cluster.is_some() {
         return Err(error::replication::REPLICAOF_IN_CLUSTER);
     }
-    if failover::is_under_way(server) {
+    if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::REPLICAOF_FAILING_OVER);
     }
     let who = line::describe(call.executor, &call.client.card);
@@ -328,7 +304,8 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
             change_role(call.executor, Role::Primary);
             server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
         } else {
-            server.life.watched.role_assigned(server.engine.now());
+            server.watched.with(|monitored| monitored.role_confirmed(server.engine.now().0));
+            server.watched.stop_heartbeat();
             call.executor.publish_control(|control| control.guard = None);
         }
         call.client.out.ok();
@@ -345,9 +322,9 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     {
         // It may be waiting after a copy that it has refused, and whoever says this has mended the cause.
         let is_up = matches!(&control.role, Role::Replica { online: true, .. });
-        server.replication.hurry.store(!is_up, Ordering::Relaxed);
+        server.replication.with(|state| state.set_retry_now(!is_up));
         if !is_up {
-            server.replication.trust.lock().repeat_order(server.engine.now().0);
+            server.watched.with(|monitored| monitored.order_repeated(server.engine.now().0));
         }
         call.client.out.status("OK Already connected to specified master");
         return Ok(());
@@ -370,8 +347,7 @@ fn role(call: &mut Call<'_, '_>) -> Done {
     let end = server.journal.end().0 as i64;
     match &control.role {
         Role::Primary => {
-            let replicas: Vec<_> = server.replication.replicas.lock().clone();
-            let online: Vec<_> = replicas.iter().filter(|replica| replica.stage() == Stage::Online).collect();
+            let online: Vec<_> = server.replication.with(|state| state.online().cloned().collect());
             out.array(3);
             out.bulk(b"master");
             out.integer(end);
@@ -379,8 +355,8 @@ fn role(call: &mut Call<'_, '_>) -> Done {
             for replica in online {
                 out.array(3);
                 out.bulk(replica.ip().as_bytes());
-                out.bulk(replica.announced.port.to_string().as_bytes());
-                out.bulk(replica.acked.load(Ordering::Relaxed).to_string().as_bytes());
+                out.bulk(replica.announced().port.to_string().as_bytes());
+                out.bulk(replica.acked().to_string().as_bytes());
             }
         }
         Role::Replica { host, port, .. } => {
@@ -388,7 +364,7 @@ fn role(call: &mut Call<'_, '_>) -> Done {
             out.bulk(b"slave");
             out.bulk(host.as_bytes());
             out.integer(i64::from(*port));
-            out.bulk(server.replication.link.lock().stage.name().as_bytes());
+            out.bulk(server.replication.with(|state| state.link().stage).name().as_bytes());
             out.integer(if server.journal.is_awake() { end } else { -1 });
         }
     }
@@ -439,7 +415,7 @@ fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
     call.client.waiting = waiting;
     let at_once = call.executor.in_exec();
     if !wait::is_over(call.executor, call.client, at_once) {
-        call.executor.server.replication.waited.store(true, Ordering::Relaxed);
+        call.executor.server.replication.note_waiter();
         call.executor.pending.wants_acks = true;
     }
     Ok(())
@@ -447,11 +423,8 @@ fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::Ordering;
-
     use journal::{ReplId, ReplOffset};
 
-    use crate::replication::replica::resume_point;
     use crate::testing::{Node, Peer};
 
     const ID: &[u8; 40] = b"0123456789012345678901234567890123456789";
@@ -531,9 +504,11 @@ mod tests {
         assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
         let history = node.server.journal.history();
         assert_eq!(history.second, Some((ReplId::parse(ID).expect("an id"), before)));
-        assert_eq!(resume_point(node.server), history.second, "the former history is here to its end");
+        let server = node.server;
+        let resume_point = || Some(server.replication.with(|state| state.resume_point(history, server.journal.end())));
+        assert_eq!(resume_point(), history.second, "the former history is here to its end");
         assert_eq!(node.say(a, "SET k 3"), "+OK\r\n");
-        assert_eq!(resume_point(node.server), Some((history.id, node.server.journal.end())));
+        assert_eq!(resume_point(), Some((history.id, node.server.journal.end())));
     }
 
     #[test]
@@ -583,11 +558,11 @@ mod tests {
             node.open_aof(false);
             let a = node.connect();
             node.say(a, "REPLICAOF 127.0.0.1 7000");
-            node.server.replication.hollow.store(hollow, Ordering::Relaxed);
+            node.server.replication.with(|state| state.set_hollow(hollow));
             assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
             assert_eq!(node.server.persistence.aof.is_incomplete(), begins_anew, "{config}");
             assert_eq!(node.server.persistence.saving.lock().rewrites.scheduled, rewritten, "{config}");
-            assert!(!node.server.replication.hollow.load(Ordering::Relaxed));
+            assert!(!node.server.replication.with(|state| state.is_hollow()));
         }
     }
 }

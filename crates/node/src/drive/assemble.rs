@@ -5,7 +5,6 @@ use std::sync::Arc;
 use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
-use engine::ticket::Wake;
 
 use crate::cluster::ClusterNode;
 use crate::commands;
@@ -70,6 +69,6 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
         server.host.wake_control();
     }
     // The link to a primary begins only now.
-    server.replication.idle.wake(0);
+    server.replication.wake_link();
     Ok(())
 }

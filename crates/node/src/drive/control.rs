@@ -9,7 +9,6 @@
 //! It has executors of its own, so that load on the I/O threads never delays it.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use config::ShutdownFlags;
 use engine::lease::Attempt;
@@ -17,8 +16,8 @@ use engine::ticket::Wake;
 
 use super::cron;
 use crate::expiry::{Expirer, Sweep};
-use crate::life::failover;
 use crate::persistence::saving;
+use crate::replication::failover;
 use crate::replication::primary::ReplicationCron;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
@@ -127,7 +126,7 @@ impl<'s> ServerCron<'s> {
             self.missed.1.reset();
             self.executor.sync_aof();
             // Clients in WAITAOF wait for that, or for the first base.
-            if self.server.replication.waited.load(Ordering::Relaxed) {
+            if self.server.replication.has_waiters() {
                 self.server.recheck();
             }
         }

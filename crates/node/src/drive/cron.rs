@@ -26,8 +26,8 @@ impl Attempts {
 pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMillis) {
     crate::drive::pause::end_if_due(executor, now);
     crate::drive::pause::end_guard_if_due(executor, now);
-    crate::life::watched::tick(executor, now);
-    crate::life::failover::tick(executor, &mut attempts.failover);
+    crate::replication::watched::tick(executor, now);
+    crate::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);
     executor.evict_in_background();
     executor.trim_tracked();

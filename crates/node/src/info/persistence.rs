@@ -23,7 +23,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("current_save_keys_total", keys);
     page.field("rdb_changes_since_last_save", server.unsaved_changes());
     let snapshot = current.filter(|current| current.is_snapshot());
-    page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.replication.transfer.lock().is_some());
+    page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.transfers.diskless_memory().is_some());
     page.field("rdb_last_save_time", saving.last_save);
     page.field("rdb_last_bgsave_status", if saving.last_ok { "ok" } else { "err" });
     // Keys that the last snapshot or rewrite could not hold.

@@ -3,8 +3,11 @@
 use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
-    let control = page.control.clone();
-    for (name, value) in page.server.replication_info(&control) {
-        page.field(&name, value);
-    }
+    let (server, control) = (page.server, page.control.clone());
+    let (now, end) = (server.engine.now().0, server.journal.end().0);
+    let put = &mut |name: &str, value: String| page.field(name, value);
+    let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
+    server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
+    server.watched.with(|monitored| monitored.info(put));
+    replication::backlog_info(&server.journal, &control.config, end, put);
 }

@@ -55,7 +55,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("latest_fork_usec", nanos / 1000);
     page.field("total_forks", cuts);
     page.field("migrate_cached_sockets", server.host.migration_sockets());
-    page.field("slave_expires_tracked_keys", server.replication.own_expiring.lock().len());
+    page.field("slave_expires_tracked_keys", server.replication.local_expiry_count());
     page.absent(&["active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses"]);
     page.absent(&["total_active_defrag_time", "current_active_defrag_time"]);
     page.field("tracking_total_keys", server.engine.tracked().keys());

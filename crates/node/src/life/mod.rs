@@ -1,18 +1,14 @@
 //! The course of a server's life: how it comes back, hands over its place, stands still, and ends.
 
 pub mod debug_sleep;
-pub mod failover;
 pub mod switches;
-pub mod watched;
 
 use std::sync::atomic::{AtomicBool, AtomicI32};
 
 use parking_lot::Mutex;
 
 use self::debug_sleep::DebugSleep;
-use self::failover::Failover;
 use self::switches::Switches;
-use self::watched::Watched;
 use crate::shutdown::Shutdown;
 use crate::watchdog::Activity;
 
@@ -22,10 +18,6 @@ pub struct Life {
     pub started: i64,
     /// 40 hex digits that name this run.
     pub run_id: String,
-    /// The Sentinels that watch this server.
-    pub watched: Watched,
-    /// A failover, while it is under way. It changes only inside a world unit.
-    pub failover: Mutex<Option<Failover>>,
     /// Whether everything stands still.
     pub sleep: DebugSleep,
     /// What each executor does, for the watchdog.
@@ -48,8 +40,6 @@ impl Life {
         Life {
             started,
             run_id,
-            watched: Watched::default(),
-            failover: Mutex::default(),
             sleep: DebugSleep::default(),
             activity: (0..executors).map(|_| Activity::default()).collect(),
             switches: Switches::default(),

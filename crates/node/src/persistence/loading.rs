@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   start          `Control::loading` is set, and clients are told so; the world is given back after every piece
-//!   full sync      into a keyspace of its own (`replication::staging`), which takes the place of the other in one step
+//!   full sync      into a keyspace of its own (`persistence::staging`), which takes the place of the other in one step
 //!   DEBUG RELOAD   the command's own world is held from the first byte to the last: nobody sees half of it
 //! ```
 //!
@@ -19,10 +19,10 @@ use rdb::decode::Options;
 use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Refusal};
 use value::Value;
 
-use crate::replication::staging::Staging;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
+use persistence::staging::Staging;
 use platform::replication_id;
 use script::Library;
 

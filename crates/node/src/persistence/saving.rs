@@ -218,7 +218,7 @@ pub fn begin_rewrite(executor: &mut Executor<'_>) -> Result<(), Error> {
             return Err(error::persistence::REWRITE_FAILED);
         }
     };
-    if server.replication.has_local_writes.load(Ordering::Relaxed) {
+    if server.replication.has_local_writes() {
         server.persistence.aof.base_diverges();
     }
     begin_for(executor, Target::AofBase(path, control.config.aof.aof_use_rdb_preamble))

@@ -22,8 +22,8 @@ use rdb::Version;
 
 use super::origin;
 use crate::control::newest_rdb;
-use crate::replication::Announced;
 use crate::server::Server;
+use replication::Announced;
 
 /// The oldest version that holds these things for one who reads up to `newest`.
 fn oldest(features: RdbFeatures, newest: Version) -> Version {

@@ -16,7 +16,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ::cluster::NodeId;
 use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use journal::watermark::Reached;
@@ -24,12 +23,12 @@ use journal::{Hold, Journal, Reader, ReplOffset};
 use keyspace::RdbFeatures;
 use rdb::Version;
 use rdb::encode::{Checksum, Form};
+use replication::{Action, Replica, Tick, Wants};
 use resp::encode;
-use session::{Client, Flag, Letter, Mailbox};
+use session::{Client, ClientCard, Flag, Letter, Mailbox};
 
 use super::sync::{Part, Sync, leave};
-use super::{Replica, Stage, Wants};
-use crate::control::{Control, Pause, PauseReason, Role};
+use crate::control::{Control, Pause, PauseReason};
 use crate::persistence::snapshot_version::Written;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
@@ -37,51 +36,10 @@ use crate::server::{LogLevel, Server};
 /// How much of the stream a replica is given at a time.
 const PIECE: usize = 256 * 1024;
 
-impl Replica {
-    /// Where the stream ends for it, which ends at `end`.
-    fn end_of_stream(&self, end: ReplOffset) -> ReplOffset {
-        end.min(ReplOffset(self.until.load(Ordering::Relaxed)))
-    }
-
-    /// Bytes that are kept for it in the journal: what it has not been sent of it.
-    fn behind(&self, end: u64) -> u64 {
-        match (self.stage(), &*self.sync.lock()) {
-            (Stage::Online, _) => end.saturating_sub(self.sent.load(Ordering::Relaxed)),
-            (_, Some(sync)) => end.saturating_sub(sync.cut.0),
-            (_, None) => 0,
-        }
-    }
-
-    /// Whether it is further behind than a replica may be: then it costs more than a sync. What the backlog keeps anyway
-    /// costs nothing, so limits below that do not count. During a sync only a limit that was asked for counts: it must not
-    /// make syncs begin again and again.
-    fn exceeds(&self, control: &Control, end: u64, now: i64) -> bool {
-        let limits = &control.config.clients.client_output_buffer_limit;
-        if self.stage() != Stage::Online && !limits.replica_given {
-            return false;
-        }
-        let behind = self.behind(end);
-        let above = |bytes: u64| bytes > 0 && behind > bytes.max(control.config.replication.repl_backlog_size);
-        if above(limits.replica.hard_bytes) {
-            return true;
-        }
-        if !above(limits.replica.soft_bytes) {
-            self.behind_since.store(0, Ordering::Relaxed);
-            return false;
-        }
-        let since = match self.behind_since.load(Ordering::Relaxed) {
-            0 => now,
-            since => since,
-        };
-        self.behind_since.store(since, Ordering::Relaxed);
-        now / 1000 - since / 1000 > limits.replica.soft_seconds as i64
-    }
-}
-
 /// What one replica is being sent. In the [`Executor`] of its thread.
 pub struct Feed {
-    /// Whose it is.
-    pub replica: Arc<Replica>,
+    /// The replica as it was when it sent `PSYNC`.
+    replica: Replica,
     at: At,
     hold: Option<Hold>,
     /// The client was given a piece of the stream, which is still held.
@@ -101,23 +59,27 @@ enum At {
 
 impl Feed {
     /// Everything behind `from`, which the journal has.
-    pub fn stream(journal: &Arc<Journal>, replica: Arc<Replica>, from: ReplOffset) -> Self {
+    pub fn stream(journal: &Arc<Journal>, replica: Replica, from: ReplOffset) -> Self {
         Feed { hold: journal.hold(from), replica, at: At::Stream(Reader { at: from }), has_given: false }
     }
 
     /// A snapshot and what follows.
-    pub fn full(replica: Arc<Replica>) -> Self {
+    pub fn full(replica: Replica) -> Self {
         Feed { replica, at: At::Waits, hold: None, has_given: false }
     }
 
+    fn has_acked(&self, server: &Server) -> bool {
+        server.replication.with(|state| state.replica(self.replica.id()).is_some_and(Replica::has_acked))
+    }
+
     /// Whether there may be something to send.
-    fn is_due(&self, end: ReplOffset) -> bool {
+    fn is_due(&self, server: &Server, end: ReplOffset) -> bool {
         match &self.at {
-            At::Waits => self.replica.sync.lock().is_some(),
+            At::Waits => server.transfers.of(self.replica.id()).is_some(),
             At::Told(sync) => sync.may_begin(),
             At::File(sync, at) => sync.has_more(*at),
-            At::Acks(_) => self.replica.has_acked.load(Ordering::Relaxed),
-            At::Stream(reader) => reader.at < self.replica.end_of_stream(end),
+            At::Acks(_) => self.has_acked(server),
+            At::Stream(reader) => reader.at < end && reader.at < end_of_stream(server, self.replica.id()),
         }
     }
 
@@ -125,10 +87,10 @@ impl Feed {
     fn pump(&mut self, server: &Server, client: &mut Client) -> bool {
         match &mut self.at {
             At::Waits => {
-                let Some(sync) = self.replica.sync.lock().clone() else { return false };
+                let Some(sync) = server.transfers.of(client.id()) else { return false };
                 self.hold = server.journal.hold(sync.cut);
                 write_ahead(server, sync.cut);
-                if !self.replica.announced.old_sync {
+                if !self.replica.announced().old_sync {
                     client.out.raw(format!("+FULLRESYNC {} {}\r\n", sync.id, sync.cut).as_bytes());
                 }
                 self.at = At::Told(sync);
@@ -143,14 +105,14 @@ impl Feed {
                     return false;
                 };
                 client.out.raw(&head);
-                *self.replica.stage.lock() = Stage::Sends;
+                server.replication.with(|state| state.snapshot_progressed(client.id(), false, server.engine.now().0));
                 self.at = At::File(sync.clone(), 0);
                 true
             }
             At::File(sync, at) => {
-                self.replica.acked_at.store(server.engine.now().0, Ordering::Relaxed);
                 let part = sync.part(client.id(), *at);
-                self.replica.has_all_so_far.store(matches!(part, Part::Nothing), Ordering::Relaxed);
+                let (is_starved, now) = (matches!(part, Part::Nothing), server.engine.now().0);
+                server.replication.with(|state| state.snapshot_progressed(client.id(), is_starved, now));
                 match part {
                     Part::Piece(piece) => {
                         *at += piece.len() as u64;
@@ -168,11 +130,11 @@ impl Feed {
                     }
                 }
             }
-            At::Acks(cut) => {
-                if !self.replica.has_acked.load(Ordering::Relaxed) {
+            &mut At::Acks(cut) => {
+                if !self.has_acked(server) {
                     return false;
                 }
-                self.at = At::Stream(Reader { at: *cut });
+                self.at = At::Stream(Reader { at: cut });
                 true
             }
             At::Stream(reader) => {
@@ -180,7 +142,7 @@ impl Feed {
                 if let Some(hold) = self.hold.as_ref().filter(|_| std::mem::take(&mut self.has_given)) {
                     hold.advance(reader.at);
                 }
-                let end = self.replica.end_of_stream(server.journal.end());
+                let end = end_of_stream(server, client.id());
                 if reader.at >= end {
                     return false;
                 }
@@ -189,7 +151,7 @@ impl Feed {
                     Ok(chunk) => {
                         let any = !chunk.pieces.is_empty();
                         chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
-                        self.replica.sent.store(reader.at.0, Ordering::Relaxed);
+                        server.replication.with(|state| state.stream_sent(client.id(), reader.at.0));
                         self.has_given = any;
                         any
                     }
@@ -204,24 +166,28 @@ impl Feed {
 
     fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Sync, bytes: u64) -> bool {
         self.at = if sync.streamed { At::Acks(sync.cut) } else { At::Stream(Reader { at: sync.cut }) };
-        self.replica.has_acked.store(false, Ordering::Relaxed);
-        self.replica.sent.store(sync.cut.0, Ordering::Relaxed);
+        server.replication.with(|state| state.snapshot_sent(client.id()));
         if sync.streamed {
             client.out.raw(&sync.mark);
         }
         leave(server, &self.replica, true);
-        if self.replica.announced.rdb_only {
+        if self.replica.announced().rdb_only {
             client.close_after_reply = true;
             return sync.streamed;
         }
-        *self.replica.stage.lock() = Stage::Online;
         server.host.log(LogLevel::Notice, &log_text::primary::succeeded(&self.replica.name()));
-        let (keys, ms) = (sync.keys.load(Ordering::Relaxed), server.engine.now().0 - self.replica.since);
+        let (keys, ms) = (sync.keys.load(Ordering::Relaxed), server.engine.now().0 - self.replica.since());
         let summary = log_text::primary::full_sync_sent(&self.replica.name(), keys, bytes, ms.max(0) as f64 / 1e3);
         server.host.log(LogLevel::Notice, &summary);
         server.host.wake_control();
         true
     }
+}
+
+/// The offset up to which a replica may be sent the stream.
+fn end_of_stream(server: &Server, replica: u64) -> ReplOffset {
+    let end = server.journal.end();
+    end.min(ReplOffset(server.replication.with(|state| state.replica(replica).map_or(0, Replica::until))))
 }
 
 /// A replica is sent only what the AOF has.
@@ -259,7 +225,7 @@ impl Feeds {
 
     /// A client is gone.
     pub fn remove(&mut self, client: u64) {
-        self.list.retain(|feed| feed.replica.card.id != client);
+        self.list.retain(|feed| feed.replica.id() != client);
     }
 
     /// The journal has said that it has grown.
@@ -280,7 +246,7 @@ impl Feeds {
             }
             self.watching = true;
         }
-        into.extend(self.list.iter().filter(|feed| feed.is_due(end)).map(|feed| feed.replica.card.id));
+        into.extend(self.list.iter().filter(|feed| feed.is_due(server, end)).map(|feed| feed.replica.id()));
     }
 
     /// Gives a client its next piece. False when there is none for now.
@@ -289,12 +255,12 @@ impl Feeds {
             return false;
         }
         let id = client.id();
-        self.list.iter_mut().find(|feed| feed.replica.card.id == id).is_some_and(|feed| feed.pump(server, client))
+        self.list.iter_mut().find(|feed| feed.replica.id() == id).is_some_and(|feed| feed.pump(server, client))
     }
 
     /// A sign of life for those whose snapshot is being made.
     pub fn waiting(&self) -> impl Iterator<Item = u64> {
-        self.list.iter().filter(|feed| matches!(feed.at, At::Waits | At::Told(_))).map(|feed| feed.replica.card.id)
+        self.list.iter().filter(|feed| matches!(feed.at, At::Waits | At::Told(_))).map(|feed| feed.replica.id())
     }
 }
 
@@ -311,7 +277,7 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     let current = server.persistence.saving.lock().current.clone();
     if let Some((sync, given_up)) = current.and_then(|current| Some((current.sync()?, current.cancelled.get()))) {
         if !given_up && sync.is_open() && sync.id == server.journal.history().id {
-            waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(replica));
+            waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(server, replica));
         }
         return;
     }
@@ -320,7 +286,7 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     }
     let streamed = is_streamed(&control, &waiting);
     let snapshot = &control.config.snapshot;
-    let written = Written::for_replica(&control.config, &waiting[0].announced, features);
+    let written = Written::for_replica(&control.config, waiting[0].announced(), features);
     if written.lacks_times() {
         server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
     }
@@ -335,14 +301,14 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     if streamed {
         let pid = server.host.process().pid;
         server.host.log(LogLevel::Notice, &log_text::primary::transfer_started(pid));
-        *server.replication.transfer.lock() = Some(sync.clone());
+        *server.transfers.diskless.lock() = Some(sync.clone());
     }
     // Replicas that read something else get the next one.
-    waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(replica));
+    waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(server, replica));
 }
 
 /// A replica that wants no keys gets its copy at once. The lease has the world.
-pub fn send_part(executor: &mut Executor<'_>, replica: &Arc<Replica>) {
+pub fn send_part(executor: &mut Executor<'_>, replica: &Replica) {
     let server = executor.server;
     let config = &executor.control().config.snapshot;
     let sync = Arc::new(Sync::cut(server, Written::FOR_ALL, true, false));
@@ -352,49 +318,47 @@ pub fn send_part(executor: &mut Executor<'_>, replica: &Arc<Replica>) {
     for (name, value) in crate::persistence::saving::aux(server, executor.lease.now().0 / 1000, sync.cut.0, false) {
         form.aux(&mut bytes, &name, &value);
     }
-    if replica.announced.wants == Wants::Functions {
+    if replica.announced().wants == Wants::Functions {
         server.functions.codes().iter().for_each(|code| form.function(&mut bytes, code));
     }
     Form::eof(&mut bytes);
     let mut sum = Checksum::new(config.rdbchecksum);
     sum.update(&bytes);
     bytes.extend_from_slice(&sum.finish());
-    sync.join(replica);
+    sync.join(server, replica);
     sync.push(server, bytes.into());
     sync.end(server, Ok(()));
 }
 
-fn waiting(server: &Server) -> Vec<Arc<Replica>> {
-    server.replication.replicas.lock().iter().filter(|r| needs_cut(r)).cloned().collect()
+fn waiting(server: &Server) -> Vec<Replica> {
+    server
+        .replication
+        .with(|state| state.replicas().iter().filter(|replica| replica.needs_snapshot()).cloned().collect())
 }
 
 /// Those who wait and can read what there is. The others are told in the log, and sent away.
-fn readers(server: &Server, features: RdbFeatures) -> Vec<Arc<Replica>> {
+fn readers(server: &Server, features: RdbFeatures) -> Vec<Replica> {
     let mut waiting = waiting(server);
     waiting.retain(|replica| {
-        let Some(lacked) = replica.announced.lacks(features) else { return true };
+        let Some(lacked) = replica.announced().lacks(features) else { return true };
         server.host.log(LogLevel::Warning, &log_text::primary::without_type(&replica.name(), lacked));
-        server.kill(&replica.card);
+        server.kill(replica.card());
         false
     });
     waiting
 }
 
-fn needs_cut(replica: &Arc<Replica>) -> bool {
-    replica.stage() == Stage::Waits && replica.sync.lock().is_none()
-}
-
 /// Whether a snapshot for these is sent while it is made.
-fn is_streamed(control: &Control, waiting: &[Arc<Replica>]) -> bool {
-    control.config.replication.repl_diskless_sync && waiting.iter().all(|replica| replica.announced.eof)
+fn is_streamed(control: &Control, waiting: &[Replica]) -> bool {
+    control.config.replication.repl_diskless_sync && waiting.iter().all(|replica| replica.announced().eof)
 }
 
 /// Whether it is begun now, or more replicas are waited for.
-fn is_time(control: &Control, waiting: &[Arc<Replica>], now: i64) -> bool {
+fn is_time(control: &Control, waiting: &[Replica], now: i64) -> bool {
     let config = &control.config.replication;
     let most = config.repl_diskless_sync_max_replicas as usize;
     let delay = i64::from(config.repl_diskless_sync_delay) * 1000;
-    let first = waiting.iter().map(|replica| replica.since).min().unwrap_or(now);
+    let first = waiting.iter().map(Replica::since).min().unwrap_or(now);
     !is_streamed(control, waiting) || now - first >= delay || most > 0 && waiting.len() >= most
 }
 
@@ -407,7 +371,7 @@ fn frozen(control: &Control) -> bool {
 /// not be passed at once.
 fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
     let server = executor.server;
-    if server.replication.replicas.lock().is_empty() {
+    if server.replication.replica_count() == 0 {
         return true;
     }
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
@@ -435,9 +399,9 @@ pub(crate) fn append_get_ack(server: &Server) {
 
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the world, and this
 /// server is a primary.
-pub(crate) fn append_take_over(server: &Server, heir: &NodeId) {
+pub(crate) fn append_take_over(server: &Server, heir: &[u8]) {
     let mut bytes = Vec::new();
-    encode::command(&mut bytes, &[&b"CLUSTER"[..], b"FAILOVER", b"FORCE", b"REPLICAID", heir.as_bytes()]);
+    encode::command(&mut bytes, &[&b"CLUSTER"[..], b"FAILOVER", b"FORCE", b"REPLICAID", heir]);
     append_raw(server, &bytes);
 }
 
@@ -449,32 +413,35 @@ pub fn ask_for_acks(executor: &mut Executor<'_>) {
     }
 }
 
-fn replica_of(server: &Server, client: &Client) -> Option<Arc<Replica>> {
-    server.replication.replicas.lock().iter().find(|replica| replica.card.id == client.id()).cloned()
-}
-
-/// An empty line has come: with it a replica says that it lives while it loads its snapshot.
+/// A client has sent an empty line, which is a replica's keepalive while it loads its snapshot.
 pub fn heard(server: &Server, client: &Client) {
-    if client.card.is(Flag::Replica)
-        && let Some(replica) = replica_of(server, client)
-    {
-        replica.acked_at.store(server.engine.now().0, Ordering::Relaxed);
+    if client.card.is(Flag::Replica) {
+        server.replication.with(|state| state.keepalive_received(client.id(), server.engine.now().0));
     }
 }
 
-/// A replica has acknowledged what it has applied, and what is on its disk.
+/// A replica has acknowledged the offsets that it has applied and synced.
 pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64) {
-    let Some(replica) = replica_of(server, client) else { return };
-    replica.acked_at.store(server.engine.now().0, Ordering::Relaxed);
-    if !replica.has_acked.swap(true, Ordering::Relaxed) {
+    let now = server.engine.now().0;
+    let ((is_first, has_advanced), is_failing_over) = server
+        .replication
+        .with(|state| (state.acknowledged(client.id(), offset, fsynced, now), state.is_failing_over()));
+    if is_first {
         server.clients.mailboxes[client.card.thread].post(Letter::Stream);
     }
-    let news = replica.acked.fetch_max(offset, Ordering::Relaxed) < offset;
-    let durable = replica.fsynced.fetch_max(fsynced, Ordering::Relaxed) < fsynced;
-    if (news || durable) && server.replication.waited.load(Ordering::Relaxed) {
+    if has_advanced && server.replication.has_waiters() {
         server.recheck();
     }
-    if news && (server.life.shutdown.lock().is_some() || crate::life::failover::is_under_way(server)) {
+    if has_advanced && (is_failing_over || server.life.shutdown.lock().is_some()) {
+        server.host.wake_control();
+    }
+}
+
+/// A client has disconnected, and may have been a replica.
+pub fn gone(server: &Server, card: &ClientCard) {
+    if let Some(replica) = server.replication.with(|state| state.remove_client(card.id, server.engine.now().0)) {
+        leave(server, &replica, false);
+        server.host.log(LogLevel::Notice, &log_text::primary::lost(&replica.name()));
         server.host.wake_control();
     }
 }
@@ -482,7 +449,7 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
 /// Whether a replica that returns could be promoted automatically. Such a primary keeps its backlog, because without one its
 /// snapshots record no offset, and after a restart any outdated replica would seem to have more data.
 fn can_be_replaced(server: &Server) -> bool {
-    let Some(node) = &server.cluster else { return server.life.watched.last_heard().is_some() };
+    let Some(node) = &server.cluster else { return server.watched.with(|monitored| monitored.has_sentinels()) };
     let view = node.view();
     view.nodes().iter().any(|other| other.shard == view.me().shard && other.id != view.me().id)
 }
@@ -490,9 +457,6 @@ fn can_be_replaced(server: &Server) -> bool {
 /// What the control thread remembers from tick to tick.
 #[derive(Default)]
 pub struct ReplicationCron {
-    second: i64,
-    /// By the clock that never steps, in ms.
-    last_ping: u64,
     attempt: Option<Attempt>,
 }
 
@@ -502,47 +466,21 @@ impl ReplicationCron {
         let server = executor.server;
         let control = executor.control();
         let now = server.engine.now().0;
-        let config = &control.config.replication;
         self.world_work(executor, &control, now);
-        if now / 1000 == self.second {
-            return;
-        }
-        let stood_still = now / 1000 - self.second > 2;
-        self.second = now / 1000;
-        let monotonic = server.engine.clock().nanos() / 1_000_000;
-        let replicas = server.replication.replicas.lock().clone();
-        if replicas.is_empty() {
-            // The first PING comes a period after the first replica.
-            self.last_ping = monotonic;
-            return;
-        }
-        // Nodes of a cluster take a replica at position 0 for one that loads yet.
-        let unheard = server.cluster.is_some()
-            && server.journal.end().0 == 0
-            && replicas.iter().any(|replica| replica.stage() == Stage::Online);
-        if unheard || monotonic - self.last_ping >= u64::from(config.repl_ping_replica_period) * 1000 {
-            self.last_ping = monotonic;
-            append_notice(executor, b"*1\r\n$4\r\nPING\r\n");
-            executor.lease.release();
-        }
-        if replicas.iter().any(|replica| replica.stage() == Stage::Waits) {
-            server.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::SignOfLife));
-        }
-        let end = server.journal.end().0;
-        for replica in &replicas {
-            let silent = now - replica.acked_at.load(Ordering::Relaxed);
-            let stage = replica.stage();
-            // One that has all that there is of its snapshot is not the one that is slow.
-            let idle = stage == Stage::Sends && replica.has_all_so_far.load(Ordering::Relaxed);
-            if stage != Stage::Waits && !idle && !stood_still && silent > i64::from(config.repl_timeout) * 1000 {
-                let what = if stage == Stage::Online { "streaming sync" } else { "full sync" };
-                server.host.log(LogLevel::Warning, &log_text::primary::timed_out(what, &replica.name()));
-                server.kill(&replica.card);
-            }
-            if replica.exceeds(&control, end, now) {
-                let behind = replica.behind(end);
-                server.host.log(LogLevel::Warning, &log_text::primary::too_far_behind(&replica.name(), behind));
-                server.kill(&replica.card);
+        let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
+        for action in
+            server.replication.with(|state| state.tick(&Tick { config: &control.config, now, monotonic_ms, end }))
+        {
+            match action {
+                Action::Ping => {
+                    append_notice(executor, b"*1\r\n$4\r\nPING\r\n");
+                    executor.lease.release();
+                }
+                Action::KeepAlive => server.clients.mailboxes.iter().for_each(|it| it.post(Letter::SignOfLife)),
+                Action::Disconnect(card, why) => {
+                    server.host.log(LogLevel::Warning, &why);
+                    server.kill(&card);
+                }
             }
         }
     }
@@ -550,9 +488,7 @@ impl ReplicationCron {
     /// A cut for whoever waits; the end of a backlog that nobody has come back for.
     fn world_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
         let server = executor.server;
-        let ttl = control.config.replication.repl_backlog_ttl as i64;
-        let alone = server.replication.alone_since.load(Ordering::Relaxed);
-        let is_unused = alone > 0 && ttl > 0 && control.role == Role::Primary && now - alone > ttl * 1000;
+        let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
         let forget = is_unused && !can_be_replaced(server);
         let waiting = waiting(server);
         let cut = !waiting.is_empty()
@@ -569,8 +505,7 @@ impl ReplicationCron {
         if cut {
             begin_sync(executor);
         }
-        if forget && server.replication.replicas.lock().is_empty() {
-            server.replication.alone_since.store(0, Ordering::Relaxed);
+        if forget && server.replication.with(|state| state.free_backlog()) {
             server.journal.sleep();
         }
         executor.lease.release();
@@ -579,8 +514,6 @@ impl ReplicationCron {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::Ordering;
-
     use engine::background::Sleeper;
     use journal::ReplId;
 
@@ -601,7 +534,7 @@ mod tests {
                 );
             }
             server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
-            server.replication.alone_since.store(server.engine.now().0, Ordering::Relaxed);
+            server.replication.with(|state| state.set_role(&replication::Role::Primary, server.engine.now().0));
             node.pass_idle(2_000);
             ReplicationCron::default().tick(&mut Executor::with_wake(server, 1, Sleeper::new()));
             assert_eq!(server.journal.is_awake(), is_monitored);
@@ -615,7 +548,6 @@ mod tests {
         node.send(replica, b"PSYNC ? -1\r\n");
         node.pass(50_000);
         node.send(replica, b"\n");
-        let replicas = node.server.replication.replicas.lock();
-        assert_eq!(replicas[0].acked_at.load(Ordering::Relaxed), node.server.engine.now().0);
+        assert_eq!(node.server.replication.replicas()[0].lag(node.server.engine.now().0), 0);
     }
 }

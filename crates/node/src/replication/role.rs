@@ -1,41 +1,34 @@
-//! A server becomes a replica, or a primary.
+//! Role changes: a server becomes a replica or a primary, or follows another primary.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use command::registry::RowId;
 use command::row::Flags;
-use engine::ticket::Wake;
 use resp::error;
 use session::Flag;
 
-use super::LinkFacts;
-use super::trust::Trust;
 use crate::control::{Control, Role};
-use crate::life::failover;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
 
-/// Follows another primary, or none. The lease has the world.
+/// Changes the role. The executor holds the global lock.
 pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
     let server = executor.server;
     let was_replica = executor.control().is_replica();
     let promoted = role == Role::Primary;
     server.host.role_changed(!promoted);
-    *server.replication.trouble.lock() = None;
-    *server.replication.trust.lock() = Trust::ordered(server.engine.now().0);
-    server.life.watched.role_assigned(server.engine.now());
-    *server.replication.link.lock() = LinkFacts { down_since: server.engine.now().0, ..LinkFacts::default() };
+    let now = server.engine.now().0;
+    server.watched.with(|monitored| monitored.role_changed(now));
+    server.watched.stop_heartbeat();
     if role == Role::Primary {
         let old = server.journal.history().id;
         let id = replication_id(&*server.host);
         server.journal.change_id(id);
-        server.replication.id_is_given.store(false, Ordering::Relaxed);
-        server.replication.keepalive_bytes.store(0, Ordering::Relaxed);
+        server.replication.set_keepalive_bytes(0);
         let at = server.journal.end().next_byte();
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
-        server.replication.alone_since.store(server.engine.now().0, Ordering::Relaxed);
         take_log_over(server, &executor.control().config);
     }
     let endpoint = match &role {
@@ -48,24 +41,23 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         // Whom a node of a cluster follows stands in the node's file, and a configuration must not say it.
         config.replication.replicaof = endpoint.filter(|_| !config.cluster.enabled);
         control.config = Arc::new(config);
-        control.role = role;
+        control.role = role.clone();
         control.guard = None;
         control.loading = control.recovering;
         control.async_loading = false;
     });
-    // Behind the role: who reads the new generation reads the new role, and the link's thread may look at any moment.
-    server.replication.generation.fetch_add(1, Ordering::AcqRel);
-    server.hang_up();
-    // In a failover that is done when it has succeeded.
-    if becomes_replica && !failover::is_under_way(server) {
+    // Last, because the link's thread may act on the new generation at once.
+    server.replication.with(|state| state.set_role(&role, now));
+    server.replication.close_link();
+    // A failover unblocks them when it has succeeded.
+    if becomes_replica && !server.replication.with(|state| state.is_failing_over()) {
         unblock_all(server, &executor.control());
     }
-    // They come back and are told of the new id. Whose server follows another primary stay for now: if its history is
-    // this one, they go on with it.
+    // Replicas reconnect to learn the new ID. If this server only follows another primary they stay, as its history may continue.
     if promoted {
         server.disconnect_replicas();
     }
-    server.replication.idle.wake(0);
+    server.replication.wake_link();
     server.host.wake_control();
 }
 
@@ -76,8 +68,8 @@ fn take_log_over(server: &Server, config: &config::Config) {
         server.host.log(LogLevel::Warning, log_text::replica::PROMOTED_EMPTY);
     }
     // They were flushed for a full sync that has not ended: what follows must not be read behind the old data.
-    let hollow = server.replication.hollow.swap(false, Ordering::Relaxed);
-    let has_local_writes = server.replication.has_local_writes.swap(false, Ordering::Relaxed);
+    let hollow = server.replication.with(|state| state.set_hollow(false));
+    let has_local_writes = server.replication.take_local_writes();
     if !server.persistence.aof.is_on() {
         return;
     }

@@ -13,7 +13,7 @@
 //!
 //! As long as the first byte is in the window, replicas that come later share the copy; then they wait for the next.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -21,9 +21,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use journal::{Hold, ReplId, ReplOffset};
 use parking_lot::{Condvar, Mutex};
+use replication::Replica;
 use session::{ClientCard, Letter};
 
-use super::Replica;
 use crate::persistence::saving::Current;
 use crate::persistence::snapshot_version::Written;
 use crate::server::{LogLevel, Server};
@@ -183,7 +183,7 @@ impl Sync {
 
     /// Whether it is as good for this replica as one of its own.
     pub(super) fn suits(&self, replica: &Replica) -> bool {
-        self.written.suits(&replica.announced) && (replica.announced.eof || !self.streamed)
+        self.written.suits(replica.announced()) && (replica.announced().eof || !self.streamed)
     }
 
     /// Whether one more replica may share it.
@@ -251,10 +251,33 @@ impl Sync {
     }
 
     /// One more replica is to get it.
-    pub(super) fn join(self: &Arc<Self>, replica: &Replica) {
-        let reader = Reader { card: replica.card.clone(), name: replica.name(), at: 0 };
-        self.progress.lock().readers.push(reader);
-        *replica.sync.lock() = Some(self.clone());
+    pub(super) fn join(self: &Arc<Self>, server: &Server, replica: &Replica) {
+        server.replication.with(|state| {
+            if state.snapshot_assigned(replica.id(), self.cut.0, self.streamed) {
+                self.progress.lock().readers.push(Reader { card: replica.card().clone(), name: replica.name(), at: 0 });
+                server.transfers.by_replica.lock().insert(replica.id(), self.clone());
+            }
+        });
+    }
+}
+
+/// The snapshots that replicas are receiving.
+#[derive(Default)]
+pub struct Transfers {
+    by_replica: Mutex<HashMap<u64, Arc<Sync>>>,
+    /// The diskless one, until its last replica has it.
+    pub(super) diskless: Mutex<Option<Arc<Sync>>>,
+}
+
+impl Transfers {
+    /// The snapshot of the replica with this client ID.
+    pub(super) fn of(&self, replica: u64) -> Option<Arc<Sync>> {
+        self.by_replica.lock().get(&replica).cloned()
+    }
+
+    /// The memory of the diskless transfer, if there is one.
+    pub fn diskless_memory(&self) -> Option<u64> {
+        self.diskless.lock().as_ref().map(|sync| sync.held())
     }
 }
 
@@ -280,11 +303,11 @@ impl Progress {
 
 /// A replica has got its copy, or is gone. What is made for nobody is given up.
 pub(super) fn leave(server: &Server, replica: &Replica, served: bool) {
-    let Some(sync) = replica.sync.lock().take() else { return };
+    let Some(sync) = server.transfers.by_replica.lock().remove(&replica.id()) else { return };
     let (made, served) = {
         let mut progress = sync.progress.lock();
-        progress.readers.retain(|reader| reader.card.id != replica.card.id);
-        progress.served.extend(served.then_some(replica.card.id));
+        progress.readers.retain(|reader| reader.card.id != replica.id());
+        progress.served.extend(served.then_some(replica.id()));
         if !progress.readers.is_empty() {
             drop(progress);
             sync.taken.notify_one();
@@ -292,15 +315,13 @@ pub(super) fn leave(server: &Server, replica: &Replica, served: bool) {
         }
         (progress.outcome.is_some(), std::mem::take(&mut progress.served))
     };
-    let mut transfer = server.replication.transfer.lock();
+    let mut transfer = server.transfers.diskless.lock();
     if transfer.as_ref().is_some_and(|present| Arc::ptr_eq(present, &sync)) {
         *transfer = None;
     }
     drop(transfer);
     if sync.streamed {
-        let replicas = server.replication.replicas.lock();
-        let up = replicas.iter().filter(|replica| served.contains(&replica.card.id)).count();
-        drop(replicas);
+        let up = server.replication.with(|state| served.iter().filter_map(|id| state.replica(*id)).count());
         let text = if made { log_text::primary::streamed(up) } else { log_text::primary::LAST_LEFT.to_owned() };
         server.host.log(LogLevel::Notice, &text);
     }
@@ -339,9 +360,9 @@ mod tests {
             node.say(replica, "REPLCONF capa eof");
             node.send(replica, b"PSYNC ? -1\r\n");
         }
-        let replicas = server.replication.replicas.lock().clone();
+        let replicas = server.replication.replicas();
         let [quick, slow] = &replicas[..] else { panic!("two replicas") };
-        let sync = quick.sync.lock().clone().expect("a copy");
+        let sync = server.transfers.of(quick.id()).expect("a copy");
         let has_room = || sync.has_room(server, Duration::ZERO);
         let take = |client: u64, mut at: u64| {
             while let Part::Piece(piece) = sync.part(client, at) {
@@ -352,16 +373,16 @@ mod tests {
         assert!(has_room() && sync.is_open());
         sync.push(server, Bytes::from(vec![0; 1 << 20]));
         assert!(!has_room(), "nobody has taken anything");
-        assert_eq!((take(quick.card.id, 0), take(slow.card.id, 0)), (1 << 20, 1 << 20));
+        assert_eq!((take(quick.id(), 0), take(slow.id(), 0)), (1 << 20, 1 << 20));
         assert!(has_room() && !sync.is_open(), "the first byte is gone");
         sync.push(server, Bytes::from(vec![0; 1 << 20]));
-        take(quick.card.id, 1 << 20);
+        take(quick.id(), 1 << 20);
         for (passes, is_let_go) in [(0, false), (1500, false), (1500, true)] {
             node.pass(passes);
             assert!(!has_room());
-            assert_eq!(slow.card.is(Flag::CloseAsap), is_let_go);
+            assert_eq!(slow.card().is(Flag::CloseAsap), is_let_go);
         }
         leave(server, slow, false);
-        assert!(has_room() && !quick.card.is(Flag::CloseAsap));
+        assert!(has_room() && !quick.card().is(Flag::CloseAsap));
     }
 }

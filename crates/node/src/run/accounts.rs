@@ -116,7 +116,7 @@ impl Executor<'_> {
         let cost = node.stats.of(slot);
         cost.add_time(nanos);
         // Whoever follows has the log sent, or will have.
-        let replicas = self.server.replication.replicas.lock().len() as u64;
+        let replicas = self.server.replication.replica_count() as u64;
         cost.add_out(reply as u64 + self.op.cost.logged * replicas);
     }
 

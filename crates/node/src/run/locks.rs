@@ -6,6 +6,7 @@
 
 use command::binding::Class;
 use command::keyspec::KeyFlags;
+use command::registry::RowId;
 use command::row::Row;
 use command::traits::Traits;
 use engine::lease::Taken;
@@ -16,6 +17,7 @@ use smallvec::SmallVec;
 use structures::number;
 
 use crate::run::{Executor, Shards};
+use crate::server::Server;
 
 /// A key of a database.
 pub(crate) type Name = (DbIndex, Box<[u8]>);
@@ -38,7 +40,21 @@ pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
     shards
 }
 
+/// Whether a command needs the global lock when it is one of several in an atomic operation.
+pub(super) fn needs_global_lock(server: &Server, id: RowId, args: Args<'_>) -> bool {
+    let (class, row) = (server.handlers.bound[id.index()].class(), server.registry.row(id));
+    matches!(commands::class_of(class, &args), Class::World | Class::Cursor | Class::Slot)
+        || row.only_key(args).is_none() && row.keys_of(&args).is_err()
+}
+
 impl Executor<'_> {
+    /// The shards of one of several commands in an atomic operation; `None` if it needs the global lock.
+    #[inline]
+    pub(crate) fn plan_part(&self, id: RowId, args: Args<'_>) -> Option<Shards> {
+        let (class, row) = (self.server.handlers.bound[id.index()].class(), self.server.registry.row(id));
+        (!needs_global_lock(self.server, id, args)).then(|| self.plan(row, class, args))
+    }
+
     /// The shards of a command, ascending.
     #[inline(always)]
     pub(crate) fn plan(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
@@ -85,6 +101,20 @@ impl Executor<'_> {
             return self.mind_others(client, shards, commands);
         }
         taken
+    }
+
+    /// Like [`Executor::take`], but does not wait for keys that `MIGRATE` or a long script holds.
+    #[inline]
+    pub(crate) fn take_regardless(
+        &mut self,
+        client: &mut Client,
+        shards: &mut Shards,
+        commands: &[(&Row, Args<'_>)],
+    ) -> Taken {
+        match self.lease.take(shards, &mut client.attempt) {
+            Taken::Yes if self.is_awaited(shards) => self.take_wide(client, shards, commands),
+            taken => taken,
+        }
     }
 
     /// The shards are held, and somebody may wait for one of the keys, move it, or keep it.
@@ -153,7 +183,7 @@ impl Executor<'_> {
 
     /// Whether clients wait for keys of these shards, which are held, and serving them may need others.
     #[inline(always)]
-    pub(crate) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
+    pub(super) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
         self.server.engine.map.shards() > 1
             && self.lease.world().is_none()
             && self.lease.all_shards().any(|shard| !shard.waiting.is_empty())
@@ -162,7 +192,7 @@ impl Executor<'_> {
 
     /// Adds the shards of the clients that wait for keys which these commands may write. True when more are needed than
     /// are held.
-    pub(crate) fn widen(&mut self, db: DbIndex, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> bool {
+    pub(super) fn widen(&mut self, db: DbIndex, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> bool {
         let map = self.server.engine.map;
         if !self.is_awaited(shards) {
             return false;

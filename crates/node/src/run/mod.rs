@@ -4,8 +4,7 @@
 //!   client ─ client.rs: which, may it, its shards ─┐
 //!   EXEC ─── transaction.rs: all their shards ─────┤
 //!   script ─ script.rs: judged one by one ─────────┼─► perform: handler, log, events, counters ─► commit, if it is a unit
-//!   stream ─ replication/replica.rs: obeyed ───────┤
-//!   file ─── replay.rs: obeyed, never logged ──────┘
+//!   import ─ ../import: obeyed ────────────────────┘
 //! ```
 //!
 //! | to see | look in |
@@ -64,7 +63,6 @@ mod lookup;
 mod parking_tests;
 mod pending;
 pub(crate) mod publication;
-pub mod replay;
 mod scan;
 pub(crate) mod script;
 pub(crate) mod slot_keys;
@@ -95,6 +93,8 @@ pub(crate) enum Purpose {
     Stream,
     /// One command of a file. It is obeyed, and never logged.
     Replay,
+    /// Commands for slots that move to this server. They are obeyed, and logged.
+    Migration,
 }
 
 impl Purpose {
@@ -105,7 +105,12 @@ impl Purpose {
 
     /// Whether commands are executed as they stand, whatever the rules of this server are.
     fn obeys(self) -> bool {
-        matches!(self, Purpose::Stream | Purpose::Replay | Purpose::Script { obeys: true })
+        matches!(self, Purpose::Stream | Purpose::Replay | Purpose::Migration | Purpose::Script { obeys: true })
+    }
+
+    /// Whether the effects of commands are appended to the journal of a primary.
+    fn is_logged(self) -> bool {
+        !self.obeys() || self == Purpose::Migration
     }
 }
 
@@ -330,7 +335,7 @@ impl<'s> Executor<'s> {
 
     /// Adds a command to the log of the unit in progress (PUBLISH, FUNCTION LOAD …).
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
-        if self.server.journal.is_awake() && !self.op.purpose.obeys() && !self.seen.latest().is_replica() {
+        if self.server.journal.is_awake() && self.op.purpose.is_logged() && !self.seen.latest().is_replica() {
             self.scratch.log(db, args, stream_only);
         }
     }
@@ -338,7 +343,7 @@ impl<'s> Executor<'s> {
     /// Where the log of the unit in progress goes: a replica's journal is its primary's, and what is obeyed stands in one.
     #[inline]
     pub(crate) fn sink(&self, control: &Control) -> &'s dyn Sink {
-        match self.op.purpose.obeys() || control.is_replica() {
+        match !self.op.purpose.is_logged() || control.is_replica() {
             true => &self.server.quiet,
             false => &*self.server.journal,
         }

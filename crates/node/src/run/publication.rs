@@ -61,7 +61,8 @@ impl Publication<'_> {
     /// Gives it to those who are not subscribers of this server.
     fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
         if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
-            crate::life::watched::hear(executor.server, &executor.control(), &from.card, self.message);
+            let (server, control) = (executor.server, executor.control());
+            server.watched.hear(&*server.host, &control, server.engine.now().0, &from.card, self.message);
         }
         self.tell_cluster(executor, from);
     }

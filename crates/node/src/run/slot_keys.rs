@@ -241,8 +241,8 @@ mod tests {
 
     use super::*;
     use crate::control::Role;
+    use crate::import::Replay;
     use crate::run::OwnTask;
-    use crate::run::replay::Replay;
     use crate::testing::{Node, args};
 
     /// Everything of a server, held.

@@ -22,14 +22,8 @@ use crate::server::Server;
 
 /// What EXEC locks: the whole keyspace when any queued command does.
 pub fn class(server: &Server, client: &Client) -> Class {
-    let world = client.multi.as_ref().is_some_and(|multi| {
-        multi.queue.iter().any(|q| {
-            let (bound, row, args) =
-                (server.handlers.bound[q.row.index()], server.registry.row(q.row), q.args.as_args());
-            matches!(commands::class_of(bound.class(), &args), Class::World | Class::Cursor | Class::Slot)
-                || row.keys_of(&args).is_err()
-        })
-    });
+    let mut queue = client.multi.iter().flat_map(|multi| &multi.queue);
+    let world = queue.any(|queued| super::locks::needs_global_lock(server, queued.row, queued.args.as_args()));
     if world { Class::World } else { Class::Keys }
 }
 

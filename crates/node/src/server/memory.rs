@@ -45,7 +45,8 @@ impl Figures {
         }
         let log = server.journal.backlog();
         let (log, size) = log.map_or((0, 0), |log| (log.memory, log.size));
-        let has_replicas = server.replication.replicas.lock().iter().any(|replica| !replica.card.is(Flag::CloseAsap));
+        let has_replicas =
+            server.replication.with(|state| state.replicas().iter().any(|replica| !replica.is_closing()));
         let (backlog, stream, aof) = match has_replicas {
             true => (log.min(size), log.saturating_sub(size), 0),
             false if server.persistence.aof.is_on() => (0, 0, log),
@@ -127,5 +128,5 @@ pub(crate) fn not_counted(server: &Server) -> u64 {
     let queries = server.clients.spare_input.load(Ordering::Relaxed).max(0) as u64;
     let unheard = server.clients.tracking.unheard.load(Ordering::Relaxed);
     let leaving = server.clients.memory.leaving();
-    stream + unheard + leaving + server.replication.copy_memory() + snapshot + queries
+    stream + unheard + leaving + server.transfers.diskless_memory().unwrap_or(0) + snapshot + queries
 }

@@ -143,7 +143,7 @@ impl<'s> Worker<'s> {
             let now = worker.executor.server.engine.now();
             client.card.last_seen.store(now.0, Ordering::Relaxed);
             if worker.executor.scripts.beside == 0 {
-                crate::life::watched::check_stall(&mut worker.executor, now);
+                crate::replication::watched::check_stall(&mut worker.executor, now);
             }
             worker.count_input(client);
             if client.owns_input && worker.executor.server.clients.memory.is_limited() {

@@ -27,11 +27,11 @@ use node::drive::snapshot;
 use node::persistence::aof::load::Failure;
 use node::persistence::jobs::Job;
 use node::persistence::users;
-use node::replication::LinkStage;
-use node::replication::follower::Follower;
-use node::replication::replica::Target;
+use node::replica::{self, Follower};
 use node::server::Server;
 use node::worker::NoTurn;
+use replication::follower::LinkError;
+use replication::{LinkStage, Target};
 use session::ClientCard;
 
 use super::NoFiles;
@@ -162,7 +162,7 @@ impl<'s> ServerProgram<'s> {
             threads: Threads::new(server),
             cron: ServerCron::new(server, background(server, 0), desk.clone()),
             desk,
-            follower: Follower::new(server, background(server, assemble::LINK)),
+            follower: replica::follower(server, background(server, assemble::LINK)),
             link: Link::Idle,
             tokens: Vec::new(),
             conns: BTreeMap::new(),
@@ -219,8 +219,9 @@ impl<'s> ServerProgram<'s> {
             card.addr = Some(SocketAddr::new(address(u.net.peer(conn, CALLER)), PORT));
             let desk = self.desk.clone();
             self.desk.hung_up.store(false, Ordering::Relaxed);
-            *self.server.replication.hang_up.lock() =
-                Some(Box::new(move || desk.hung_up.store(true, Ordering::Relaxed)));
+            self.server
+                .replication
+                .set_link_closer(Some(Box::new(move || desk.hung_up.store(true, Ordering::Relaxed))));
             let began = self.follower.connected(&target, card, &mut Wire { u, conn, file: &mut self.file });
             self.link = Link::Stands { conn, target, look: u.now + LOOK };
             self.linked(began, u);
@@ -292,10 +293,10 @@ impl<'s> ServerProgram<'s> {
         }
         match &self.link {
             Link::Connecting { conn: mine, .. } if *mine == conn => {
-                self.linked(Err("Error condition on socket for SYNC: Connection refused".to_owned()), u);
+                self.linked(Err(LinkError::Io("Error condition on socket for SYNC: Connection refused".to_owned())), u);
             }
             Link::Stands { conn: mine, .. } if *mine == conn => {
-                self.linked(Err(log_text::replica::LOST.to_owned()), u);
+                self.linked(Err(LinkError::Lost), u);
             }
             _ => {}
         }
@@ -440,7 +441,7 @@ impl<'s> ServerProgram<'s> {
     }
 
     /// What became of the link; on errors the connection is closed.
-    fn linked(&mut self, went: Result<(), String>, u: &mut Universe) {
+    fn linked(&mut self, went: Result<(), LinkError>, u: &mut Universe) {
         let Err(why) = went else { return };
         let (conn, target) = match std::mem::replace(&mut self.link, Link::Idle) {
             Link::Connecting { conn, target, .. } | Link::Stands { conn, target, .. } => (conn, target),
@@ -450,26 +451,29 @@ impl<'s> ServerProgram<'s> {
             }
         };
         u.close(conn, CALLER);
-        self.follower.over(Some(&why));
-        self.link = Link::Pause { until: u.now + self.follower.rests() * 1000, target };
+        self.follower.closed(Some(&why));
+        self.link = Link::Pause { until: u.now + self.follower.delay_ms() * 1000, target };
     }
 
     fn look_after_link(&mut self, u: &mut Universe) {
         if self.desk.hung_up.swap(false, Ordering::Relaxed) && matches!(self.link, Link::Stands { .. }) {
-            self.linked(Err(log_text::replica::LOST.to_owned()), u);
+            self.linked(Err(LinkError::Lost), u);
         }
         match &mut self.link {
             Link::Stands { conn, look, .. } => {
                 let conn = *conn;
                 if *look <= u.now {
                     *look = u.now + LOOK;
-                    let went = self.follower.look(&mut Wire { u, conn, file: &mut self.file });
+                    let went = self.follower.poll(&mut Wire { u, conn, file: &mut self.file });
                     self.linked(went, u);
                 }
             }
             Link::Connecting { until, target, .. } => {
                 if *until <= u.now || !self.follower.wants(target) {
-                    self.linked(Err("Error condition on socket for SYNC: Connection timed out".to_owned()), u);
+                    self.linked(
+                        Err(LinkError::Io("Error condition on socket for SYNC: Connection timed out".to_owned())),
+                        u,
+                    );
                 }
             }
             Link::Pause { until, target } => {
@@ -480,7 +484,7 @@ impl<'s> ServerProgram<'s> {
             Link::Idle => {}
         }
         if matches!(self.link, Link::Idle)
-            && let Some(target) = self.follower.wish()
+            && let Some(target) = self.follower.target()
         {
             self.follower.connecting(&target);
             match target.host.parse().ok().and_then(pid_of) {
@@ -488,7 +492,7 @@ impl<'s> ServerProgram<'s> {
                     let conn = u.connect(self.pid, pid, PORT);
                     self.link = Link::Connecting { conn, target, until: u.now + CONNECT };
                 }
-                None => self.link = Link::Pause { until: u.now + self.follower.rests() * 1000, target },
+                None => self.link = Link::Pause { until: u.now + self.follower.delay_ms() * 1000, target },
             }
         }
     }
@@ -526,7 +530,7 @@ impl<'s> ServerProgram<'s> {
 
     /// Whether it is about to give its place to a replica (FAILOVER).
     pub fn hands_over(&self) -> bool {
-        node::life::failover::state_name(self.server) == "failover-in-progress"
+        self.server.replication.with(|state| state.is_handing_over())
     }
 
     /// Whether whatever it has answered is on its disk.
@@ -545,12 +549,12 @@ impl<'s> ServerProgram<'s> {
 
     /// Whether a snapshot of its primary is on the way, so that what it has is about to go.
     pub fn is_syncing(&self) -> bool {
-        self.server.replication.link.lock().stage == LinkStage::Sync
+        self.server.replication.with(|state| state.link().stage) == LinkStage::Sync
     }
 
     /// Whether it has all that its primary had a moment ago.
     pub fn is_in_sync(&self) -> bool {
-        self.follows().is_some_and(|(_, online)| online) && !self.server.replication.hollow.load(Ordering::Relaxed)
+        self.follows().is_some_and(|(_, online)| online) && !self.server.replication.with(|state| state.is_hollow())
     }
 
     /// When its primary was last heard.

@@ -1,6 +1,6 @@
 //! The link of a simulated server to its primary.
 
-use node::replication::follower::Line;
+use replication::follower::{Line, LinkError};
 
 use crate::net::{CALLER, ConnId};
 use crate::world::Universe;
@@ -14,26 +14,26 @@ pub(super) struct Wire<'u> {
 }
 
 impl Line for Wire<'_> {
-    fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
         self.u.send(self.conn, CALLER, bytes.to_vec());
         Ok(())
     }
 
-    fn create_file(&mut self, _: &[u8]) -> Result<(), String> {
+    fn create_file(&mut self, _: &[u8]) -> Result<(), LinkError> {
         self.file.clear();
         Ok(())
     }
 
-    fn write_file(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn write_file(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
         self.file.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finish_file(&mut self) -> Result<(), String> {
+    fn finish_file(&mut self) -> Result<(), LinkError> {
         Ok(())
     }
 
-    fn read_file(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, String> {
+    fn read_file(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError> {
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(self.file.len());
         let n = into.len().min(self.file.len() - start);
         into[..n].copy_from_slice(&self.file[start..start + n]);

@@ -16,7 +16,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ::cluster::{NodeId, ShardId, Slot, View};
 
@@ -223,7 +222,7 @@ impl World<'_> {
             let synced = &mut watch.synced[pid.index()];
             if server.is_in_sync() {
                 *synced = Some((process.life, view.me().shard));
-            } else if server.server.replication.hollow.load(Ordering::Relaxed) {
+            } else if server.server.replication.with(|state| state.is_hollow()) {
                 *synced = None;
             }
         }

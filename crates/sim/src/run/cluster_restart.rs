@@ -89,7 +89,7 @@ impl World<'_> {
         let Some(server) = self.second_cluster().and_then(|pid| self.processes[pid.index()].server()) else {
             return Ok(());
         };
-        if !server.server.replication.replicas.lock().is_empty() {
+        if server.server.replication.replica_count() > 0 {
             return Err("a replica syncs from the second cluster".to_owned());
         }
         match view_of(server).map_or(1, |view| view.nodes().len()) {

@@ -9,7 +9,6 @@ use session::{Flag, Waiting};
 use structures::number;
 
 use super::{Call, Done, change, node, slot_at, syntax};
-use crate::replication::Stage;
 
 /// How long SETSLOT waits for replicas when it does not say.
 const SETSLOT_TIMEOUT_MS: i64 = 2000;
@@ -137,7 +136,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
         let words: Vec<&[u8]> = call.args.iter().collect();
         call.executor.log(call.client.db, &words, true);
         let server = call.executor.server;
-        let online = server.replication.replicas.lock().iter().filter(|r| r.stage() == Stage::Online).count();
+        let online = server.replication.with(|state| state.online().count());
         if online > 0 && !call.executor.in_exec() {
             call.executor.commit_control(call.client, call.row);
             let offset = server.journal.end().0;
@@ -145,7 +144,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             let args = call.args.to_owned_args();
             call.client.waiting = Waiting::Replicated { args, wanted: online as i64, offset, deadline };
             call.client.card.set(Flag::Blocked, true);
-            server.replication.waited.store(true, std::sync::atomic::Ordering::Relaxed);
+            server.replication.note_waiter();
             call.executor.pending.wants_acks = true;
             return Ok(());
         }

@@ -1,6 +1,6 @@
 use std::sync::atomic::Ordering;
 
-use crate::run::replay::Replay;
+use crate::import::Replay;
 use crate::run::{Executor, OwnTask};
 use crate::testing::{Node, args};
 

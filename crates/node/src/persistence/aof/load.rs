@@ -19,11 +19,11 @@ use engine::lease::{Attempt, Taken};
 use persistence::aof::{AofError, read_manifest};
 use resp::args::{Args, OwnedArgs};
 
+use crate::import::{Refused, Replay};
 use crate::persistence::loading::{How, Loader, Told};
 use crate::persistence::origin;
 use crate::run::Executor;
 use crate::run::busy::Meanwhile;
-use crate::run::replay::{Refused, Replay};
 use crate::server::Server;
 use platform::Platform;
 use platform::disk::{self, DiskError};

@@ -9,7 +9,6 @@
 //! Clients are let in before: until everything is there, `Control::loading` is set, and they are told so.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 
 use ::aof::{Manifest, Names};
 use config::Config;
@@ -21,7 +20,6 @@ use rdb::encode::{Checksum, Form};
 
 use super::load::{Failure, Reader};
 use crate::control::Guard;
-use crate::life::watched;
 use crate::persistence::loading::{How, Told};
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
@@ -49,7 +47,7 @@ pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
         }
     }
     let now = server.engine.now();
-    let waits = watched::comes_back(server, &reader.executor.control());
+    let waits = server.recall_sentinels(&reader.executor.control());
     reader.executor.publish_control(|control| {
         (control.loading, control.recovering) = (false, false);
         control.start_guard(now, waits);
@@ -116,14 +114,14 @@ fn continue_log(reader: &mut Reader<'_, '_>, manifest: Manifest, found: Found, c
     let Found { digest, has_file, recovered } = found;
     let new_id = replication_id(&*server.host);
     // A cluster node may have been sent to another shard during the load.
-    let is_usable = !reader.is_incomplete && !server.replication.hollow.load(Ordering::Relaxed);
+    let is_usable = !reader.is_incomplete && !server.replication.with(|state| state.is_hollow());
     match recovered.filter(|_| is_usable) {
         Some(recovered) => {
             let (id, offset) = recovered.position();
             platform.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
             let is_replica = reader.executor.control().is_replica();
             if is_replica && recovered.surplus() > 0 {
-                server.life.watched.loaded_unverified();
+                server.watched.with(|monitored| monitored.loaded_unverified());
             }
             recovered.install(&server.journal, is_replica, new_id);
         }

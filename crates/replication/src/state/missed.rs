@@ -1,19 +1,19 @@
-//! Commands of the primary's stream that changed nothing here, though they should have: what is missing, for INFO.
+//! Counts the commands of the primary's stream that failed on this replica, for `INFO`.
 //!
-//! With `propagation-error-behavior ignore`, and on replicas to which clients write, the link goes on behind such commands.
-//! Each name is told in the log once; afterwards it is only counted.
+//! With `propagation-error-behavior ignore`, and on writable replicas, the link continues after such commands.
+//! Each name is logged once; afterwards it is only counted.
 
 use std::collections::BTreeMap;
 
 /// Names that are kept; a stream may hold any number.
 const MAX_NAMES: usize = 32;
 
-/// How often each command was missed, since the last whole copy.
+/// How often each command was missed, since the last full sync.
 #[derive(Debug, Default)]
-pub struct Missed(BTreeMap<Box<str>, u64>);
+pub(crate) struct Missed(BTreeMap<Box<str>, u64>);
 
 impl Missed {
-    /// One more. True if it is the first of its name.
+    /// Counts one. Returns true if it is the first of its name.
     pub fn note(&mut self, name: &str) -> bool {
         if let Some(count) = self.0.get_mut(name) {
             *count += 1;

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use resp::inline;
-use sentinel::Hello;
+
+use crate::Hello;
 
 /// When nobody has been heard for so long after the start, nobody watches any more.
 const SILENCE_MS: i64 = 10_000;

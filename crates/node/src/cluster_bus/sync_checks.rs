@@ -3,12 +3,12 @@
 //! The rules are in the `cluster` crate (`upstream.rs`, `recovery.rs`); this file feeds them from the handshake.
 
 use ::cluster::{Event, View, ViewNode};
+use replication::Announced;
 use resp::error::{self, Error};
 use sentinel::dataset::{Dataset, Origin};
 use session::ClientCard;
 
 use crate::cluster_bus::standing;
-use crate::replication::Announced;
 use crate::server::Server;
 
 /// What a replica asks its primary before PSYNC. An ACL may forbid either.
@@ -51,15 +51,14 @@ pub fn verify_full_sync(server: &Server, offset: u64, uptime_ms: Option<i64>) ->
 }
 
 /// Checks whether this node may send its data to a replica. Redis and Valkey replicas retry after these errors and keep theirs.
-pub fn may_serve_replica(server: &Server, card: &ClientCard) -> Result<(), Error> {
+pub fn may_serve_replica(server: &Server, card: &ClientCard, announced: &Announced) -> Result<(), Error> {
     let Some(node) = &server.cluster else { return Ok(()) };
     let view = node.view();
     if view.is_recovering() {
         return Err(error::cluster::SYNC_WHILE_RECOVERING);
     }
-    let announced = server.replication.announced.lock().get(&card.id).cloned().unwrap_or_default();
     // A replica that verifies whom it has reached may know of a new primary before this node does.
-    if !announced.verifies_primary && belongs_elsewhere(&view, card, &announced) {
+    if !announced.verifies_primary && belongs_elsewhere(&view, card, announced) {
         return Err(error::cluster::SYNC_OF_OTHER_SHARD);
     }
     Ok(())
@@ -69,7 +68,7 @@ pub fn may_serve_replica(server: &Server, card: &ClientCard) -> Result<(), Error
 fn belongs_elsewhere(view: &View, card: &ClientCard, announced: &Announced) -> bool {
     let ip = card.addr.map(|addr| addr.ip().to_canonical().to_string()).unwrap_or_default();
     let is_caller = |node: &&ViewNode| match announced.node_id {
-        Some(id) => node.id == id,
+        Some(id) => *node.id.as_bytes() == id,
         None => announced.port != 0 && node.ip == ip.as_bytes() && [node.port, node.tls_port].contains(&announced.port),
     };
     let caller = view.nodes().iter().find(is_caller);

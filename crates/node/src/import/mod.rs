@@ -1,0 +1,251 @@
+//! Importing: applies commands and snapshots that another server, or an earlier run of this one, has produced.
+//!
+//! ```text
+//!   commands ─► Operation::resolve ─► lock (the clients' lock planner; may park) ─► run ─► one commit
+//!   RDB bytes ─► Snapshot::feed (a staging keyspace, no lock) ─► finish ─► Staged::install (global lock)
+//! ```
+//!
+//! Imported commands are not admitted: there are no ACL, memory or role checks, nothing blocks, and a key expires only when its `DEL`
+//! arrives. No step sleeps, so an I/O thread can import as well as a background thread. [`Source`] names all differences between the
+//! users. [`Replay`] is the importer of AOF files.
+
+mod replay;
+mod resolve;
+mod snapshot;
+
+use command::registry::RowId;
+use command::row::Row;
+use engine::lease::Taken;
+use resp::args::Args;
+use resp::error::{self, Error};
+use session::Client;
+use smallvec::SmallVec;
+
+pub use self::replay::{Replay, knows};
+pub use self::resolve::Renamed;
+use self::resolve::Step;
+pub(crate) use self::snapshot::{Snapshot, Staged};
+use crate::control::Control;
+use crate::run::busy::Meanwhile;
+use crate::run::{Executor, Purpose, Shards};
+use crate::server::Server;
+
+/// Where imported commands come from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Source {
+    /// The primary of this replica. Every command runs, `PUBLISH` too, and the caller journals the bytes as they came.
+    Primary,
+    /// An AOF. Only commands that change data run, each is committed by itself, and none is counted or journaled.
+    File,
+    /// The owner of slots that move to this server. Only commands that change data run, and they are journaled.
+    Migration,
+}
+
+/// Why an imported command has had no effect.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refused {
+    /// This server does not have the command. The text is the error that a client would get.
+    Unknown(Vec<u8>),
+    /// The command replied with this error.
+    Failed(Vec<u8>),
+}
+
+/// What happened to one command of an operation.
+pub enum Event<'a> {
+    /// It has run, or frames the others.
+    Ran(RowId, Args<'a>),
+    /// It has had no effect.
+    Refused(Args<'a>, Refused),
+}
+
+/// Commands that are applied atomically: one command, or a transaction.
+pub struct Operation<'a> {
+    source: Source,
+    steps: SmallVec<[(Step, Args<'a>); 1]>,
+}
+
+impl<'a> Operation<'a> {
+    /// Looks the commands up. `renamed` carries a note about a renamed command from one call to the next.
+    pub fn resolve(
+        server: &Server,
+        source: Source,
+        renamed: &mut Renamed,
+        commands: impl IntoIterator<Item = Args<'a>>,
+    ) -> Self {
+        let bound = |id: RowId| server.handlers.bound[id.index()];
+        let resolve = |args| (resolve::resolve(&server.registry, bound, source, renamed, &args), args);
+        Operation { source, steps: commands.into_iter().map(resolve).collect() }
+    }
+
+    /// Its commands, in order.
+    pub fn commands(&self) -> impl Iterator<Item = Args<'a>> {
+        self.steps.iter().map(|(_, args)| *args)
+    }
+
+    /// The first command that this server does not have.
+    pub fn unknown(&self) -> Option<Args<'a>> {
+        self.steps.iter().find(|(step, _)| matches!(step, Step::Unknown(_))).map(|(_, args)| *args)
+    }
+
+    /// Takes the locks, with the client's attempt. Unless that returns `Yes` it is called again: at once, or after a wake if `Parked`.
+    pub fn lock(&self, executor: &mut Executor<'_>, client: &mut Client) -> Taken {
+        let server = executor.server;
+        let mut commands = SmallVec::<[(&Row, Args<'_>); 1]>::new();
+        let mut shards = Shards::new();
+        for &(ref step, args) in &self.steps {
+            let planned = match *step {
+                Step::Note(..) => None,
+                Step::Run(id) => {
+                    commands.push((server.registry.row(id), args));
+                    executor.plan_part(id, args)
+                }
+                _ => continue,
+            };
+            let Some(planned) = planned else { return executor.lease.take_world(&mut client.attempt) };
+            shards.extend(planned);
+        }
+        shards.sort_unstable();
+        shards.dedup();
+        match executor.lease.enter(&mut client.attempt) {
+            // The primary has already ordered its stream against `MIGRATE` and scripts.
+            Taken::Yes if self.source == Source::Primary => executor.take_regardless(client, &mut shards, &commands),
+            Taken::Yes => executor.take(client, &mut shards, &commands),
+            other => other,
+        }
+    }
+
+    /// Runs the commands under the locks, discarding their replies. Except for a file, [`Operation::commit`] follows.
+    pub fn run(
+        &self,
+        executor: &mut Executor<'_>,
+        client: &mut Client,
+        meanwhile: &mut dyn Meanwhile,
+        mut report: impl FnMut(&mut Executor<'_>, Event<'a>),
+    ) {
+        let control = executor.control();
+        executor.begin(match self.source {
+            Source::Primary => Purpose::Stream,
+            Source::File => Purpose::Replay,
+            Source::Migration => Purpose::Migration,
+        });
+        for &(ref step, args) in &self.steps {
+            let refusal = match step {
+                Step::Run(id) => {
+                    let refusal = perform(executor, client, &control, *id, args, meanwhile);
+                    report(executor, Event::Ran(*id, args));
+                    refusal
+                }
+                Step::Frame(id) | Step::Note(id, _) => {
+                    if self.source == Source::Primary && !control.monitors.is_empty() {
+                        executor.feed_monitors(&control, client, executor.server.registry.row(*id), args);
+                    }
+                    if let Step::Note(_, note) = step {
+                        executor.obey_note(*note);
+                    }
+                    report(executor, Event::Ran(*id, args));
+                    None
+                }
+                Step::Select => select(client, &control, args).err().map(|e| Refused::Failed(e.text().to_vec())),
+                Step::Skip => None,
+                Step::Unknown(error) => Some(Refused::Unknown(error.text().to_vec())),
+            };
+            if let Some(refusal) = refusal {
+                report(executor, Event::Refused(args, refusal));
+            }
+        }
+        if self.source == Source::File {
+            executor.op.purpose = Purpose::Client;
+        }
+    }
+
+    /// Journals a migration's commands, publishes notifications, and serves blocked clients.
+    pub fn commit(&self, executor: &mut Executor<'_>, client: &mut Client) {
+        let committed = executor.commit(client.db);
+        executor.settle(client, committed);
+    }
+}
+
+fn perform(
+    executor: &mut Executor<'_>,
+    client: &mut Client,
+    control: &Control,
+    id: RowId,
+    args: Args<'_>,
+    meanwhile: &mut dyn Meanwhile,
+) -> Option<Refused> {
+    let (ready, mark, start) = (executor.ready(id, args), client.out.mark(), client.out.len());
+    executor.perform(client, control, &ready, meanwhile);
+    let refusal = client.out.error_at(start).map(|error| Refused::Failed(error.to_vec()));
+    client.out.truncate(mark);
+    refusal
+}
+
+fn select(client: &mut Client, control: &Control, args: Args<'_>) -> Result<(), Error> {
+    let db = args.get(1).and_then(|name| database(control, name));
+    client.db = db.ok_or(error::common::DB_OUT_OF_RANGE)?;
+    Ok(())
+}
+
+/// The database that `SELECT` names, if this server has it.
+pub(crate) fn database(control: &Control, name: &[u8]) -> Option<keyspace::DbIndex> {
+    let db = u16::try_from(structures::number::parse_i64(name)?).ok()?;
+    (db < control.env.databases).then_some(keyspace::DbIndex(db))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use journal::ReplId;
+    use resp::args::OwnedArgs;
+    use session::ClientCard;
+
+    use super::*;
+    use crate::run::busy::Nobody;
+    use crate::testing::Node;
+
+    /// Imports the commands as one operation. Returns the refusals and what was journaled.
+    fn import(node: &Node, source: Source, lines: &[&str]) -> (Vec<Refused>, String) {
+        let (server, mut refusals) = (node.server, Vec::new());
+        server.journal.wake(ReplId::NONE);
+        let start = server.journal.end();
+        let mut executor = Executor::new(server, 1);
+        let mut client = Client::new(Arc::new(ClientCard::new(99, 0, -1, 0)), true);
+        let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        let commands: Vec<_> = lines.iter().map(words).collect();
+        let commands = commands.iter().map(OwnedArgs::as_args);
+        let operation = Operation::resolve(server, source, &mut Renamed::default(), commands);
+        assert_eq!(operation.lock(&mut executor, &mut client), Taken::Yes);
+        operation.run(&mut executor, &mut client, &mut Nobody, |_, event| {
+            if let Event::Refused(_, refusal) = event {
+                refusals.push(refusal);
+            }
+        });
+        operation.commit(&mut executor, &mut client);
+        executor.lease.release();
+        assert!(client.out.is_empty());
+        let journaled = server.journal.read(start, usize::MAX).expect("it is awake").pieces.concat();
+        (refusals, String::from_utf8_lossy(&journaled).into_owned())
+    }
+
+    #[test]
+    fn only_a_migration_is_journaled() {
+        for (source, is_journaled) in [(Source::Primary, false), (Source::Migration, true)] {
+            let mut node = Node::with_threads("", 1, 8);
+            let (refusals, journaled) = import(&node, source, &["MULTI", "SELECT 1", "SET a 1", "SET b 2", "EXEC"]);
+            assert_eq!(refusals, []);
+            assert_eq!(journaled.matches("SET").count(), if is_journaled { 2 } else { 0 }, "{journaled}");
+            let client = node.connect();
+            node.say(client, "SELECT 1");
+            assert_eq!(node.say(client, "GET b"), "$1\r\n2\r\n");
+        }
+    }
+
+    #[test]
+    fn a_migration_runs_no_script_and_reports_what_fails() {
+        let node = Node::start("");
+        let (refusals, journaled) = import(&node, Source::Migration, &["EVAL return 0", "SELECT 99", "NONE"]);
+        assert!(matches!(refusals[..], [Refused::Unknown(_), Refused::Failed(_), Refused::Unknown(_)]), "{refusals:?}");
+        assert_eq!(journaled, "");
+    }
+}

@@ -1,0 +1,65 @@
+//! Imports the commands of an AOF, one at a time, while the loader holds the global lock.
+
+use std::sync::Arc;
+
+use command::registry::Registry;
+use resp::args::Args;
+use session::{Client, ClientCard};
+
+use super::resolve::{Step, resolve};
+use super::{Event, Operation, Refused, Renamed, Source};
+use crate::run::Executor;
+use crate::run::busy::{Meanwhile, Nobody};
+use crate::run::call::Commands;
+use crate::run::handlers::bind;
+
+/// The position of a replay in its file.
+pub struct Replay {
+    /// Its database is the file's.
+    client: Box<Client>,
+    renamed: Renamed,
+    /// Commands executed.
+    pub commands: u64,
+}
+
+impl Default for Replay {
+    fn default() -> Self {
+        let client = Box::new(Client::new(Arc::new(ClientCard::new(0, 0, -1, 0)), true));
+        Replay { client, renamed: Renamed::default(), commands: 0 }
+    }
+}
+
+impl Replay {
+    /// Executes one command.
+    pub fn execute(&mut self, executor: &mut Executor<'_>, args: Args<'_>) -> Result<(), Refused> {
+        self.execute_beside(executor, args, &mut Nobody)
+    }
+
+    /// Executes one command on a thread whose clients are served if it is a long script.
+    pub fn execute_beside(
+        &mut self,
+        executor: &mut Executor<'_>,
+        args: Args<'_>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> Result<(), Refused> {
+        let server = executor.server;
+        let operation = Operation::resolve(server, Source::File, &mut self.renamed, [args]);
+        let mut result = Ok(None);
+        operation.run(executor, &mut self.client, meanwhile, |_, event| match event {
+            Event::Ran(id, _) => (result, self.commands) = (Ok(Some(id)), self.commands + 1),
+            Event::Refused(_, refusal) => result = Err(refusal),
+        });
+        if let (Some(id), Some(node)) = (result?, &server.cluster) {
+            node.aside.follow_flush(server, server.registry.row(id), self.client.db);
+        }
+        Ok(())
+    }
+}
+
+/// Whether a server could load this command of an AOF. The error is the one that it would log.
+pub fn knows(registry: &Registry, commands: &Commands, renamed: &mut Renamed, args: &Args<'_>) -> Result<(), Vec<u8>> {
+    match resolve(registry, |id| bind(registry.row(id), commands), Source::File, renamed, args) {
+        Step::Unknown(error) => Err(error.text().to_vec()),
+        _ => Ok(()),
+    }
+}

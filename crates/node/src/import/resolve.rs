@@ -1,0 +1,80 @@
+//! Decides what an imported command means on this server.
+
+use command::registry::{Lookup, Registry, RowId};
+use command::row::Flags;
+use command::traits::Traits;
+use resp::args::Args;
+use resp::error::{self, Error};
+
+use super::Source;
+use crate::cluster::notes::Note;
+use crate::run::handlers::Bound;
+
+/// The original name of the next command, if that was renamed (`journal::renames`).
+#[derive(Default)]
+pub struct Renamed(Option<Vec<u8>>);
+
+pub(super) enum Step {
+    Run(RowId),
+    /// `MULTI`, `EXEC`, `PING` or `REPLCONF`.
+    Frame(RowId),
+    /// A `PING` that carries a note about a slot. It needs the global lock.
+    Note(RowId, Note),
+    /// A `SELECT` that is not run as a command.
+    Select,
+    /// It cannot change the data.
+    Skip,
+    /// Its changes would be missing.
+    Unknown(Error),
+}
+
+pub(super) fn resolve(
+    registry: &Registry,
+    bound: impl Fn(RowId) -> Bound,
+    source: Source,
+    renamed: &mut Renamed,
+    args: &Args<'_>,
+) -> Step {
+    let original = std::mem::replace(&mut renamed.0, journal::renames::original_name(args).map(<[u8]>::to_vec));
+    let lookup = registry.lookup_logged(args, original.as_deref());
+    if let (Lookup::Found(id), Some(note), false) = (&lookup, Note::of(args), source == Source::Migration) {
+        return Step::Note(*id, note);
+    }
+    if source != Source::Primary {
+        let is = |name: &[u8]| original.as_deref().unwrap_or(args.at(0)).eq_ignore_ascii_case(name);
+        if is(b"select") {
+            return Step::Select;
+        }
+        if [&b"multi"[..], b"exec", b"ping", b"replconf", b"publish", b"spublish"].into_iter().any(is) {
+            return Step::Skip;
+        }
+    }
+    let id = match lookup {
+        Lookup::Found(id) => id,
+        Lookup::UnknownSubcommand(container) => {
+            let name = registry.row(container).fullname;
+            return Step::Unknown(error::common::unknown_subcommand(name.as_bytes(), args.at(1)));
+        }
+        Lookup::UnknownCommand => {
+            return Step::Unknown(error::common::unknown_command(args.at(0), (1..args.len()).map(|at| args.at(at))));
+        }
+    };
+    let row = registry.row(id);
+    if !row.accepts(args.len()) {
+        return Step::Unknown(error::common::wrong_arity(row.fullname));
+    }
+    let writes = row.has(Flags::WRITE);
+    match (bound(id), source) {
+        (Bound::Absent, _) if !writes && !row.has(Flags::MAY_REPLICATE) => Step::Skip,
+        (Bound::Absent, _) => Step::Unknown(error::persistence::cannot_replay(row.fullname)),
+        (_, Source::Primary) if !writes && matches!(row.fullname, "ping" | "multi" | "exec" | "replconf") => {
+            Step::Frame(id)
+        }
+        (Bound::Data(..), _) | (_, Source::Primary) => Step::Run(id),
+        // Older servers logged scripts themselves.
+        (_, Source::File) if row.is(Traits::RUNS_SCRIPT) => Step::Run(id),
+        _ if row.is(Traits::RUNS_SCRIPT) => Step::Unknown(error::persistence::cannot_replay(row.fullname)),
+        _ if row.fullname.starts_with("function|") && writes || row.fullname == "cluster|flushslot" => Step::Run(id),
+        _ => Step::Skip,
+    }
+}

@@ -1,0 +1,83 @@
+//! Questions and orders that combine the replication state with the server's other parts.
+
+use std::sync::Arc;
+
+use engine::unit::Sink;
+use journal::Journal;
+use platform::disk;
+use session::Letter;
+
+use super::Server;
+use crate::control::Control;
+use crate::watched;
+
+/// Discards writes that must not be propagated: those of a replica's clients, and imported ones.
+pub struct NoLog(pub Arc<Journal>);
+
+impl Sink for NoLog {
+    fn is_awake(&self) -> bool {
+        false
+    }
+
+    fn append(&self, _: &journal::Unit) -> u64 {
+        self.0.end().0
+    }
+
+    fn end(&self) -> u64 {
+        self.0.end().0
+    }
+}
+
+impl Server {
+    /// How many replicas have acknowledged this offset.
+    pub fn replicas_at(&self, offset: u64) -> i64 {
+        self.replication.with(|state| state.online().filter(|replica| replica.acked() >= offset).count() as i64)
+    }
+
+    /// How many replicas have synced this offset to their AOF.
+    pub fn replicas_durable_at(&self, offset: u64) -> i64 {
+        self.replication.with(|state| state.online().filter(|replica| replica.fsynced() >= offset).count() as i64)
+    }
+
+    /// Whether `min-replicas-to-write` forbids writes at this moment.
+    pub fn too_few_replicas(&self, control: &Control) -> bool {
+        let wanted = control.config.replication.min_replicas_to_write as usize;
+        let good = || self.replication.with(|state| state.good_replicas(&control.config, self.engine.now().0));
+        wanted > 0 && good().is_some_and(|good| good < wanted)
+    }
+
+    /// Disconnects all replicas after sending them what the journal has now. The caller holds the global lock.
+    pub fn disconnect_replicas(&self) {
+        self.replication.with(|state| state.end_streams(self.journal.end().0));
+        for replica in self.replication.replicas() {
+            if replica.is_online() {
+                let letter = Letter::Kill { client: replica.id(), after_reply: true };
+                self.clients.mailboxes[replica.card().thread].post(letter);
+            } else {
+                self.kill(replica.card());
+            }
+        }
+    }
+
+    /// Whether the data were flushed for a full sync that has not completed. A file that still holds them must not be replaced.
+    pub(crate) fn is_emptied(&self) -> bool {
+        self.replication.with(|state| state.is_hollow()) && self.engine.counts().is_empty()
+    }
+
+    /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.
+    pub(crate) fn has_sentinel_client(&self) -> bool {
+        self.clients.cards.all().iter().any(|card| watched::is_sentinel(card))
+    }
+
+    /// The data are loaded. Returns whether writes have to wait for the Sentinels.
+    pub(crate) fn recall_sentinels(&self, control: &Control) -> bool {
+        let is_untracked = self.journal.history().second.is_none() && control.config.aof.appendonly;
+        self.watched.with(|monitored| monitored.loaded(self.engine.counts().is_empty(), is_untracked));
+        if control.cluster.is_some() || self.is_sentinel() {
+            return false;
+        }
+        let name = watched::file_name(control);
+        let file = self.disk.read(disk::path(&name)).ok().flatten().map(|text| (name, text));
+        self.watched.with(|monitored| monitored.start(self.engine.now().0, !control.is_replica(), file))
+    }
+}

@@ -1,0 +1,81 @@
+//! Shares [`Monitored`], what this server knows of its Sentinels, between threads.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+use platform::{Host, LogLevel};
+use sentinel::Hello;
+use sentinel::monitored::Monitored;
+use session::{ClientCard, Flag};
+
+use crate::control::Control;
+
+/// The Sentinels that monitor this server.
+#[derive(Default)]
+pub struct Watched {
+    state: Mutex<Monitored>,
+    /// When the process was last seen running; 0 unless this is a monitored primary. The wall clock also counts a suspended VM.
+    heartbeat: AtomicI64,
+}
+
+impl Watched {
+    /// Reads or changes the state under its lock.
+    pub(crate) fn with<R>(&self, step: impl FnOnce(&mut Monitored) -> R) -> R {
+        step(&mut self.state.lock())
+    }
+
+    /// When the process was last seen running, if stalls are watched for.
+    #[inline]
+    pub(crate) fn heartbeat(&self) -> Option<i64> {
+        Some(self.heartbeat.load(Ordering::Relaxed)).filter(|last| *last != 0)
+    }
+
+    /// Moves the heartbeat from `last` to `now`, unless another thread has changed it. `last` is 0 to start it.
+    pub(crate) fn beat(&self, last: i64, now: i64) {
+        let _ = self.heartbeat.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    /// Stops watching for stalls.
+    pub(crate) fn stop_heartbeat(&self) {
+        self.heartbeat.store(0, Ordering::Relaxed);
+    }
+
+    /// A client publishes on the Sentinels' channel.
+    pub(crate) fn hear(&self, host: &dyn Host, control: &Control, now: i64, from: &ClientCard, message: &[u8]) {
+        // Hellos in the replication stream are from the primary's Sentinels, which need not know this replica.
+        let (false, Ok(hello)) = (from.is(Flag::Primary) || control.cluster.is_some(), Hello::parse(message)) else {
+            return;
+        };
+        let laddr = from.laddr.map(|laddr| SocketAddr::new(laddr.ip().to_canonical(), laddr.port()));
+        let route = from.addr.map(|addr| addr.ip().to_canonical()).zip(laddr);
+        let config = &control.config.replication;
+        let names_this = laddr.is_some_and(|address| {
+            let ip = address.ip().to_string().into_bytes();
+            let announced = config.replica_announce_ip.as_deref() == Some(hello.primary_host);
+            let ports = [address.port(), config.replica_announce_port];
+            (ip == hello.primary_host || announced) && hello.primary_port != 0 && ports.contains(&hello.primary_port)
+        });
+        let is_replaced = self.with(|monitored| {
+            monitored.sentinel_seen(now, &hello, route);
+            !control.is_replica() && monitored.hello(now, &hello, names_this)
+        });
+        if is_replaced {
+            host.log(LogLevel::Warning, log_text::start::REPLACED);
+        }
+    }
+}
+
+/// The file that lists the Sentinels, in the current directory: CONFIG SET may have changed that.
+pub(crate) fn file_name(control: &Control) -> Vec<u8> {
+    let name = format!("sentinels-{}.conf", control.config.main_port()).into_bytes();
+    match control.config.general.dir.as_slice() {
+        dir @ [b'/', ..] => [dir, b"/", &name].concat(),
+        _ => name,
+    }
+}
+
+/// Whether a client has the name that Sentinels give their connections.
+pub(crate) fn is_sentinel(card: &ClientCard) -> bool {
+    card.texts.lock().name.starts_with(b"sentinel-")
+}

@@ -1,0 +1,72 @@
+//! What a replica declares with `REPLCONF` before it sends `PSYNC`.
+
+use keyspace::RdbFeatures;
+
+/// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
+pub const NEWER_DATA: &[u8] = b"newer-data";
+
+/// The first version whose replicas understand `CLUSTER FAILOVER … REPLICAID` in the stream.
+const TAKES_OVER_SINCE: Version = (9, 0, 0);
+
+/// Major, minor and patch number of `REPLCONF version`.
+pub type Version = (u32, u32, u32);
+
+/// The address and capabilities of a replica.
+#[derive(Clone, Debug, Default)]
+pub struct Announced {
+    /// The port that its clients use.
+    pub port: u16,
+    /// The address that its clients use, if it is not the connection's.
+    pub ip: Option<String>,
+    /// It accepts a snapshot of unknown length that ends with a mark.
+    pub eof: bool,
+    /// It accepts a replication ID after `+CONTINUE`.
+    pub psync2: bool,
+    /// It checks its primary's identity and offset itself before it accepts a full sync.
+    pub verifies_primary: bool,
+    /// It wants the snapshot and no stream.
+    pub rdb_only: bool,
+    /// The parts of the snapshot that it wants.
+    pub wants: Wants,
+    /// It has sent `SYNC`, and expects no `+FULLRESYNC` line.
+    pub old_sync: bool,
+    /// Its cluster node ID.
+    pub node_id: Option<[u8; 40]>,
+    /// It announced a node ID that this cluster node does not know.
+    pub is_unknown_node: bool,
+    /// The version of Valkey whose data it reads. Redis and older Valkeys send none.
+    pub version: Option<Version>,
+    /// It sent `capa rdb-channel-repl`, which identifies Redis 8 and later.
+    pub rdb_channel: bool,
+    /// The data types of Redis 8 that it supports. Only Rubellite declares them.
+    pub knows: RdbFeatures,
+}
+
+/// The parts of a snapshot that a replica wants (`REPLCONF rdb-filter-only`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Wants {
+    /// Keys and functions.
+    #[default]
+    All,
+    /// Only the functions.
+    Functions,
+    /// Only the header and auxiliary fields.
+    Nothing,
+}
+
+impl Announced {
+    /// The name of a type among `features` that would crash this replica. Redis 8 either has the types or rejects the snapshot's
+    /// version. A client without a listening port is a backup tool, which stores what it gets.
+    pub fn lacks(&self, features: RdbFeatures) -> Option<&'static str> {
+        if self.rdb_channel || self.port == 0 {
+            return None;
+        }
+        let types = [(RdbFeatures::VECTOR_SETS, "vector sets"), (RdbFeatures::ARRAYS, "arrays")];
+        types.into_iter().find(|(kind, _)| features.has(*kind) && !self.knows.has(*kind)).map(|(_, name)| name)
+    }
+
+    /// Whether it takes over when a primary that shuts down names it.
+    pub fn takes_over(&self) -> bool {
+        self.version.is_some_and(|version| version >= TAKES_OVER_SINCE)
+    }
+}

@@ -1,0 +1,343 @@
+//! A replica's connections to its primary, one after another, without the socket.
+//!
+//! ```text
+//!   target ─► connecting ─► connected ─► received, poll … ─► closed ─► backoff ─► target …
+//! ```
+//!
+//! The driver owns the connection: a thread with a blocking socket, or the simulator. It passes a [`Line`] for output. The data go
+//! to a [`Local`]. Every error ends the link. Durations use the monotonic clock, so a step of the wall clock ends no link.
+
+mod backoff;
+mod full_sync;
+mod ports;
+
+use config::directives::replication::PropagationErrorBehavior;
+use engine::Clock;
+use journal::{Journal, ReplId, ReplOffset};
+use platform::{Host, LogLevel};
+use resp::encode;
+use session::ClientCard;
+
+use self::backoff::Backoff;
+use self::full_sync::Destination;
+pub use self::ports::{Applied, Introduction, Line, LinkError, Load, Local, OldData};
+use crate::link::{Action, Link, Settings};
+use crate::stream::{Cutter, Unit};
+use crate::{LinkStage, NEWER_DATA, Replication, Target};
+
+/// How often [`Follower::poll`] is to be called while connected, in ms.
+pub const PATIENCE_MS: u64 = 50;
+/// The longest time between acknowledgements, in ms.
+const ACK_MS: u64 = 1000;
+/// How much of the stream is buffered during a client pause. The primary keeps the rest.
+const MOST_HELD: usize = 64 << 20;
+/// The newest Valkey version whose data this server reads.
+const READS_VERSION: &str = "9.1.0";
+
+/// Follows whichever primary the state machine names.
+pub struct Follower<'s, L> {
+    replication: &'s Replication,
+    journal: &'s Journal,
+    host: &'s dyn Host,
+    clock: &'s dyn Clock,
+    local: L,
+    /// The generation of the last attempt.
+    generation: u64,
+    backoff: Backoff,
+    /// The stream continues with a command that cannot be applied.
+    needs_full_sync: bool,
+    session: Option<Session>,
+}
+
+/// One connection.
+struct Session {
+    link: Link,
+    cutter: Cutter,
+    /// The history that the primary was asked to continue.
+    asked: Option<ReplId>,
+    /// The primary has accepted `PSYNC`.
+    is_accepted: bool,
+    /// The position of the announced snapshot.
+    position: Option<(ReplId, ReplOffset)>,
+    destination: Destination,
+    streams_since: Option<u64>,
+    heard_ms: u64,
+    acked_ms: u64,
+    /// The unit that a client pause has postponed.
+    paused: Option<Unit>,
+    /// Bytes that are received and wait for the end of that pause.
+    held: usize,
+}
+
+impl<'s, L: Local> Follower<'s, L> {
+    /// The follower of a server.
+    pub fn new(
+        replication: &'s Replication,
+        journal: &'s Journal,
+        host: &'s dyn Host,
+        clock: &'s dyn Clock,
+        local: L,
+    ) -> Self {
+        let backoff = Backoff::default();
+        Follower {
+            replication,
+            journal,
+            host,
+            clock,
+            local,
+            generation: 0,
+            backoff,
+            needs_full_sync: false,
+            session: None,
+        }
+    }
+
+    /// The primary to connect to. There is none while the server loads its files, which may allow a partial resynchronization.
+    pub fn target(&self) -> Option<Target> {
+        self.replication.with(|state| state.target()).filter(|_| !self.local.is_loading())
+    }
+
+    /// Whether this is still the primary.
+    pub fn wants(&self, target: &Target) -> bool {
+        !self.local.is_over() && self.replication.generation() == target.generation
+    }
+
+    /// The time until the next attempt, in ms.
+    pub fn delay_ms(&self) -> u64 {
+        self.backoff.remaining(self.now_ms(), self.replication.with(|state| state.retries_now()))
+    }
+
+    /// An attempt starts.
+    pub fn connecting(&mut self, target: &Target) {
+        let is_urgent = self.replication.with(|state| {
+            state.link_reached(LinkStage::Connecting);
+            state.set_retry_now(false)
+        });
+        if is_urgent || self.generation != target.generation {
+            (self.generation, self.backoff, self.needs_full_sync) = (target.generation, Backoff::default(), false);
+        }
+        self.backoff.begin(self.now_ms());
+        self.note(log_text::replica::connecting(&format!("{}:{}", target.host, target.port)));
+    }
+
+    /// The connection is established, and becomes the client `card`.
+    pub fn connected(&mut self, target: &Target, card: ClientCard, line: &mut dyn Line) -> Result<(), LinkError> {
+        let config = self.local.config();
+        let options = &config.replication;
+        let Introduction { node_id, probes } = self.local.attach(target.generation, card);
+        let is_stuck = self.needs_full_sync && options.propagation_error_behavior == PropagationErrorBehavior::Stop;
+        let (history, end) = (self.journal.history(), self.journal.end());
+        let (take_over, position) = self.replication.with(|state| {
+            state.link_reached(LinkStage::Handshake);
+            (state.is_handing_over(), state.resume_point(history, end))
+        });
+        let resume = (self.journal.is_awake() && !is_stuck).then_some(position);
+        let settings = Settings {
+            user: options.primaryuser.clone(),
+            password: options.primaryauth.clone(),
+            port: if options.replica_announce_port > 0 { options.replica_announce_port } else { config.link_port() },
+            ip: options.replica_announce_ip.clone(),
+            version: READS_VERSION.to_owned(),
+            node_id,
+            take_over,
+            resume,
+            probes,
+        };
+        let mut actions = Vec::new();
+        self.session = Some(Session {
+            link: Link::connected(settings, &mut actions),
+            cutter: Cutter::default(),
+            asked: resume.map(|(id, _)| id),
+            is_accepted: false,
+            position: None,
+            destination: Destination::Parser,
+            streams_since: None,
+            heard_ms: self.now_ms(),
+            acked_ms: 0,
+            paused: None,
+            held: 0,
+        });
+        self.act(actions, line)
+    }
+
+    /// Bytes have arrived from the primary.
+    pub fn received(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
+        self.local.received(bytes.len());
+        let mut actions = Vec::new();
+        self.session()?.link.handle(bytes, &mut actions);
+        self.act(actions, line)?;
+        // The time that processing took, perhaps a whole load, was not the primary's silence.
+        self.session()?.heard_ms = self.now_ms();
+        self.poll(line)
+    }
+
+    /// Checks timers, and whether the link is still wanted.
+    pub fn poll(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        if !self.local.is_current() {
+            return Err(LinkError::Lost);
+        }
+        let (now, timeout_ms) = (self.now_ms(), u64::from(self.local.config().replication.repl_timeout) * 1000);
+        let session = self.session()?;
+        if now.saturating_sub(session.heard_ms) > timeout_ms {
+            return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
+        }
+        if session.link.is_streaming() && now.saturating_sub(session.acked_ms) >= ACK_MS {
+            self.acknowledge(line)?;
+        }
+        if self.session()?.paused.is_some() { self.apply_buffered(line) } else { Ok(()) }
+    }
+
+    /// The connection is closed, or was never established.
+    pub fn closed(&mut self, error: Option<&LinkError>) {
+        self.replication.set_link_closer(None);
+        let (now, session) = (self.now_ms(), self.session.take());
+        let streamed_ms = session.as_ref().and_then(|session| session.streams_since).map_or(0, |since| now - since);
+        let is_refusal = matches!(error, Some(LinkError::Refused(_)));
+        self.local.rest();
+        if let Some(why) = error.map(LinkError::to_string) {
+            if self.backoff.failed(&why, session.is_none_or(|session| !session.is_accepted), now) {
+                self.host.log(LogLevel::Warning, &why);
+            }
+            self.replication.with(|state| state.link_failed(self.generation, why, is_refusal));
+        }
+        self.local.detach(!is_refusal);
+        if let Some(delay) = self.backoff.end(streamed_ms, is_refusal, now) {
+            self.note(log_text::replica::rests(delay / 1000));
+        }
+    }
+
+    /// Logs the progress of an attempt, unless many have failed in the same way.
+    pub fn note(&self, text: impl AsRef<str>) {
+        if !self.backoff.is_quiet() {
+            self.host.log(LogLevel::Notice, text.as_ref());
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.clock.nanos() / 1_000_000
+    }
+
+    fn session(&mut self) -> Result<&mut Session, LinkError> {
+        self.session.as_mut().ok_or(LinkError::Lost)
+    }
+
+    fn act(&mut self, actions: Vec<Action>, line: &mut dyn Line) -> Result<(), LinkError> {
+        if actions.iter().any(|action| matches!(action, Action::Full(..) | Action::Continue(_))) {
+            self.backoff.accepted();
+        }
+        for action in actions {
+            match action {
+                Action::Send(bytes) => line.send(&bytes)?,
+                Action::Log(text) => self.note(text),
+                Action::Probed(replies) => {
+                    let verdict = self.local.verify(&replies);
+                    if let Err(LinkError::Untrusted { is_stale: true, .. }) = verdict {
+                        send(line, &[b"REPLCONF", b"capa", NEWER_DATA])?;
+                    }
+                    verdict?;
+                    let mut next = Vec::new();
+                    self.session()?.link.proceed(&mut next);
+                    self.act(next, line)?;
+                }
+                Action::Full(id, offset) => {
+                    self.local.verify_full_sync(id, offset)?;
+                    self.replication.with(|state| state.link_reached(LinkStage::Sync));
+                    let session = self.session()?;
+                    (session.position, session.is_accepted) = (Some((id, offset)), true);
+                    self.local.end_failover(true);
+                }
+                Action::Head(length) => self.begin_payload(length, line)?,
+                Action::Payload(bytes) => {
+                    self.payload(&bytes, line)?;
+                    self.keep_alive(line);
+                }
+                Action::Loaded => {
+                    self.end_payload(line)?;
+                    self.needs_full_sync = false;
+                    self.begin_stream(line)?;
+                }
+                Action::Continue(id) => {
+                    let asked = self.session()?.asked.ok_or(LinkError::Lost)?;
+                    self.local.resume(asked, id)?;
+                    self.local.end_failover(true);
+                    self.begin_stream(line)?;
+                }
+                Action::NotTaken => self.local.end_failover(false),
+                Action::Stream(bytes) => self.stream(&bytes, line)?,
+                Action::Fail(why) => return Err(LinkError::Protocol(why)),
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_stream(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        let now = self.now_ms();
+        let session = self.session()?;
+        (session.streams_since, session.is_accepted) = (Some(now), true);
+        self.acknowledge(line)
+    }
+
+    fn stream(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
+        self.session()?.cutter.feed(bytes);
+        self.apply_buffered(line)?;
+        while self.session()?.held > MOST_HELD {
+            line.pause(PATIENCE_MS);
+            self.session()?.heard_ms = self.now_ms();
+            self.poll(line)?;
+        }
+        Ok(())
+    }
+
+    /// Applies the complete units that have arrived.
+    fn apply_buffered(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        let session = self.session.as_mut().ok_or(LinkError::Lost)?;
+        let mut is_asked = false;
+        loop {
+            let next = session.paused.take().map_or_else(|| session.cutter.next_unit(), |unit| Ok(Some(unit)));
+            let next = next.map_err(|e| LinkError::Protocol(String::from_utf8_lossy(e.text()).into_owned()))?;
+            let Some(unit) = next else { break };
+            match self.local.apply(&unit) {
+                Ok(Applied::Done { asks }) => is_asked |= asks,
+                Ok(Applied::Paused) => {
+                    session.paused = Some(unit);
+                    break;
+                }
+                Err(error) => {
+                    self.needs_full_sync |= matches!(error, LinkError::Refused(_));
+                    return Err(error);
+                }
+            }
+        }
+        self.local.rest();
+        let held = session.paused.as_ref().map_or(0, |unit| unit.bytes.len() + session.cutter.len());
+        if std::mem::replace(&mut session.held, held) != held {
+            self.replication.with(|state| state.stream_held(held));
+        }
+        if is_asked { self.acknowledge(line) } else { Ok(()) }
+    }
+
+    fn acknowledge(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        self.session()?.acked_ms = self.now_ms();
+        let end = self.journal.end().to_string();
+        match self.local.durable_offset().map(|offset| offset.to_string()) {
+            Some(durable) => send(line, &[b"REPLCONF", b"ACK", end.as_bytes(), b"FACK", durable.as_bytes()]),
+            None => send(line, &[b"REPLCONF", b"ACK", end.as_bytes()]),
+        }
+    }
+
+    /// Sends a newline once a second during a full sync. A failure is ignored: a snapshot that has arrived is loaded to its end,
+    /// because it may be all that is left of the data.
+    fn keep_alive(&mut self, line: &mut dyn Line) {
+        let now = self.now_ms();
+        if let Some(session) = self.session.as_mut().filter(|session| now.saturating_sub(session.acked_ms) >= ACK_MS) {
+            session.acked_ms = now;
+            let _ = line.send(b"\n");
+        }
+    }
+}
+
+fn send(line: &mut dyn Line, args: &[&[u8]]) -> Result<(), LinkError> {
+    let mut bytes = Vec::new();
+    encode::command(&mut bytes, args);
+    line.send(&bytes)
+}

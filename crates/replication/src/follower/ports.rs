@@ -1,0 +1,154 @@
+//! What a [`Follower`](super::Follower) needs from its driver, and the ways in which a link ends.
+
+use std::fmt;
+use std::sync::Arc;
+
+use config::Config;
+use journal::{ReplId, ReplOffset};
+use session::ClientCard;
+
+use crate::LinkStage;
+use crate::stream::Unit;
+
+/// Why a link has ended. It is displayed as the line to log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LinkError {
+    /// The connection was closed, or this server no longer follows that primary.
+    Lost,
+    /// The primary was silent for `repl-timeout` in this stage.
+    Timeout(LinkStage),
+    /// A socket or file operation failed.
+    Io(String),
+    /// The primary replied with an error, or sent malformed data.
+    Protocol(String),
+    /// A full sync from this server would destroy data.
+    Untrusted {
+        /// The line to log.
+        why: String,
+        /// The server has restarted without data that this replica has, and is to be told so.
+        is_stale: bool,
+    },
+    /// The primary's snapshot or stream cannot be stored or applied here.
+    Refused(String),
+}
+
+impl fmt::Display for LinkError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            LinkError::Lost => log_text::replica::LOST,
+            LinkError::Timeout(LinkStage::Connected) => log_text::replica::TIMEOUT,
+            LinkError::Timeout(LinkStage::Sync) => log_text::replica::SYNC_TIMEOUT,
+            LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
+            LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
+            LinkError::Untrusted { why, .. } => why,
+        })
+    }
+}
+
+/// The connection to the primary, and the file in which its snapshot is stored. Failures are [`LinkError::Io`].
+pub trait Line {
+    /// Sends bytes to the primary.
+    fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
+    /// Creates a temporary file that will replace the snapshot file `name`.
+    fn create_file(&mut self, name: &[u8]) -> Result<(), LinkError>;
+    /// Appends to it.
+    fn write_file(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
+    /// Syncs it and gives it its name.
+    fn finish_file(&mut self) -> Result<(), LinkError>;
+    /// Reads from it, before or after it is finished. Returns 0 at its end.
+    fn read_file(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError>;
+    /// Removes the finished file.
+    fn remove_file(&mut self);
+    /// Sleeps.
+    fn pause(&mut self, ms: u64);
+}
+
+/// What happens to the current data while a snapshot is loaded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OldData {
+    /// They are flushed first, so that memory holds only one data set.
+    Flush,
+    /// They stay until the new data are complete, and are not served.
+    Keep,
+    /// They stay, and are served if they belong to the same replication history.
+    Serve,
+}
+
+/// How a snapshot is loaded.
+#[derive(Clone, Copy, Debug)]
+pub struct Load {
+    /// Its replication ID.
+    pub id: ReplId,
+    /// Its offset.
+    pub offset: ReplOffset,
+    /// What happens to the current data.
+    pub old: OldData,
+    /// It is read from a file.
+    pub is_stored: bool,
+    /// It is small. The global lock is held throughout, so that clients wait briefly instead of getting `LOADING`.
+    pub is_short: bool,
+}
+
+/// The result of [`Local::apply`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Applied {
+    /// The unit is applied and journaled.
+    Done {
+        /// It contained `REPLCONF GETACK`.
+        asks: bool,
+    },
+    /// Clients are paused. The unit is to be offered again.
+    Paused,
+}
+
+/// What the local server adds to the handshake.
+pub struct Introduction {
+    /// Its cluster node ID.
+    pub node_id: Option<Vec<u8>>,
+    /// The commands whose replies go to [`Local::verify`].
+    pub probes: Vec<&'static [&'static str]>,
+}
+
+/// The server that a link feeds. Its methods may block for locks.
+pub trait Local {
+    /// The current configuration.
+    fn config(&self) -> Arc<Config>;
+    /// Whether the server is loading data.
+    fn is_loading(&self) -> bool;
+    /// Whether the server is exiting.
+    fn is_over(&self) -> bool;
+    /// Whether the server has no keys.
+    fn is_empty(&self) -> bool;
+    /// The offset up to which the AOF is synced, if there is one.
+    fn durable_offset(&self) -> Option<u64>;
+
+    /// A connection is established, and becomes the client `card`.
+    fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction;
+    /// The connection is gone. `is_cut_off`: an unfinished snapshot is incomplete, not refused.
+    fn detach(&mut self, is_cut_off: bool);
+    /// Whether the link may continue.
+    fn is_current(&self) -> bool;
+    /// Counts received bytes.
+    fn received(&mut self, bytes: usize);
+
+    /// Judges the replies to the probes; `None` is an error reply.
+    fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError>;
+    /// Judges the position that `+FULLRESYNC` announces.
+    fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError>;
+    /// Completes or aborts a `FAILOVER` that waits for the reply to `PSYNC`.
+    fn end_failover(&mut self, is_accepted: bool);
+
+    /// Continues the history `asked`, under the new ID if the primary has sent one.
+    fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError>;
+    /// Starts to load a snapshot. With `None` it is only decoded, to find out whether it can be loaded.
+    fn begin_snapshot(&mut self, load: Option<Load>) -> Result<(), LinkError>;
+    /// Takes the next bytes of the snapshot, and returns how many keys they completed.
+    fn feed_snapshot(&mut self, bytes: &[u8]) -> Result<u64, LinkError>;
+    /// Ends the snapshot. If it was loaded, it replaces the data, and the stream continues at its position.
+    fn end_snapshot(&mut self) -> Result<(), LinkError>;
+
+    /// Applies one unit of the stream. Locks may be kept for the next.
+    fn apply(&mut self, unit: &Unit) -> Result<Applied, LinkError>;
+    /// Releases the locks, and writes what was applied to the AOF.
+    fn rest(&mut self);
+}

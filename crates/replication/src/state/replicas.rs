@@ -1,0 +1,405 @@
+//! The replicas of this server: their sync stages, acknowledgements, timeouts and output limits.
+
+use std::sync::Arc;
+
+use config::Config;
+use session::{ClientCard, Flag};
+
+use super::State;
+use crate::Announced;
+
+/// The progress of a replica's sync.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stage {
+    /// No byte of its snapshot can be sent yet.
+    Waits,
+    /// Its snapshot is being sent.
+    Sends,
+    /// The command stream is being sent.
+    Online,
+}
+
+/// One connected replica. Times are Unix ms.
+#[derive(Clone)]
+pub struct Replica {
+    card: Arc<ClientCard>,
+    announced: Announced,
+    stage: Stage,
+    /// Its snapshot is sent while it is written.
+    is_diskless: bool,
+    /// The offset from which it has yet to be sent the stream; `None` until a snapshot is assigned to it.
+    sent: Option<u64>,
+    /// It is sent nothing after this offset.
+    until: u64,
+    acked: u64,
+    fsynced: u64,
+    /// When it last acknowledged, sent a keepalive or accepted a part of its snapshot.
+    heard_at: i64,
+    /// It has acknowledged since it got its snapshot.
+    has_acked: bool,
+    /// It has been sent all of its snapshot that exists so far.
+    is_starved: bool,
+    over_soft_limit_since: Option<i64>,
+    since: i64,
+}
+
+impl Replica {
+    /// Its client.
+    pub fn card(&self) -> &Arc<ClientCard> {
+        &self.card
+    }
+
+    /// Its client ID.
+    pub fn id(&self) -> u64 {
+        self.card.id
+    }
+
+    /// Its `REPLCONF` options.
+    pub fn announced(&self) -> &Announced {
+        &self.announced
+    }
+
+    /// Its address for clients.
+    pub fn ip(&self) -> String {
+        match &self.announced.ip {
+            Some(ip) => ip.clone(),
+            None => self.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string()),
+        }
+    }
+
+    /// Its address and port, for the log.
+    pub fn name(&self) -> String {
+        format!("{}:{}", self.ip(), self.announced.port)
+    }
+
+    /// The progress of its sync.
+    pub fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    /// Whether it is sent the command stream.
+    pub fn is_online(&self) -> bool {
+        self.stage == Stage::Online
+    }
+
+    /// Whether its connection is being closed.
+    pub fn is_closing(&self) -> bool {
+        self.card.is(Flag::CloseAsap)
+    }
+
+    /// Whether it needs a snapshot and has none assigned.
+    pub fn needs_snapshot(&self) -> bool {
+        self.sent.is_none()
+    }
+
+    /// The stage as `INFO` names it.
+    pub fn stage_name(&self) -> &'static str {
+        match self.stage {
+            Stage::Waits => "wait_bgsave",
+            // As in Redis, for the whole of a diskless transfer.
+            Stage::Sends if self.is_diskless => "wait_bgsave",
+            Stage::Sends => "send_bulk",
+            Stage::Online => "online",
+        }
+    }
+
+    /// The offset that it has applied.
+    pub fn acked(&self) -> u64 {
+        self.acked
+    }
+
+    /// The offset that it has synced to its AOF.
+    pub fn fsynced(&self) -> u64 {
+        self.fsynced
+    }
+
+    /// Whether it has acknowledged since it got its snapshot.
+    pub fn has_acked(&self) -> bool {
+        self.has_acked
+    }
+
+    /// The offset at which its stream ends; `u64::MAX` unless it is being disconnected.
+    pub fn until(&self) -> u64 {
+        self.until
+    }
+
+    /// Whole seconds since its last sign of life.
+    pub fn lag(&self, now: i64) -> i64 {
+        (now - self.heard_at) / 1000
+    }
+
+    /// When it sent `PSYNC`.
+    pub fn since(&self) -> i64 {
+        self.since
+    }
+
+    /// Bytes of the journal that are kept for it.
+    fn behind(&self, end: u64) -> u64 {
+        self.sent.map_or(0, |sent| end.saturating_sub(sent))
+    }
+
+    fn has_timed_out(&self, config: &Config, now: i64) -> bool {
+        let waits_for_us = self.stage == Stage::Waits || self.stage == Stage::Sends && self.is_starved;
+        !waits_for_us && now - self.heard_at > i64::from(config.replication.repl_timeout) * 1000
+    }
+
+    /// Applies `client-output-buffer-limit replica`. The backlog is kept anyway, so a limit below its size does not count. During a
+    /// full sync only an explicit limit counts, so that the default cannot cause a loop of full syncs.
+    fn exceeds_limit(&mut self, config: &Config, end: u64, now: i64) -> bool {
+        let limits = &config.clients.client_output_buffer_limit;
+        if !self.is_online() && !limits.replica_given {
+            return false;
+        }
+        let behind = self.behind(end);
+        let above = |bytes: u64| bytes > 0 && behind > bytes.max(config.replication.repl_backlog_size);
+        if above(limits.replica.hard_bytes) {
+            return true;
+        }
+        if !above(limits.replica.soft_bytes) {
+            self.over_soft_limit_since = None;
+            return false;
+        }
+        let since = *self.over_soft_limit_since.get_or_insert(now);
+        now / 1000 - since / 1000 > limits.replica.soft_seconds as i64
+    }
+}
+
+/// The input of [`State::tick`].
+pub struct Tick<'a> {
+    /// The configuration.
+    pub config: &'a Config,
+    /// Unix ms.
+    pub now: i64,
+    /// The monotonic clock, in ms.
+    pub monotonic_ms: u64,
+    /// The end of the journal.
+    pub end: u64,
+}
+
+/// What the driver has to do after [`State::tick`].
+pub enum Action {
+    /// Append a `PING` to the stream.
+    Ping,
+    /// Send a newline to the replicas that wait for their snapshot.
+    KeepAlive,
+    /// Log the warning and close the replica's connection.
+    Disconnect(Arc<ClientCard>, String),
+}
+
+impl State {
+    /// The `REPLCONF` options of a client that has not sent `PSYNC` yet.
+    pub fn announced(&self, client: u64) -> Announced {
+        self.announced.get(&client).cloned().unwrap_or_default()
+    }
+
+    /// Changes them.
+    pub fn announce(&mut self, client: u64) -> &mut Announced {
+        self.announced.entry(client).or_default()
+    }
+
+    /// Makes a client a replica. `resumes_at` is the offset of a partial resynchronization; without it the replica needs a snapshot.
+    pub fn add_replica(&mut self, card: Arc<ClientCard>, resumes_at: Option<u64>, now: i64) -> Replica {
+        let replica = Replica {
+            announced: self.announced.remove(&card.id).unwrap_or_default(),
+            card,
+            stage: if resumes_at.is_some() { Stage::Online } else { Stage::Waits },
+            is_diskless: false,
+            sent: resumes_at,
+            until: u64::MAX,
+            acked: 0,
+            fsynced: 0,
+            heard_at: now,
+            has_acked: false,
+            is_starved: false,
+            over_soft_limit_since: None,
+            since: now,
+        };
+        self.replicas.push(replica.clone());
+        self.alone_since = None;
+        replica
+    }
+
+    /// Forgets a closed client, and returns it if it was a replica.
+    pub fn remove_client(&mut self, client: u64, now: i64) -> Option<Replica> {
+        self.announced.remove(&client);
+        let replica = self.replicas.remove(self.replicas.iter().position(|replica| replica.id() == client)?);
+        if self.replicas.is_empty() {
+            self.alone_since = Some(now);
+        }
+        Some(replica)
+    }
+
+    /// All replicas, oldest first.
+    pub fn replicas(&self) -> &[Replica] {
+        &self.replicas
+    }
+
+    /// The replica with this client ID.
+    pub fn replica(&self, client: u64) -> Option<&Replica> {
+        self.replicas.iter().find(|replica| replica.id() == client)
+    }
+
+    fn change<R>(&mut self, client: u64, change: impl FnOnce(&mut Replica) -> R) -> Option<R> {
+        self.replicas.iter_mut().find(|replica| replica.id() == client).map(change)
+    }
+
+    /// The replica will get the snapshot that was taken at offset `cut`. Returns false if it has disconnected.
+    pub fn snapshot_assigned(&mut self, client: u64, cut: u64, is_diskless: bool) -> bool {
+        self.change(client, |replica| (replica.sent, replica.is_diskless) = (Some(cut), is_diskless)).is_some()
+    }
+
+    /// The replica's socket has room for more of its snapshot. It `is_starved` if no more has been written yet.
+    pub fn snapshot_progressed(&mut self, client: u64, is_starved: bool, now: i64) {
+        self.change(client, |replica| {
+            (replica.stage, replica.heard_at, replica.is_starved) = (Stage::Sends, now, is_starved);
+        });
+    }
+
+    /// The replica has been sent all of its snapshot.
+    pub fn snapshot_sent(&mut self, client: u64) {
+        self.change(client, |replica| {
+            (replica.has_acked, replica.is_diskless) = (false, false);
+            if !replica.announced.rdb_only {
+                replica.stage = Stage::Online;
+            }
+        });
+    }
+
+    /// The replica has been sent the stream up to `offset`.
+    pub fn stream_sent(&mut self, client: u64, offset: u64) {
+        self.change(client, |replica| replica.sent = Some(offset));
+    }
+
+    /// The current replicas are sent nothing after offset `end`.
+    pub fn end_streams(&mut self, end: u64) {
+        self.replicas.iter_mut().for_each(|replica| replica.until = replica.until.min(end));
+    }
+
+    /// The replica has sent a newline, as it does while it loads its snapshot.
+    pub fn keepalive_received(&mut self, client: u64, now: i64) {
+        self.change(client, |replica| replica.heard_at = now);
+    }
+
+    /// Records `REPLCONF ACK`. Returns whether it is the first since the replica's snapshot, and whether an offset has advanced.
+    pub fn acknowledged(&mut self, client: u64, offset: u64, fsynced: u64, now: i64) -> (bool, bool) {
+        let record = |replica: &mut Replica| {
+            let news = (!replica.has_acked, offset > replica.acked || fsynced > replica.fsynced);
+            (replica.acked, replica.fsynced) = (replica.acked.max(offset), replica.fsynced.max(fsynced));
+            (replica.heard_at, replica.has_acked) = (now, true);
+            news
+        };
+        self.change(client, record).unwrap_or_default()
+    }
+
+    /// The replicas that are sent the command stream.
+    pub fn online(&self) -> impl Iterator<Item = &Replica> {
+        self.replicas.iter().filter(|replica| replica.is_online())
+    }
+
+    /// How many replicas count for `min-replicas-to-write`; `None` if that is off. A replica that is still loading does not.
+    pub fn good_replicas(&self, config: &Config, now: i64) -> Option<usize> {
+        let max_lag = i64::from(config.replication.min_replicas_max_lag);
+        let good = self.online().filter(|replica| replica.has_acked && replica.lag(now) <= max_lag);
+        (config.replication.min_replicas_to_write > 0 && max_lag > 0).then(|| good.count())
+    }
+
+    /// Whether this primary has had no replica for `repl-backlog-ttl`.
+    pub fn is_backlog_unused(&self, config: &Config, now: i64) -> bool {
+        let ttl = config.replication.repl_backlog_ttl as i64;
+        let has_expired = self.alone_since.is_some_and(|since| now - since > ttl * 1000);
+        ttl > 0 && has_expired && self.primary.is_none()
+    }
+
+    /// The driver frees an unused backlog. Returns false if a replica has connected meanwhile.
+    pub fn free_backlog(&mut self) -> bool {
+        self.replicas.is_empty() && self.alone_since.take().is_some()
+    }
+
+    /// Sends keepalives and enforces timeouts and limits. It acts once a second, however often it is called.
+    pub fn tick(&mut self, tick: &Tick<'_>) -> Vec<Action> {
+        let Tick { config, now, monotonic_ms, end } = *tick;
+        let mut actions = Vec::new();
+        let elapsed = now / 1000 - std::mem::replace(&mut self.ticked, now / 1000);
+        if elapsed == 0 {
+            return actions;
+        }
+        if self.replicas.is_empty() {
+            // The first PING comes one period after the first replica.
+            self.pinged_ms = monotonic_ms;
+            return actions;
+        }
+        // Cluster nodes take a replica at offset 0 for one that is still loading.
+        let is_urgent = config.cluster.enabled && end == 0 && self.online().next().is_some();
+        if is_urgent || monotonic_ms - self.pinged_ms >= u64::from(config.replication.repl_ping_replica_period) * 1000 {
+            self.pinged_ms = monotonic_ms;
+            actions.push(Action::Ping);
+        }
+        if self.replicas.iter().any(|replica| replica.stage == Stage::Waits) {
+            actions.push(Action::KeepAlive);
+        }
+        // After a stall of this process, the replicas' messages are still unread.
+        let has_stalled = elapsed > 2;
+        for replica in &mut self.replicas {
+            if !has_stalled && replica.has_timed_out(config, now) {
+                let what = if replica.is_online() { "streaming sync" } else { "full sync" };
+                let why = log_text::primary::timed_out(what, &replica.name());
+                actions.push(Action::Disconnect(replica.card.clone(), why));
+            }
+            if replica.exceeds_limit(config, end, now) {
+                let why = log_text::primary::too_far_behind(&replica.name(), replica.behind(end));
+                actions.push(Action::Disconnect(replica.card.clone(), why));
+            }
+        }
+        actions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_replica(resumes_at: Option<u64>) -> State {
+        let mut state = State::default();
+        state.add_replica(Arc::new(ClientCard::new(1, 0, -1, 0)), resumes_at, 0);
+        state
+    }
+
+    /// Ticks through these seconds, and returns the first in which the replica is disconnected.
+    fn disconnected(state: &mut State, config: &Config, end: u64, mut seconds: std::ops::Range<i64>) -> Option<i64> {
+        seconds.find(|second| {
+            let actions = state.tick(&Tick { config, now: second * 1000, monotonic_ms: *second as u64 * 1000, end });
+            actions.iter().any(|action| matches!(action, Action::Disconnect(..)))
+        })
+    }
+
+    #[test]
+    fn a_silent_replica_times_out_unless_it_waits_for_the_primary() {
+        let config = Config::default();
+        let mut state = with_replica(None);
+        assert_eq!(disconnected(&mut state, &config, 0, 1..100), None);
+        state.snapshot_assigned(1, 0, true);
+        state.snapshot_progressed(1, true, 100_000);
+        assert_eq!(disconnected(&mut state, &config, 0, 100..200), None);
+        state.snapshot_progressed(1, false, 200_000);
+        assert_eq!(disconnected(&mut state, &config, 0, 200..250), None);
+        state.keepalive_received(1, 250_000);
+        assert_eq!(disconnected(&mut state, &config, 0, 250..400), Some(311));
+    }
+
+    #[test]
+    fn a_stall_of_the_primary_is_not_a_timeout() {
+        let (mut state, config) = (with_replica(Some(0)), Config::default());
+        assert_eq!(disconnected(&mut state, &config, 0, 1..2), None);
+        assert_eq!(disconnected(&mut state, &config, 0, 100..110), Some(101));
+    }
+
+    #[test]
+    fn only_an_explicit_output_limit_ends_a_full_sync() {
+        let mut config = Config::default();
+        let mut state = with_replica(None);
+        state.snapshot_assigned(1, 0, true);
+        assert_eq!(disconnected(&mut state, &config, 1 << 30, 1..5), None);
+        config.clients.client_output_buffer_limit.replica_given = true;
+        assert_eq!(disconnected(&mut state, &config, 1 << 30, 5..10), Some(5));
+    }
+}

@@ -1,0 +1,227 @@
+//! Decides whether a replica under Sentinel accepts a full sync from the server at its primary's address.
+//!
+//! ```text
+//!   INFO before PSYNC ─┬─ it has this replica's data, or there are none ─────────► sync
+//!                      ├─ REPLICAOF named it, and it was already running then ───► sync
+//!                      └─ it has less, or other data ─► refuse, and retry ─┬─ a Sentinel promotes a replica
+//!                                                                          ├─ REPLICAOF is repeated ─► sync
+//!                                                                          └─ hellos continue for two minutes ─► sync
+//! ```
+//!
+//! Rubellite's Sentinels read `master_sync_refused` and either fail over or repeat `REPLICAOF`, and send no hellos meanwhile. The
+//! time limit is for those of Redis and Valkey, which fail over only if the primary declares itself stale.
+//!
+//! If the primary forbids INFO, the decision is made at `+FULLRESYNC`, where any other replication ID is refused.
+
+use journal::{History, ReplId, ReplOffset};
+use log_text::replica as text;
+
+use super::{FAILOVER_MS, Monitored};
+use crate::dataset::{Dataset, Loss, Origin};
+
+/// A replica without keys avoids another deployment's primary only while it has heard its own Sentinels this recently.
+const RECENT_MS: i64 = 30_000;
+/// How often a primary that forbids INFO is asked for a sync that may be refused again. Each attempt may cost it a snapshot.
+const RETRY_MS: i64 = 5_000;
+
+/// Why a full sync is refused.
+#[derive(Debug)]
+pub struct Refusal {
+    /// The reason to log.
+    pub why: &'static str,
+    /// The primary is to be told that it is stale.
+    pub claims: bool,
+}
+
+/// The replica that judges a primary.
+#[derive(Clone, Copy)]
+pub struct Own {
+    /// Its replication IDs.
+    pub history: History,
+    /// Its offset.
+    pub end: u64,
+    /// Its number of keys.
+    pub keys: u64,
+    /// When its last link received data; 0 if it has had none.
+    pub fresh_until: i64,
+    /// Its `replica-priority` is not 0.
+    pub is_electable: bool,
+}
+
+/// The state of the decision. It is reset when a link is established, and by `REPLICAOF`.
+#[derive(Default, Debug)]
+pub(super) struct Trust {
+    /// When `REPLICAOF` was received, and the run ID that answered first after that.
+    order: Option<(i64, Option<Vec<u8>>)>,
+    /// The first refusal, and the last one that followed PSYNC.
+    refused: Option<(i64, i64)>,
+    /// The run ID of the process that was refused last.
+    refused_runid: Option<Vec<u8>>,
+}
+
+impl Trust {
+    /// After `REPLICAOF`.
+    pub fn ordered(now: i64) -> Trust {
+        Trust { order: Some((now, None)), ..Trust::default() }
+    }
+}
+
+impl Monitored {
+    /// `REPLICAOF` names the current primary again. That overrules the last refusal, and authorizes no later process.
+    pub fn order_repeated(&mut self, now: i64) {
+        self.trust = Trust { order: Some((now, self.trust.refused_runid.take())), ..Trust::default() };
+    }
+
+    /// Whether a full sync has been refused since the link was last established.
+    pub fn distrusts_primary(&self) -> bool {
+        self.trust.refused.is_some()
+    }
+
+    /// Whether this replica has to judge its primary.
+    pub fn verifies_primary(&self, has_sentinel_client: impl FnOnce() -> bool) -> bool {
+        let heard = self.memory.last_heard();
+        match self.trust.refused {
+            Some((first, _)) => heard.is_none_or(|heard| heard - first < FAILOVER_MS),
+            None => heard.is_some() || has_sentinel_client(),
+        }
+    }
+
+    /// Judges the primary by its INFO.
+    pub fn judge(&mut self, now: i64, own: Own, primary: &Dataset) -> Result<(), Refusal> {
+        if let Some((at, runid)) = &mut self.trust.order {
+            let was_running = primary.uptime_ms.is_none_or(|uptime| uptime + 1_000 >= now - *at);
+            if runid.is_none() && was_running {
+                runid.clone_from(&primary.runid);
+            }
+            if *runid == primary.runid {
+                return Ok(());
+            }
+        }
+        let dataset = self.dataset(own);
+        let is_ours = primary.watchers.iter().any(|watcher| self.memory.watchers.contains_key(&watcher.id));
+        let is_related = primary.history.iter().any(|id| dataset.history.contains(id));
+        let is_recent = self.memory.last_heard().is_some_and(|heard| now - heard < RECENT_MS);
+        let is_foreign = !is_ours && !is_related && !primary.watchers.is_empty() && is_recent;
+        // Offsets continue through failovers, of which a server remembers only the last.
+        let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
+        // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
+        let predates = own.fresh_until != 0 && primary.is_older_than(now - own.fresh_until);
+        let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
+        let (why, is_restart) = match primary.lacks(&dataset) {
+            _ if is_foreign => (text::PRIMARY_FOREIGN, false),
+            Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
+            Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
+            _ => return Ok(()),
+        };
+        self.trust.refused.get_or_insert((now, now));
+        self.trust.refused_runid.clone_from(&primary.runid);
+        Err(Refusal { why, claims: is_restart && own.is_electable })
+    }
+
+    /// Whether a primary that forbids INFO may be asked for a sync now.
+    pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
+        let is_due = self.trust.refused.is_none_or(|(_, last)| !(0..RETRY_MS).contains(&(now - last)));
+        if is_due { Ok(()) } else { Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false }) }
+    }
+
+    /// Judges a primary that forbids INFO by the position of its snapshot.
+    pub fn judge_position(&mut self, now: i64, own: Own, id: ReplId, offset: ReplOffset) -> Result<(), Refusal> {
+        let is_newer = self.dataset(own).history.iter().any(|known| known == id.as_bytes()) && offset.0 >= own.end;
+        if own.keys == 0 || is_newer || self.trust.order.is_some() {
+            return Ok(());
+        }
+        self.trust.refused = Some((self.trust.refused.map_or(now, |(first, _)| first), now));
+        Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false })
+    }
+
+    fn dataset(&self, own: Own) -> Dataset {
+        let ids = [own.history.id].into_iter().chain(own.history.second.map(|(id, _)| id));
+        Dataset {
+            history: ids.map(|id| id.as_bytes().to_vec()).collect(),
+            fork: own.history.second.map(|(_, fork)| fork.0),
+            end: own.end,
+            keys: own.keys,
+            origin: self.origin,
+            ..Dataset::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Hello;
+    use crate::dataset::Watcher;
+
+    fn id(digit: &str) -> ReplId {
+        ReplId::parse(digit.repeat(40).as_bytes()).expect("an id")
+    }
+
+    fn hello(replica: &mut Monitored, now: i64) {
+        let text = format!("127.0.0.1,26379,{:040},0,m,127.0.0.1,7000,0", 1);
+        replica.sentinel_seen(now, &Hello::parse(text.as_bytes()).expect("a hello"), None);
+    }
+
+    /// A replica that has heard a Sentinel at time 0, with a key, at offset 900 of history `a`.
+    fn replica() -> (Monitored, Own) {
+        let mut replica = Monitored::default();
+        assert!(!replica.verifies_primary(|| false));
+        hello(&mut replica, 0);
+        (replica, Own { history: History::new(id("a")), end: 900, keys: 1, fresh_until: 0, is_electable: true })
+    }
+
+    fn empty_primary(runid: &str) -> Dataset {
+        let history = vec![id("b").as_bytes().to_vec()];
+        Dataset { runid: Some(runid.into()), uptime_ms: Some(0), history, ..Dataset::default() }
+    }
+
+    #[test]
+    fn an_empty_primary_is_refused_until_the_sentinels_have_had_their_time() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
+        assert!(replica.distrusts_primary() && replica.verifies_primary(|| false));
+        hello(&mut replica, FAILOVER_MS);
+        assert!(!replica.verifies_primary(|| true));
+    }
+
+    #[test]
+    fn a_stranger_is_refused_without_being_told_that_it_is_stale() {
+        let claims = |fresh_until, primary: &Dataset| {
+            let (mut replica, own) = replica();
+            replica.judge(RECENT_MS, Own { fresh_until, ..own }, primary).expect_err("it lacks the data").claims
+        };
+        let watchers = vec![Watcher { id: b"theirs".to_vec(), route: None }];
+        assert!(!claims(0, &Dataset { watchers, ..empty_primary("x") }), "other Sentinels monitor it");
+        let older = Dataset { uptime_ms: Some(5_000), ..empty_primary("x") };
+        assert!(!claims(RECENT_MS, &older), "it ran beside the primary");
+        assert!(claims(RECENT_MS, &empty_primary("x")));
+    }
+
+    #[test]
+    fn replicaof_authorizes_only_the_process_that_was_running() {
+        let (mut replica, own) = replica();
+        replica.role_changed(0);
+        assert!(replica.judge(0, own, &empty_primary("x")).is_ok());
+        assert!(replica.judge(0, own, &empty_primary("y")).is_err());
+        replica.role_changed(0);
+        assert!(replica.judge(5_000, own, &empty_primary("x")).is_err());
+    }
+
+    #[test]
+    fn a_repeated_replicaof_authorizes_only_the_process_that_was_refused() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &empty_primary("y")).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &empty_primary("y")).is_ok());
+    }
+
+    #[test]
+    fn without_info_only_a_later_position_of_the_same_history_is_accepted() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge_position(0, own, id("a"), ReplOffset(5_000)).is_ok());
+        assert!(replica.judge_position(0, own, id("b"), ReplOffset(5_000)).is_err());
+        assert!(replica.may_ask(0).is_err());
+    }
+}
