@@ -89,6 +89,8 @@ pub struct Env {
     pub databases: u16,
     /// Whether hash slots restrict commands.
     pub cluster: bool,
+    /// Whether journal offsets are tracked per key. It pays when replies wait for a slow level, such as an fsync.
+    pub offsets_by_key: bool,
     /// Whether the command comes from our primary or from the AOF: it is obeyed, not judged.
     pub obey: bool,
     /// Whether only keys may be read that the arguments name (SORT's BY and GET): the user may not read every key.
@@ -128,6 +130,7 @@ impl Default for Env {
             notify: 0,
             databases: 16,
             cluster: false,
+            offsets_by_key: false,
             obey: false,
             named_keys_only: false,
             deny_blocking: false,

@@ -10,6 +10,7 @@
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
 
+mod footprint;
 mod messages;
 mod undo;
 
@@ -26,6 +27,7 @@ use resp::args::Args;
 use resp::reply::Reply;
 use value::Value;
 
+use self::footprint::Footprint;
 pub use self::messages::Published;
 
 /// What a unit gathers until it commits. An executor lends it to its units, one after the other; between the commands of
@@ -37,6 +39,7 @@ pub struct Scratch {
     messages: messages::Queue,
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
+    footprint: Footprint,
     /// Bytes that this unit has appended.
     logged: u64,
     /// The reply of the last command, if it is not there yet.
@@ -57,6 +60,7 @@ impl Scratch {
         self.effects.unit.clear();
         self.dirty = 0;
         self.logged = 0;
+        self.footprint.begin();
         if self.has_notifications() || !self.ready.is_empty() || self.later.is_some() {
             self.forget();
         }
@@ -75,6 +79,7 @@ impl Scratch {
         const KEPT: usize = 256;
         self.events.shrink_to(KEPT);
         self.ready.shrink_to(KEPT);
+        self.footprint.trim(KEPT);
         self.effects.events.shrink_to(KEPT);
         self.effects.ready.shrink_to(KEPT);
         self.effects.unit.clear();
@@ -100,6 +105,12 @@ impl Scratch {
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
         let kind = if stream_only { Kind::StreamOnly } else { Kind::Command };
         self.effects.unit.command(db, kind, args, None);
+        self.cover_shards();
+    }
+
+    /// The unit may read or write any key of its shards, not only those that its commands name.
+    pub fn cover_shards(&mut self) {
+        self.footprint.cover_shards();
     }
 
     /// How many records the unit has so far.
@@ -259,7 +270,8 @@ impl<'u> Unit<'u> {
     /// Runs one command. A command that fails leaves its error in the reply; one that has to wait says so.
     #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
-        let Scratch { effects, events, ready, dirty, later, .. } = &mut *self.scratch;
+        let Scratch { effects, events, ready, dirty, later, footprint, .. } = &mut *self.scratch;
+        let records = effects.unit.len();
         let mark = reply.mark();
         effects.begin(&call.args, self.sink.is_awake());
         self.space.wanted = call.env.wanted();
@@ -281,6 +293,9 @@ impl<'u> Unit<'u> {
             let own = effects.unit.len();
             note_expired(&mut self.space, &mut effects.unit, events, ready, call.env, self.sink.is_awake());
             effects.unit.bring_forward(own, first);
+        }
+        if call.env.offsets_by_key {
+            footprint.trace_call(&self.space, call, effects.unit.len() != records);
         }
         let result = match done {
             Ok(()) => Ok(()),
@@ -323,6 +338,7 @@ impl<'u> Unit<'u> {
     pub fn expire(&mut self, key: &Key<'_>, env: &Env) -> bool {
         let gone = !self.space.exists(key);
         if !self.space.expired.is_empty() {
+            self.scratch.footprint.trace_removal(&self.space, key, env);
             let awake = self.sink.is_awake();
             let Scratch { effects, events, ready, dirty, .. } = &mut *self.scratch;
             *dirty += 1;
@@ -340,6 +356,7 @@ impl<'u> Unit<'u> {
         let gone = self.space.expire_fields(key, *left);
         *left -= gone.names.len();
         if !gone.names.is_empty() {
+            self.scratch.footprint.trace_removal(&self.space, key, env);
             let db = self.space.db;
             let Scratch { effects, events, dirty, .. } = &mut *self.scratch;
             *dirty += gone.names.len() as u64;
@@ -375,6 +392,7 @@ impl<'u> Unit<'u> {
     fn drop_key(&mut self, key: &Key<'_>, env: &Env, lazy: bool, event: (u32, &'static str)) -> bool {
         let deletion = if lazy { Deletion::Lazy } else { Deletion::Sync };
         let removed = self.space.remove(key, deletion);
+        self.scratch.footprint.trace_removal(&self.space, key, env);
         let awake = self.sink.is_awake();
         let Scratch { effects, events, ready, .. } = &mut *self.scratch;
         note_expired(&mut self.space, &mut effects.unit, events, ready, env, awake);
@@ -426,11 +444,12 @@ impl<'u> Unit<'u> {
             self.serve(hooks, &mut end);
         }
         self.tidy(hooks);
-        let (mut hold, time) = (end.unwrap_or(0), hooks.latest_micros().max(self.space.now.0.saturating_mul(1000)));
+        let (mut last, time) = (0, hooks.latest_micros().max(self.space.now.0.saturating_mul(1000)));
         for (_, shard) in self.space.shards_mut() {
-            hold = hold.max(shard.last_offset);
+            last = last.max(shard.last_offset);
             shard.last_time = time;
         }
+        let hold = self.scratch.footprint.offset(last).max(end.unwrap_or(0));
         Committed { hold, end, logged: self.scratch.logged }
     }
 
@@ -488,9 +507,7 @@ impl<'u> Unit<'u> {
         let end = self.sink.append(unit);
         self.scratch.logged += unit.byte_len();
         unit.clear();
-        for (_, shard) in self.space.shards_mut() {
-            shard.last_offset = end;
-        }
+        self.scratch.footprint.record(&mut self.space, end);
         end
     }
 

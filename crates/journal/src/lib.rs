@@ -14,6 +14,7 @@
 //! - `tail`: the bytes in memory and the operation boundaries in them.
 //! - `log`: the interface: append, read, hold, sleep, wake.
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
+//! - `level`: the durability levels that replies wait for.
 //! - [`renames`]: how renamed commands are written.
 //! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
 //!
@@ -21,6 +22,7 @@
 #![forbid(unsafe_code)]
 
 pub mod history;
+mod level;
 mod log;
 pub mod renames;
 mod sync;
@@ -29,6 +31,7 @@ pub mod unit;
 pub mod watermark;
 
 pub use history::{History, ReplId};
+pub use level::{Level, Levels, Progress};
 pub use log::{Backlog, Hold, Journal, Reader};
 pub use newtypes::{DbIndex, ReplOffset};
 pub use tail::{Boundary, Chunk, ReadError};

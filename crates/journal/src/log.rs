@@ -20,6 +20,7 @@
 //! not be passed (the AOF writer, a snapshot under way, replicas within their limit) holds.
 
 use crate::history::{History, ReplId};
+use crate::level::Level;
 use crate::renames::Renames;
 use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
@@ -36,6 +37,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 pub struct Journal {
     state: Mutex<State>,
     awake: AtomicBool,
+    epoch: AtomicU64,
     renames: Renames,
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
     leaving: AtomicU64,
@@ -93,6 +95,7 @@ impl Journal {
         Journal {
             state: Mutex::new(state),
             awake: AtomicBool::new(false),
+            epoch: AtomicU64::new(0),
             renames: Renames::default(),
             leaving: AtomicU64::new(0),
             applied: Watermark::new(at),
@@ -114,6 +117,28 @@ impl Journal {
     /// The end of the log.
     pub fn end(&self) -> ReplOffset {
         self.applied.get()
+    }
+
+    /// The watermark of a durability level.
+    #[inline]
+    pub fn watermark(&self, level: Level) -> &Watermark {
+        match level {
+            Level::Written => &self.written,
+            Level::Fsynced => &self.fsynced,
+        }
+    }
+
+    /// Counts the calls of [`Journal::abandon_waits`]. An offset from an earlier epoch may never become durable.
+    #[inline]
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::SeqCst)
+    }
+
+    /// Starts a new epoch and wakes the waiters of all levels. Connections with held replies are closed, because their writes
+    /// may be lost. Call it before the levels move or stop applying.
+    pub fn abandon_waits(&self) {
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+        Level::ALL.into_iter().for_each(|level| self.watermark(level).wake_all());
     }
 
     /// Appends one unit and returns where it begins and ends. While the journal sleeps, nothing happens.
@@ -231,9 +256,9 @@ impl Journal {
             state.begin(at, db)
         };
         drop(old);
-        for level in [&self.applied, &self.written, &self.fsynced] {
-            level.reset(at);
-        }
+        self.abandon_waits();
+        self.applied.reset(at);
+        Level::ALL.into_iter().for_each(|level| self.watermark(level).reset(at));
     }
 
     /// The names of the log.

@@ -5,9 +5,8 @@
 //!   waits: 1,250 → (owner, token) · 1,300 → … · 1,300 → …
 //! ```
 //!
-//! One watermark per level: applied (in the journal), written (handed to the operating system), fsynced; replication keeps
-//! one for what enough replicas have acknowledged. Replies under `appendfsync always`, WAIT and WAITAOF wait here, and so
-//! does a reader that has read everything, for the next byte.
+//! One watermark per level: applied (in the journal), written (handed to the operating system), fsynced. An I/O thread with held
+//! replies waits here, and so does a reader that has read everything, for the next byte.
 //!
 //! No lost call: who waits puts itself in the list, publishes the earliest offset waited for, and then looks at the level;
 //! who advances raises the level and then looks at the earliest offset. Both sequentially consistent, so one sees the other.
@@ -65,9 +64,14 @@ impl Watermark {
 
     /// Sets the level to `to`, be it lower, and calls everybody: what they waited for belongs to another history now.
     pub fn reset(&self, to: ReplOffset) {
+        self.level.store(to.0, Ordering::SeqCst);
+        self.wake_all();
+    }
+
+    /// Calls every waiter, whether or not its offset was reached.
+    pub(crate) fn wake_all(&self) {
         let all = {
             let mut waits = self.waits.lock();
-            self.level.store(to.0, Ordering::SeqCst);
             self.earliest.store(0, Ordering::SeqCst);
             std::mem::take(&mut waits.list)
         };

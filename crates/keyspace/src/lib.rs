@@ -29,6 +29,7 @@ mod db;
 mod door;
 mod kept;
 mod key;
+mod offsets;
 mod rdb_features;
 mod sample;
 mod shard;

@@ -8,6 +8,7 @@ use value::{RawString, Value};
 use crate::counts::{Counter, Counts};
 use crate::databases::Databases;
 use crate::key::slot_of_hash;
+use crate::offsets::KeyOffsets;
 use crate::snapshot::{Big, Noted, Observers, Sinks, word};
 use crate::tables::KeyTable;
 use crate::watched::After;
@@ -25,6 +26,7 @@ pub struct Shard {
     pub kept: Kept,
     /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
     pub last_offset: u64,
+    pub(crate) key_offsets: Option<Box<KeyOffsets>>,
     /// The latest time, in microseconds, that an operation could have seen when it committed with this shard. A script that has
     /// seen an earlier time cannot be ordered after that operation.
     pub last_time: i64,
@@ -46,6 +48,7 @@ impl Shard {
             watched: Watched::default(),
             kept: Kept::default(),
             last_offset: 0,
+            key_offsets: None,
             last_time: 0,
             counts: Counter::default(),
             sinks: [None, None],

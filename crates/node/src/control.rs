@@ -10,6 +10,7 @@ use std::sync::Arc;
 use acl::Users;
 use command::context::Env;
 use config::Config;
+use config::directives::aof::AppendFsync;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use keyspace::UnixMillis;
 use pubsub::Subscriber;
@@ -292,6 +293,7 @@ fn env_of(config: &Config) -> Env {
             false => config.general.databases as u16,
         },
         cluster: config.cluster.enabled,
+        offsets_by_key: config.aof.appendonly && config.aof.appendfsync == AppendFsync::Always,
         lfu: config.memory.maxmemory_policy.is_lfu(),
         lazy_user_del: config.lazyfree.lazy_user_del,
         lazy_server_del: config.lazyfree.lazy_server_del,

@@ -8,7 +8,7 @@
 //!
 //! All workers run on the test's thread, one after the other, so every history is the same each time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -213,6 +213,7 @@ pub struct Node<'s> {
     leavers: Vec<Peer>,
     attempts: Option<cron::Attempts>,
     tokens: usize,
+    is_flush_stalled: bool,
 }
 
 impl Node<'static> {
@@ -284,6 +285,7 @@ impl<'s> Node<'s> {
             leavers: Vec::new(),
             attempts: None,
             tokens: 0,
+            is_flush_stalled: false,
         }
     }
 
@@ -296,6 +298,12 @@ impl<'s> Node<'s> {
         self.server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
         let config = self.server.control.load().config.clone();
         self.server.persistence.aof.open(&config, aof::Manifest::default(), first_base).expect("there is room");
+    }
+
+    /// Stops the flush thread, as a stalled fsync would, or lets it go on.
+    pub fn stall_flush(&mut self, stalled: bool) {
+        self.is_flush_stalled = stalled;
+        self.settle();
     }
 
     /// Lets every look at the clock take so many milliseconds.
@@ -376,11 +384,11 @@ impl<'s> Node<'s> {
         let mut bytes = Vec::new();
         loop {
             let client = self.client(who)?;
-            if client.out.is_empty() {
+            if client.sendable_len() == 0 {
                 self.worker(who.thread).rest(who.token);
                 return Some(bytes);
             }
-            let sent = client.out.bytes.copy_from(0);
+            let sent = client.sendable().collect::<Vec<_>>().concat();
             self.worker(who.thread).sent(who.token, sent.len());
             bytes.extend(sent);
             self.worker(who.thread).timeout(&mut NoTurn);
@@ -391,6 +399,18 @@ impl<'s> Node<'s> {
     /// Ends the turn of one worker: what its commands have for others is to be with them then.
     pub fn end_turn(&mut self, thread: usize) {
         self.worker(thread).end_of_turn();
+    }
+
+    /// The tokens of the clients that a worker has worked on since the last call.
+    pub fn take_touched(&mut self, thread: usize) -> BTreeSet<usize> {
+        let mut tokens = Vec::new();
+        self.worker(thread).take_touched(&mut tokens);
+        tokens.into_iter().collect()
+    }
+
+    /// When a worker's next timer is due.
+    pub fn next_timer(&mut self, thread: usize) -> Option<UnixMillis> {
+        self.worker(thread).deadline()
     }
 
     /// What other threads have sent to a client by themselves since the last time.
@@ -421,6 +441,9 @@ impl<'s> Node<'s> {
                 worker.read_letters(&mut TestTurn { node: self, thread });
                 worker.end_of_turn();
                 self.workers[thread] = Some(worker);
+            }
+            if !self.is_flush_stalled {
+                crate::drive::flush::step(self.server);
             }
             if self.server.clients.mailboxes.iter().all(|mailbox| mailbox.is_empty()) {
                 return;

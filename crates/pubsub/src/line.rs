@@ -29,6 +29,9 @@ use resp::reply::Proto;
 
 use crate::{Message, Push};
 
+/// With more posts waiting for the journal than this, the client's thread takes them over and applies the output limits.
+const MAX_DEFERRED: usize = 64;
+
 /// Something for a client.
 #[derive(Clone, Debug)]
 pub struct Post {
@@ -154,8 +157,14 @@ impl Line {
         self.state.lock().posts.iter().map(|post| post.offset).max().unwrap_or(0)
     }
 
+    /// The offset of the first post that is not durable at `durable`.
+    pub fn first_after(&self, durable: u64) -> Option<u64> {
+        self.state.lock().posts.iter().map(|post| post.offset).find(|offset| *offset > durable)
+    }
+
     /// Sends what may leave while the journal is durable up to `durable`, if the client rests. `send` answers how many bytes
     /// the socket has taken; `None` if it cannot be written by others. False when the client's own thread has to see to it.
+    /// Otherwise the caller must call again for the posts that are left.
     pub fn deliver(&self, durable: u64, send: impl FnOnce(i32, &[IoSlice<'_>]) -> Option<usize>) -> bool {
         let mut state = self.state.lock();
         if state.rests.is_none() && self.settling.is_locked() {
@@ -163,7 +172,7 @@ impl Line {
         }
         let State { posts, rests, socket } = &mut *state;
         let ready = posts.iter().take_while(|post| post.offset <= durable).count();
-        if ready == 0 {
+        if posts.is_empty() {
             return true;
         }
         let (Some(proto), Some(socket)) = (*rests, *socket) else { return false };
@@ -182,7 +191,7 @@ impl Line {
             left -= part;
             kept.extend(what.after(part, proto).into_iter().flatten().map(|what| Post { what, offset }));
         }
-        let done = all && kept.is_empty();
+        let done = all && kept.is_empty() && posts.len() <= MAX_DEFERRED;
         kept.append(posts);
         *posts = kept;
         if !all {

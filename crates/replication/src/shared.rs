@@ -23,7 +23,6 @@ pub struct Replication {
     replica_count: AtomicUsize,
     keepalive_bytes: AtomicU64,
     has_local_writes: AtomicBool,
-    has_waiters: AtomicBool,
     local_expiries: Mutex<BTreeSet<Key>>,
     link_thread: Sleeper,
     close_link: Mutex<Option<Box<dyn Fn() + Send>>>,
@@ -38,7 +37,6 @@ impl Replication {
             replica_count: AtomicUsize::new(0),
             keepalive_bytes: AtomicU64::new(0),
             has_local_writes: AtomicBool::new(false),
-            has_waiters: AtomicBool::new(false),
             local_expiries: Mutex::default(),
             link_thread: Sleeper::default(),
             close_link: Mutex::default(),
@@ -118,16 +116,6 @@ impl Replication {
     /// The number of those keys.
     pub fn local_expiry_count(&self) -> usize {
         self.local_expiries.lock().len()
-    }
-
-    /// Records that a client waits for acknowledgements.
-    pub fn note_waiter(&self) {
-        self.has_waiters.store(true, Ordering::Relaxed);
-    }
-
-    /// Whether any client has waited for acknowledgements since the start.
-    pub fn has_waiters(&self) -> bool {
-        self.has_waiters.load(Ordering::Relaxed)
     }
 
     /// Blocks the link's thread until [`Replication::wake_link`].

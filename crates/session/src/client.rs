@@ -14,7 +14,7 @@ use resp::reply::{Proto, Reply};
 use resp::request::Parser;
 use structures::hash::Set;
 
-use crate::{ClientCard, Flag, Multi, Tracks, WatchSet};
+use crate::{ClientCard, Flag, Multi, ReplyQueue, Tracks, WatchSet};
 
 /// CLIENT REPLY.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -115,6 +115,8 @@ pub struct Client {
     pub ranges: Vec<ArgRange>,
     /// Replies, messages, the replication stream; its protocol version is the client's.
     pub out: Reply,
+    /// Which part of `out` waits for the journal to become durable.
+    pub replies: ReplyQueue,
     /// It does not read what it is sent: nobody waits for that any more.
     pub is_heedless: bool,
     /// Other threads may send to it by themselves (`pubsub::Line`).
@@ -189,6 +191,7 @@ impl Client {
             parser: Parser::new(),
             ranges: Vec::new(),
             out: Reply::new(Proto::Resp2),
+            replies: ReplyQueue::default(),
             is_heedless: false,
             rests: false,
             db: DbIndex(0),
@@ -232,6 +235,23 @@ impl Client {
             || self.tracks.is_some()
             || matches!(self.waiting, Waiting::Keys(..));
         expects && self.reply_mode == ReplyMode::On && !self.close_after_reply && !self.close_asap
+    }
+
+    /// How many bytes at the start of its output may be sent now.
+    #[inline]
+    pub fn sendable_len(&self) -> usize {
+        self.replies.sendable(self.out.len())
+    }
+
+    /// Those bytes, in pieces.
+    #[inline]
+    pub fn sendable(&self) -> impl Iterator<Item = &[u8]> {
+        let mut left = self.sendable_len();
+        self.out.bytes.pieces().map_while(move |piece| {
+            let piece = &piece[..piece.len().min(left)];
+            left -= piece.len();
+            (!piece.is_empty()).then_some(piece)
+        })
     }
 
     /// The client's id.
@@ -282,6 +302,7 @@ impl Client {
     /// Takes the replies back that were written from `start` on, but not the messages among them.
     fn silence(&mut self, start: usize) {
         self.out.bytes.cut(start);
+        self.replies.rewind(start);
         self.out.is_cut = false;
         self.out.raw(&std::mem::take(&mut self.pushed));
     }

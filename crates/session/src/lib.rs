@@ -18,6 +18,7 @@ mod cards;
 mod client;
 mod mailbox;
 mod multi;
+mod replies;
 mod tracks;
 
 pub use card::{ClientCard, ClientKind, Flag};
@@ -25,4 +26,5 @@ pub use cards::Cards;
 pub use client::{Client, Fieldsets, ReplyMode, Rerun, Waiting};
 pub use mailbox::{Letter, Mailbox, Notify};
 pub use multi::{Multi, Queued, WatchSet};
+pub use replies::ReplyQueue;
 pub use tracks::{Choice, Tracks};

@@ -63,8 +63,10 @@ pub enum Letter {
         /// The channel.
         channel: Arc<[u8]>,
     },
-    /// The journal has moved to where held replies or replicas wait for it.
+    /// Only wakes the thread: at the end of each event loop iteration it releases held replies and ends migrations.
     Progress,
+    /// A replica or the AOF has acknowledged an offset, which may end a `WAIT` or `WAITAOF`.
+    Acknowledged,
     /// There is something new for replicas.
     Stream,
     /// Replicas that wait for their snapshot are to hear from us.
@@ -84,7 +86,7 @@ impl Letter {
             | Letter::Postponed { client }
             | Letter::Kill { client, .. }
             | Letter::ShardLost { client, .. } => Some(*client),
-            Letter::Progress | Letter::Stream | Letter::SignOfLife | Letter::Recheck => None,
+            Letter::Progress | Letter::Acknowledged | Letter::Stream | Letter::SignOfLife | Letter::Recheck => None,
         }
     }
 }
@@ -93,12 +95,24 @@ impl Letter {
 pub struct Mailbox {
     letters: Mutex<VecDeque<Letter>>,
     full: AtomicBool,
+    expects_ack: AtomicBool,
     notify: Mutex<Option<Arc<dyn Notify>>>,
+}
+
+impl journal::Reached for Mailbox {
+    fn reached(&self, _: u64) {
+        self.post(Letter::Progress);
+    }
 }
 
 impl Default for Mailbox {
     fn default() -> Self {
-        Mailbox { letters: Mutex::default(), full: AtomicBool::new(false), notify: Mutex::new(None) }
+        Mailbox {
+            letters: Mutex::default(),
+            full: AtomicBool::new(false),
+            expects_ack: AtomicBool::new(false),
+            notify: Mutex::new(None),
+        }
     }
 }
 
@@ -115,6 +129,18 @@ impl Mailbox {
             && let Some(notify) = &*self.notify.lock()
         {
             notify.notify();
+        }
+    }
+
+    /// Asks for one [`Letter::Acknowledged`] at the next acknowledgement. Returns whether that was already asked for.
+    pub fn expect_ack(&self) -> bool {
+        self.expects_ack.swap(true, Ordering::AcqRel)
+    }
+
+    /// Reports an acknowledgement, if the thread expects one.
+    pub fn acknowledged(&self) {
+        if self.expects_ack.swap(false, Ordering::AcqRel) {
+            self.post(Letter::Acknowledged);
         }
     }
 

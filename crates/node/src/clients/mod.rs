@@ -10,7 +10,7 @@ pub mod redact;
 pub mod tracking;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use acl::{AclLog, UserId};
 use parking_lot::Mutex;
@@ -36,6 +36,8 @@ pub struct Clients {
     pub last_id: AtomicU64,
     /// What was denied them of late.
     pub denied: Mutex<AclLog>,
+    /// How many have held replies. Each worker adds its own.
+    pub(crate) held: AtomicUsize,
 }
 
 impl Clients {
@@ -49,7 +51,18 @@ impl Clients {
             tracking: Tracking::default(),
             last_id: AtomicU64::new(0),
             denied: Mutex::default(),
+            held: AtomicUsize::new(0),
         }
+    }
+
+    /// How many clients have replies that wait for the journal to become durable.
+    pub fn held(&self) -> usize {
+        self.held.load(Ordering::Relaxed)
+    }
+
+    /// A replica or the AOF has acknowledged an offset. Wakes only the threads that have a client in `WAIT` or `WAITAOF`.
+    pub fn acknowledged(&self) {
+        self.mailboxes.iter().for_each(|mailbox| mailbox.acknowledged());
     }
 }
 

@@ -14,10 +14,7 @@ use parking_lot::Mutex;
 use pubsub::Subscriber;
 use session::Letter;
 
-use crate::clients::tracking;
-use crate::run::Executor;
 use crate::server::Server;
-use crate::stats::add;
 
 /// See the head of this file.
 #[derive(Default)]
@@ -76,40 +73,11 @@ impl Owed {
         std::mem::take(&mut *self.changed.lock())
     }
 
-    fn take(&self) -> Vec<Subscriber> {
-        match self.any.swap(false, Ordering::Relaxed) {
+    /// Takes the clients that have new posts.
+    pub fn take(&self) -> Vec<Subscriber> {
+        match self.has_any() && self.any.swap(false, Ordering::Relaxed) {
             true => std::mem::take(&mut *self.to.lock()),
             false => Vec::new(),
-        }
-    }
-}
-
-impl Executor<'_> {
-    /// Makes durable what this turn tells, and then tells other clients what it has for them.
-    pub(crate) fn flush_and_deliver(&mut self) {
-        if !self.counters.owed.any.load(Ordering::Relaxed) {
-            return self.flush_turn();
-        }
-        if self.server.engine.tells_all() {
-            tracking::broadcast(self.server, self.counters);
-        }
-        let owed = self.counters.owed.take();
-        owed.iter().for_each(|who| self.hold(who.line.newest()));
-        let durable = if self.server.persistence.aof.is_on() { self.pending.turn_hold } else { u64::MAX };
-        self.flush_turn();
-        if self.server.is_mute() {
-            return;
-        }
-        for who in owed {
-            let is_told = who.line.deliver(durable, |socket, pieces| {
-                let sent = self.server.host.send_now(socket, pieces);
-                add(&self.counters.writes, 1);
-                add(&self.counters.bytes_out, sent.unwrap_or(0) as u64);
-                sent
-            });
-            if !is_told {
-                self.server.clients.mailboxes[who.thread].post(Letter::Post { client: who.client });
-            }
         }
     }
 }
@@ -173,16 +141,6 @@ mod tests {
         // The listener's time is over before the actor's turn is.
         node.pass(1000);
         assert!(node.heard(listener).ends_with("$1\r\nv\r\n+PONG\r\n"));
-    }
-
-    #[test]
-    fn nothing_is_told_that_is_not_durable() {
-        let (mut node, listener, actor) = two("notify-keyspace-events E$");
-        node.open_aof(false);
-        node.say(listener, "SUBSCRIBE __keyevent@0__:set");
-        node.server.persistence.asked.lock().clear();
-        assert!(told(&mut node, listener, actor, "SET k v").ends_with("$1\r\nk\r\n"));
-        assert_eq!(*node.server.persistence.asked.lock(), [node.server.journal.end().0]);
     }
 
     #[test]

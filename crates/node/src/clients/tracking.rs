@@ -395,13 +395,13 @@ pub(crate) fn hear(executor: &mut Executor<'_>, client: &mut Client, push: &Push
     if !client.out.is_resp3() && !client.is_subscribed() {
         return;
     }
+    executor.hold_output(client, client.out.len(), offset);
     if client.out.len() <= MOST_UNREAD {
         client.out.bytes.link(push.bytes(client.out.proto).clone());
     } else if !std::mem::replace(&mut client.is_deaf, true) {
         let push = Push::all_changed(&executor.server.clients.tracking.unheard);
         client.out.bytes.link(push.bytes(client.out.proto).clone());
     }
-    executor.hold(offset);
 }
 
 #[cfg(test)]

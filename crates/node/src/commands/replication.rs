@@ -189,7 +189,8 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let mailbox = server.clients.mailboxes[call.client.card.thread].clone();
         server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
-        call.client.waiting = Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: 0, deadline };
+        call.client.waiting =
+            Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline };
         call.client.card.set(Flag::Blocked, true);
         return Ok(());
     }
@@ -415,7 +416,6 @@ fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
     call.client.waiting = waiting;
     let at_once = call.executor.in_exec();
     if !wait::is_over(call.executor, call.client, at_once) {
-        call.executor.server.replication.note_waiter();
         call.executor.pending.wants_acks = true;
     }
     Ok(())
@@ -477,6 +477,23 @@ mod tests {
         assert_eq!(node.heard(a), ":1\r\n");
         node.close(replica);
         assert_eq!(node.say(a, "WAIT 0 0"), ":0\r\n");
+    }
+
+    #[test]
+    fn an_acknowledgement_touches_no_idle_client() {
+        let mut node = Node::with_threads("", 2, 4);
+        node.server.journal.wake(ReplId::parse(ID).expect("an id"));
+        let (writer, end) = (node.connect(), node.server.journal.end());
+        let (replica, _) = follow(&mut node, end);
+        (0..100).for_each(|n| _ = node.connect_to(n % 2, "127.0.0.1:1"));
+        node.take_touched(0);
+        assert_eq!(node.say(writer, "SET k 1\r\nWAIT 1 0"), "+OK\r\n");
+        node.feed(replica, format!("REPLCONF ACK {}\r\n", node.server.journal.end()).as_bytes());
+        assert!(node.server.clients.mailboxes[1].is_empty(), "a thread without waiters is not woken");
+        node.settle();
+        assert_eq!(node.heard(writer), ":1\r\n");
+        assert_eq!(node.take_touched(0), [writer.token, replica.token].into());
+        assert_eq!(node.next_timer(0), None, "no pass over all clients is scheduled");
     }
 
     #[test]

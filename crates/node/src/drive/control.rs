@@ -126,9 +126,7 @@ impl<'s> ServerCron<'s> {
             self.missed.1.reset();
             self.executor.sync_aof();
             // Clients in WAITAOF wait for that, or for the first base.
-            if self.server.replication.has_waiters() {
-                self.server.recheck();
-            }
+            self.server.clients.acknowledged();
         }
     }
 

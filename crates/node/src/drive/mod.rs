@@ -4,6 +4,7 @@
 pub mod assemble;
 pub mod control;
 pub mod cron;
+pub mod flush;
 mod pause;
 pub mod snapshot;
 mod spill;

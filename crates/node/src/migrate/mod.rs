@@ -211,7 +211,7 @@ impl Executor<'_> {
                 self.begin(Purpose::Client);
                 self.delete(migration.db, &acknowledged(&migration.names, sent));
                 let committed = self.commit(migration.db);
-                self.hold(committed.hold);
+                self.flush_up_to(committed.hold);
                 offset = committed.end.unwrap_or(0);
             }
             self.server.frozen.thaw(migration.db, &migration.names);

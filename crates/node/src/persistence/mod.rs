@@ -25,9 +25,6 @@ pub struct Persistence {
     /// The append-only file.
     pub aof: Aof,
     platform: Platform,
-    /// The offsets that were flushed, in order.
-    #[cfg(test)]
-    pub(crate) asked: Mutex<Vec<u64>>,
     /// Saves.
     pub saving: Mutex<Saving>,
     /// What the thread that writes snapshots is to do.
@@ -49,8 +46,6 @@ impl Persistence {
         Persistence {
             aof,
             platform,
-            #[cfg(test)]
-            asked: Mutex::default(),
             saving: Mutex::new(saving),
             snapshots: Jobs::default(),
             loading: Progress::default(),

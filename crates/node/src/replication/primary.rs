@@ -429,8 +429,8 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
     if is_first {
         server.clients.mailboxes[client.card.thread].post(Letter::Stream);
     }
-    if has_advanced && server.replication.has_waiters() {
-        server.recheck();
+    if has_advanced {
+        server.clients.acknowledged();
     }
     if has_advanced && (is_failing_over || server.life.shutdown.lock().is_some()) {
         server.host.wake_control();

@@ -34,7 +34,8 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
             }
         }
         Waiting::Replicated { wanted, offset, .. } => {
-            if server.replicas_at(offset) >= wanted {
+            // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.
+            if server.replicas_at(offset) >= wanted && (timed_out || server.journal.end().0 >= offset) {
                 if let Waiting::Replicated { args, .. } = std::mem::take(&mut client.waiting) {
                     client.waiting = Waiting::Parked(args);
                 }

@@ -252,7 +252,7 @@ impl<'s> Stopwatch<'s> {
                 server.busy.count.fetch_add(1, Ordering::AcqRel);
                 self.unit = Some(unit);
                 server.recheck();
-                executor.flush_turn();
+                executor.start_flush(0);
             }
             self.serve(executor, meanwhile);
         }

@@ -41,7 +41,7 @@ impl Executor<'_> {
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
-        self.op.cost = Cost::default();
+        (self.op.cost, self.op.reply_offset) = (Cost::default(), 0);
         self.op.actor = client.id();
         let outcome = self.dispatch(client, row, args, meanwhile);
         self.op.actor = 0;
@@ -51,6 +51,7 @@ impl Executor<'_> {
             }
             return;
         }
+        self.queue_reply(client, start);
         if client.unpacked.is_some() || client.rerun.is_some() {
             (client.unpacked, client.rerun) = (None, None);
         }
@@ -302,6 +303,8 @@ impl Executor<'_> {
             && let Err(e) =
                 route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {
+            // ASK and TRYAGAIN reveal that a key is gone.
+            self.hold(self.server.journal.end().0);
             return Err(Some(self.redirect(client, ready.id, &e)));
         }
         Ok(())

@@ -374,7 +374,7 @@ impl Executor<'_> {
             add(&self.counters.evicted, u64::from(evicted));
             let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: 0 };
             let committed = unit.commit(&mut hooks);
-            self.hold(committed.hold);
+            self.flush_up_to(committed.hold);
             if !garbage.is_empty() {
                 self.free_evicted(control, garbage);
             }

@@ -12,7 +12,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use command::context::Random;
 use config::directives::aof::AppendFsync;
@@ -27,10 +26,9 @@ use super::Purpose;
 use super::accounts::{Cost, TurnAccount};
 use super::pending::Pending;
 use super::script::ScriptState;
-use crate::cluster::Payer;
 use crate::control::{Change, Control};
 use crate::run::eviction::Candidates;
-use crate::server::{LogLevel, Server};
+use crate::server::Server;
 use crate::stats::Counters;
 
 /// Runs commands on one thread.
@@ -70,6 +68,8 @@ pub(crate) struct Operation {
     /// Memory use was above `maxmemory` at admission, so a script may not start to write.
     pub(super) lacks_memory: bool,
     pub(super) cost: Cost,
+    /// The journal offset that the reply to the request reveals.
+    pub(super) reply_offset: u64,
 }
 
 /// Tickets of executors that want to make changes lie above all client ids.
@@ -205,54 +205,6 @@ impl<'s> Executor<'s> {
     /// for that lock are behind them.
     pub fn waits_for_world(&self) -> bool {
         self.pending.change_attempt.is_queued()
-    }
-
-    /// What leaves with this turn tells of the journal up to `offset`.
-    pub fn hold(&mut self, offset: u64) {
-        self.pending.turn_hold = self.pending.turn_hold.max(offset);
-    }
-
-    /// Makes durable what the turn's replies depend on.
-    pub fn flush_turn(&mut self) {
-        if self.server.cluster.is_some() {
-            let rests = std::mem::take(&mut self.pending.rests_on_nodes);
-            self.pay_nodes(Payer::Turn { rests });
-        }
-        let hold = std::mem::take(&mut self.pending.turn_hold);
-        if hold == 0 || !self.server.persistence.aof.is_on() {
-            return;
-        }
-        let control = self.control();
-        let latency = &self.server.stats.latency;
-        let began = latency.is_on().then(|| self.server.engine.clock().nanos());
-        #[cfg(test)]
-        self.server.persistence.asked.lock().push(hold);
-        let result = self.server.persistence.aof.flush(hold, &control.config).map_err(|e| e.to_string());
-        if let Some(began) = began {
-            let syncs = control.config.aof.appendfsync == AppendFsync::Always;
-            let event = if syncs { "aof-fsync-always" } else { "aof-write" };
-            latency.note(event, self.server.engine.clock().nanos() - began, self.server.engine.now());
-        }
-        match (result, &control.aof_failed) {
-            (Ok(()), None) => {}
-            (Ok(()), Some(_)) => {
-                self.server.relieve(&self.server.complaints.aof_write, log_text::aof::WRITES_AGAIN);
-                self.later(Change::new(|control| control.aof_failed = None));
-            }
-            (Err(reason), known) => {
-                self.server.complain(&self.server.complaints.aof_write, &log_text::aof::write_failed(&reason));
-                if control.config.aof.appendfsync == AppendFsync::Always {
-                    // What was promised to be on the disk is not: ending is the only honest answer.
-                    self.server.host.log(LogLevel::Warning, log_text::aof::CANNOT_RECOVER);
-                    self.server.life.mute.store(true, Ordering::Release);
-                    self.server.stop(1);
-                }
-                if known.as_deref() != Some(reason.as_str()) {
-                    let reason: Arc<str> = reason.into();
-                    self.later(Change::new(move |control| control.aof_failed = Some(reason)));
-                }
-            }
-        }
     }
 
     /// Syncs the append-only file, once a second, if that is wanted. Who wants no syncs is not held up by one that has failed.

@@ -39,6 +39,9 @@ pub const ENOUGH_OUTPUT: usize = 256 * 1024;
 /// The same where replies only refer to values: the more leave at once, the less each costs.
 const ENOUGH_SHARED: usize = 2 * 1024 * 1024;
 
+/// A client runs no further request while its held replies span more of the journal than this, in bytes.
+const MAX_LAG: u64 = 32 << 20;
+
 /// How long a client may read nothing before its further requests run all the same.
 pub const PATIENCE_MS: i64 = 50;
 
@@ -102,6 +105,14 @@ pub fn has_room(executor: &mut Executor<'_>, card: &ClientCard, user: &[u8]) -> 
 pub fn has_enough(client: &Client) -> bool {
     let len = client.out.len();
     len > ENOUGH_OUTPUT && (len > ENOUGH_SHARED || client.out.bytes.own_len() > ENOUGH_OUTPUT)
+}
+
+/// Whether so much of a client's output waits for the journal that its further requests must wait too.
+#[inline]
+pub fn holds_too_much(client: &Client) -> bool {
+    !client.replies.is_empty()
+        && (client.replies.lag() > MAX_LAG
+            || has_enough(client) && client.out.len() - client.sendable_len() > ENOUGH_OUTPUT)
 }
 
 /// Bytes of output that count for limits.
@@ -200,7 +211,7 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
 pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Client, now: UnixMillis) {
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
-    if timeout == 0 || exempt.iter().any(|flag| client.card.is(*flag)) {
+    if timeout == 0 || !client.replies.is_empty() || exempt.iter().any(|flag| client.card.is(*flag)) {
         return;
     }
     if now.0 - client.card.last_seen.load(Ordering::Relaxed) > timeout * 1000 {

@@ -51,6 +51,7 @@ pub mod busy;
 pub mod call;
 mod client;
 pub mod denials;
+pub(crate) mod durability;
 pub mod eviction;
 mod executor;
 mod fieldsets;
@@ -196,6 +197,8 @@ impl<'s> Executor<'s> {
             Bound::Control(handler, _) => {
                 if purpose.is_one_command() {
                     self.scratch.begin();
+                } else {
+                    self.scratch.cover_shards();
                 }
                 let mark = client.out.mark();
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
@@ -305,6 +308,7 @@ impl<'s> Executor<'s> {
     /// Works on the keyspace as part of the unit in progress.
     pub(crate) fn within<R>(&mut self, control: &Control, db: DbIndex, work: impl FnOnce(&mut Unit<'_>) -> R) -> R {
         let sink = self.sink(control);
+        self.scratch.cover_shards();
         let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
         let result = work(&mut unit);
         unit.suspend(&mut NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor });
@@ -349,7 +353,7 @@ impl<'s> Executor<'s> {
         }
     }
 
-    /// Takes note of what a committed unit means for its client: what must be durable before this turn's replies leave, and
+    /// Takes note of what a committed unit means for its client: what must be durable before its reply leaves, and
     /// what WAIT waits for.
     #[inline]
     pub fn settle(&mut self, client: &mut Client, committed: Committed) {

@@ -22,9 +22,9 @@ pub struct Pending {
     pub(crate) tombstones: Vec<Arc<WaitEntry>>,
     /// Ended watches that are still registered in shards.
     pub(crate) stale_watches: Vec<WatchSet>,
-    /// The replies of this iteration are sent when the journal is durable up to this offset.
+    /// The AOF is flushed up to this offset.
     pub turn_hold: u64,
-    /// They depend on slot state that `nodes.conf` must record first.
+    /// Replies depend on slot state that `nodes.conf` must record first.
     pub(crate) rests_on_nodes: bool,
     /// Changes of the control value, which need the global lock.
     pub(super) changes: Vec<Change>,

@@ -219,7 +219,7 @@ impl Executor<'_> {
         }
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         let committed = unit.commit(&mut hooks);
-        self.pending.turn_hold = self.pending.turn_hold.max(committed.hold);
+        self.hold(committed.hold);
     }
 }
 

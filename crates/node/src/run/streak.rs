@@ -49,7 +49,7 @@ impl Executor<'_> {
         if control.cluster.is_some() && control.config.cluster.slot_stats_enabled {
             return 0;
         }
-        self.op.actor = client.id();
+        (self.op.actor, self.op.reply_offset) = (client.id(), 0);
         let ran = self.run_behind_gate(client, &control, requests, input, ranges);
         self.op.actor = 0;
         ran
@@ -69,6 +69,7 @@ impl Executor<'_> {
         for (before, request) in requests.iter().enumerate() {
             let Some(ready) = self.ordinary(request, input, ranges) else { return before };
             show_command(client, ready.id, &ready.args);
+            let start = client.out.len();
             let verdict = if admitted == Some(ready.id) { Ok(()) } else { self.admit(client, control, &ready) };
             admitted = by_row.then_some(ready.id);
             let held = match verdict {
@@ -79,6 +80,7 @@ impl Executor<'_> {
                 Ok(()) => {}
                 Err(None) => return before,
                 Err(Some(outcome)) => {
+                    self.queue_reply(client, start);
                     self.end_request(client, outcome);
                     if outcome == Outcome::Parked {
                         client.waiting = Waiting::Parked(ready.args.to_owned_args());
@@ -87,6 +89,7 @@ impl Executor<'_> {
                 }
             }
             self.perform_for(Purpose::Client, client, control, &ready, &mut Nobody);
+            self.queue_reply(client, start);
             self.end_request(client, Outcome::Done);
             let has_output = limits::has_enough(client) || limits::may_have_too_much(self.server, client);
             if has_output || !client.is_ready() || !self.lease.stays() {
@@ -145,6 +148,7 @@ fn is_ordinary(client: &Client) -> bool {
         waiting: _,
         retry_at: _,
         write_offset: _,
+        replies: _,
         close_after_reply: _,
         close_asap: _,
         // Buffers and their accounting, which the worker handles.

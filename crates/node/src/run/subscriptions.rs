@@ -95,8 +95,8 @@ pub(crate) fn hear_posts(
 /// Gives a client a message. One that has come too late is dropped where it could be taken for a reply.
 pub(crate) fn hear(executor: &mut Executor<'_>, client: &mut Client, message: &Message, offset: u64) {
     if client.out.is_resp3() || client.subscriptions[index(message.kind)].contains(&message.name) {
+        executor.hold_output(client, client.out.len(), offset);
         client.out.bytes.link(message.bytes(client.out.proto).clone());
-        executor.hold(offset);
     }
 }
 

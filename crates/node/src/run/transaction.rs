@@ -131,12 +131,15 @@ impl Executor<'_> {
         {
             client.multi = Some(multi);
             discard(self, client);
+            self.hold(self.server.journal.end().0);
             client.out.error(&e);
             return Some(Outcome::Done);
         }
         if self.watched_changed(client) {
             client.multi = Some(multi);
             discard(self, client);
+            // The reply reveals that a watched key was written.
+            self.hold(self.server.journal.end().0);
             client.out.null_array();
             return Some(Outcome::Done);
         }

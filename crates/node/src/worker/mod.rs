@@ -5,6 +5,7 @@
 
 mod certificate;
 mod pipeline;
+mod release;
 pub mod waiting;
 
 use std::cmp::Reverse;
@@ -17,6 +18,7 @@ use session::{Client, ClientCard, Flag, Letter, Waiting};
 use structures::hash::Map;
 use structures::trim::Trim;
 
+use self::release::{Held, awaits_acks};
 use crate::clients::memory;
 use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
@@ -61,6 +63,7 @@ pub struct Worker<'s> {
     touched: Vec<usize>,
     letters: VecDeque<Letter>,
     paused: VecDeque<u64>,
+    held: Held,
     care_due: Option<UnixMillis>,
     /// Clients that have read enough for their further requests to run.
     resumed: VecDeque<usize>,
@@ -85,6 +88,7 @@ impl<'s> Worker<'s> {
             touched: Vec::new(),
             letters: VecDeque::new(),
             paused: VecDeque::new(),
+            held: Held::default(),
             care_due: None,
             resumed: VecDeque::new(),
             ahead: Ahead::default(),
@@ -190,6 +194,7 @@ impl<'s> Worker<'s> {
         add(&self.executor.counters.writes, 1);
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         client.out.bytes.sent(n);
+        client.replies.advance(n);
         add(&client.card.bytes_out, n as u64);
         client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
         if client.card.is(Flag::Replica) {
@@ -217,6 +222,7 @@ impl<'s> Worker<'s> {
     pub fn closed(&mut self, token: usize) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
             client.card.line.close();
+            self.held.forget(token, &client);
             self.tokens.remove(&client.id());
             self.note_input(&client, 0, 0);
             self.executor.forget(&mut client);
@@ -309,7 +315,7 @@ impl<'s> Worker<'s> {
     /// Ends a turn within the turn. If commands have run in it, it ends like any other.
     pub fn end_of_turn_meanwhile(&mut self) {
         if self.executor.scripts.beside == 0 {
-            return;
+            return self.release(Vec::new());
         }
         self.read_letters(&mut NoTurn);
         if self.deadline().is_some_and(|at| at <= self.executor.server.engine.now()) {
@@ -328,7 +334,7 @@ impl<'s> Worker<'s> {
         let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
         self.expiry.catch_up(&mut self.executor, &mut attempt);
         drop(attempt);
-        self.executor.flush_and_deliver();
+        self.flush_and_release();
         self.touch_replicas();
         self.executor.make_changes();
         self.executor.sweep();
@@ -380,7 +386,7 @@ impl<'s> Worker<'s> {
                     }
                     c.finish_reply(start);
                     c.write_offset = c.write_offset.max(offset);
-                    worker.executor.hold(offset);
+                    worker.executor.hold_output(c, start, offset);
                     worker.process(c, Some(turn));
                 }
             }),
@@ -416,13 +422,14 @@ impl<'s> Worker<'s> {
                     self.with_id(id, |_, c| c.out.raw(b"\n"));
                 }
             }
-            Letter::Progress => self.touched.extend(self.tokens.values()),
+            Letter::Progress => {}
+            Letter::Acknowledged => self.check_acks(turn),
             Letter::Recheck => {
                 for _ in 0..self.paused.len() {
                     let Some(id) = self.paused.pop_front() else { break };
                     self.with_id(id, |worker, c| worker.retry(c, turn));
                 }
-                self.recheck_waits(turn);
+                self.check_acks(turn);
                 self.answer_parked(Some(turn));
                 self.care_soon();
             }
@@ -437,30 +444,6 @@ impl<'s> Worker<'s> {
         {
             client.rests = true;
             client.card.line.rest(client.out.proto);
-        }
-    }
-
-    fn recheck_waits(&mut self, turn: &mut dyn Turn<'s>) {
-        let waiting: Vec<usize> = self
-            .clients
-            .iter()
-            .enumerate()
-            .filter(|(_, c)| {
-                c.as_ref().is_some_and(|c| {
-                    matches!(c.waiting, Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Replicated { .. })
-                })
-            })
-            .map(|(token, _)| token)
-            .collect();
-        for token in waiting {
-            self.with(token, |worker, client| {
-                if crate::replication::wait::is_over(&worker.executor, client, false) {
-                    match client.waiting {
-                        Waiting::Parked(_) => worker.retry(client, turn),
-                        _ => worker.process(client, Some(turn)),
-                    }
-                }
-            });
         }
     }
 
@@ -550,8 +533,14 @@ impl<'s> Worker<'s> {
                 crate::replication::wait::is_over(&self.executor, client, true)
             }
             Waiting::Reader(_) => {
-                client.waiting = Waiting::No;
-                client.is_heedless = true;
+                // It cannot read what is held, so it has not shown that it ignores its replies.
+                if limits::holds_too_much(client) {
+                    let now = self.executor.server.engine.now();
+                    client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
+                } else {
+                    client.waiting = Waiting::No;
+                    client.is_heedless = true;
+                }
                 true
             }
             _ => false,
@@ -564,10 +553,10 @@ impl<'s> Worker<'s> {
             self.drop_stale_timers();
             self.timers.push(Reverse((at, client.id())));
         }
-        if matches!(
-            client.waiting,
-            Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Replicated { .. } | Waiting::Action
-        ) {
+        if awaits_acks(client) {
+            self.await_acks(client);
+        }
+        if awaits_acks(client) || matches!(client.waiting, Waiting::Action) {
             client.card.set(Flag::Blocked, true);
         }
         if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_queued() && client.retry_at.is_none() {
@@ -618,6 +607,9 @@ impl<'s> Worker<'s> {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
             let _working = self.executor.server.life.activity[self.executor.me].begin(client.id());
             self.at_work.push(token);
+            if client.replies.is_empty() {
+                client.replies.epoch = self.executor.server.journal.epoch();
+            }
             let waited = matches!(client.waiting, Waiting::Keys(_));
             if client.rests {
                 waiting::take_posts(&mut self.executor, &mut client);
@@ -635,6 +627,7 @@ impl<'s> Worker<'s> {
             }
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
+                self.held.forget(token, &client);
                 self.tokens.remove(&client.id());
                 self.note_input(&client, 0, 0);
                 self.executor.forget(&mut client);
@@ -653,6 +646,7 @@ impl<'s> Worker<'s> {
                 client.card.args_bytes.store(0, Ordering::Relaxed);
             }
             memory::weigh(self.executor.server, self.executor.counters, &mut client);
+            self.held.note(token, &client);
             self.clients[token] = Some(client);
             self.touched.push(token);
         }
@@ -676,26 +670,6 @@ impl Drop for Worker<'_> {
 mod tests {
     use crate::testing::Node;
 
-    /// Two threads over an append-only file.
-    fn durable(config: &str) -> Node<'static> {
-        let node = Node::with_threads(config, 2, 4);
-        node.open_aof(false);
-        node
-    }
-
-    #[test]
-    fn what_another_thread_has_served_is_durable_before_it_leaves() {
-        let mut node = durable("");
-        let blocked = node.connect_to(0, "127.0.0.1:1");
-        let pusher = node.connect_to(1, "127.0.0.1:2");
-        node.say(blocked, "BLPOP k 0");
-        node.server.persistence.asked.lock().clear();
-        node.say(pusher, "LPUSH k v");
-        assert!(node.heard(blocked).ends_with("$1\r\nv\r\n"));
-        let end = node.server.journal.end().0;
-        assert_eq!(*node.server.persistence.asked.lock(), [end, end], "each thread sees to what it sends");
-    }
-
     #[test]
     fn a_skipped_reply_is_skipped_when_its_command_has_waited() {
         for (command, end) in
@@ -707,18 +681,5 @@ mod tests {
             node.say(other, end);
             assert_eq!(node.heard(waiter), "$1\r\na\r\n$1\r\nb\r\n", "{command}, {end}");
         }
-    }
-
-    #[test]
-    fn an_event_is_durable_before_another_thread_tells_of_it() {
-        let mut node = durable("notify-keyspace-events KEA");
-        let listener = node.connect_to(0, "127.0.0.1:1");
-        let writer = node.connect_to(1, "127.0.0.1:2");
-        node.say(listener, "SUBSCRIBE __keyevent@0__:set");
-        node.server.persistence.asked.lock().clear();
-        node.say(writer, "SET k v");
-        assert!(node.heard(listener).ends_with("$1\r\nk\r\n"));
-        let end = node.server.journal.end().0;
-        assert_eq!(*node.server.persistence.asked.lock(), [end, end], "each thread sees to what it sends");
     }
 }

@@ -217,7 +217,7 @@ impl<'s> Worker<'s> {
         if limits::may_have_too_much(self.executor.server, client) {
             limits::check_output(&mut self.executor, client);
         }
-        if limits::has_enough(client) && !client.is_heedless && client.is_ready() {
+        if (limits::has_enough(client) && !client.is_heedless || limits::holds_too_much(client)) && client.is_ready() {
             let now = self.executor.server.engine.now();
             client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
         }

@@ -133,7 +133,7 @@ fn take_reply(executor: &mut Executor<'_>, client: &mut Client, served: Served) 
     client.out.bytes.link(reply);
     client.finish_reply(start);
     client.write_offset = offset;
-    executor.hold(offset);
+    executor.hold_output(client, start, offset);
 }
 
 fn in_vain(executor: &Executor<'_>, client: &mut Client, entry: &WaitEntry, error: Option<Error>) {

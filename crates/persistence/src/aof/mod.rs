@@ -5,9 +5,9 @@
 //!                     manifest: base, increments            base: the snapshot of that cut
 //! ```
 //!
-//! Whoever ends a turn with replies that depend on unwritten changes calls [`Aof::flush`]: the first writes for all, and the
-//! others find it done. With `appendfsync always` it syncs as well. So no reply leaves before what it tells is as durable
-//! as the configuration promises.
+//! An I/O thread whose replies depend on unwritten changes calls [`Aof::flush_or_request`]. The first one writes for all, unless
+//! that could block: then, and for every fsync under `appendfsync always`, the flush thread calls [`Aof::flush`]. A flush raises
+//! the journal's watermarks, which release the replies.
 //!
 //! | to see | look in |
 //! |---|---|
@@ -27,7 +27,7 @@ use ::aof::{File, Names};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{Journal, ReplOffset};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use platform::disk::{self, Disk, DiskError};
 use platform::{Platform, replication_id};
@@ -36,18 +36,27 @@ mod digest;
 mod error;
 mod position;
 pub mod received;
+mod requests;
 pub mod resume;
 mod writer;
 
 use digest::Digest;
 pub use error::AofError;
+pub use requests::FlushRequests;
 use writer::{Writer, place};
+
+/// How long an I/O thread waits for another thread's write before it leaves its own to the flush thread.
+const WRITE_PATIENCE: Duration = Duration::from_millis(1);
 
 /// The files, and how far they are.
 pub struct Aof {
     platform: Platform,
     journal: Arc<Journal>,
     state: Mutex<Option<State>>,
+    /// Held during an fsync of the log, which runs without `state`, so that two never overlap. Taken before `state`.
+    syncing: Mutex<()>,
+    /// Work for the flush thread.
+    pub requests: FlushRequests,
     /// Whether there is one: every turn of every thread asks.
     on: AtomicBool,
     /// The last write has failed, and nothing could be written since.
@@ -100,6 +109,8 @@ impl Aof {
             platform,
             journal,
             state: Mutex::new(None),
+            syncing: Mutex::new(()),
+            requests: FlushRequests::default(),
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
@@ -231,6 +242,11 @@ impl Aof {
         self.on.load(Ordering::Acquire)
     }
 
+    /// Whether the last flush has failed.
+    pub fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Acquire)
+    }
+
     /// Bytes of all its files after the last rewrite, and now; `None` while it is off.
     pub fn sizes(&self) -> Option<(u64, u64)> {
         let sizes = || (self.base_size.load(Ordering::Relaxed), self.current_size.load(Ordering::Relaxed));
@@ -272,28 +288,77 @@ impl Aof {
     ///
     /// After a failure this fails until something could be written: that there was nothing to do says nothing of the disk.
     pub fn flush(&self, to: u64, config: &Config) -> Result<(), AofError> {
-        let always = config.aof.appendfsync == AppendFsync::Always;
-        let level = if always { &self.journal.fsynced } else { &self.journal.written };
-        let is_done = || level.get().0 >= to;
-        if is_done() && !self.has_failed.load(Ordering::Acquire) {
+        if self.is_flushed(to, config) {
             return Ok(());
         }
-        let mut state = self.state.lock();
-        let Some(state) = &mut *state else { return Ok(()) };
-        if is_done() && (state.fault.is_none() || to < self.journal.end().0) {
-            return state.fault.clone().map_or(Ok(()), Err);
+        if config.aof.appendfsync != AppendFsync::Always {
+            return self.write_up_to(&mut self.state.lock(), to, config);
         }
-        let mut result = self.write(state, config);
-        if always && result.is_ok() && state.log.owes_sync() {
-            result = state.log.settle(&self.journal);
+        let _syncing = self.syncing.lock();
+        if self.is_flushed(to, config) {
+            return Ok(());
+        }
+        self.write_up_to(&mut self.state.lock(), to, config)?;
+        let result = self.sync_one(|state| Some(&mut state.log));
+        if let Some(state) = &mut *self.state.lock() {
             if result.is_err() {
                 state.log.take_back();
             }
             self.tell_durable(&state.log);
+            self.note_result(state, &result);
         }
+        result
+    }
+
+    /// [`Aof::flush`] for a thread that must not wait for an fsync. If the flush needs one, or might block behind one, it is
+    /// requested from the flush thread for so many `clients`, and the result is `None`.
+    pub fn flush_or_request(&self, to: u64, clients: usize, config: &Config) -> Option<Result<(), AofError>> {
+        if self.is_flushed(to, config) {
+            return Some(Ok(()));
+        }
+        if config.aof.appendfsync != AppendFsync::Always
+            && let Some(mut state) = self.lock_for_quick_write()
+        {
+            return Some(self.write_up_to(&mut state, to, config));
+        }
+        self.requests.add(clients);
+        None
+    }
+
+    /// Locks the state, unless a write might wait for the disk: the kernel can block it while the file is being fsynced, and
+    /// passing a rewrite's cut needs an fsync. After a failure the caller has to see the error, so only the lock counts.
+    fn lock_for_quick_write(&self) -> Option<MutexGuard<'_, Option<State>>> {
+        let has_failed = self.has_failed();
+        if self.syncing.is_locked() && !has_failed {
+            return None;
+        }
+        let state = self.state.try_lock_for(WRITE_PATIENCE)?;
+        (has_failed || state.as_ref().is_none_or(|state| state.log.cut.is_none())).then_some(state)
+    }
+
+    /// The watermark that a flush raises.
+    fn flushed(&self, config: &Config) -> u64 {
+        let always = config.aof.appendfsync == AppendFsync::Always;
+        (if always { &self.journal.fsynced } else { &self.journal.written }).get().0
+    }
+
+    fn is_flushed(&self, to: u64, config: &Config) -> bool {
+        self.flushed(config) >= to && !self.has_failed()
+    }
+
+    fn write_up_to(&self, state: &mut Option<State>, to: u64, config: &Config) -> Result<(), AofError> {
+        let Some(state) = state else { return Ok(()) };
+        if self.flushed(config) >= to && (state.fault.is_none() || to < self.journal.end().0) {
+            return state.fault.clone().map_or(Ok(()), Err);
+        }
+        let result = self.write(state, config);
+        self.note_result(state, &result);
+        result
+    }
+
+    fn note_result(&self, state: &mut State, result: &Result<(), AofError>) {
         state.fault = result.as_ref().err().cloned();
         self.has_failed.store(result.is_err(), Ordering::Release);
-        result
     }
 
     fn write(&self, state: &mut State, config: &Config) -> Result<(), AofError> {
@@ -324,6 +389,7 @@ impl Aof {
 
     /// Syncs what has been written, once a second. After an error nothing counts as synced until it has been written again.
     pub fn sync(&self) -> Result<(), AofError> {
+        let _syncing = self.syncing.lock();
         self.sync_one(|state| Some(&mut state.log))?;
         if let Some(state) = &mut *self.state.lock() {
             self.tell_durable(&state.log);

@@ -14,7 +14,7 @@ use command::registry::{Mode as CommandMode, Registry};
 use config::directives::process::Supervised;
 use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
 use node::drive::assemble::{self, Parts};
-use node::drive::snapshot;
+use node::drive::{flush, snapshot};
 use node::info::report;
 use node::persistence::aof::load::Failure;
 use node::persistence::users;
@@ -401,7 +401,13 @@ fn serve(
                 snapshot::run(server, executor);
             }
         })?;
-        control::run(server, threads, control_reactor, io_inboxes).inspect_err(|_| server.stop(1))
+        std::thread::Builder::new().name("aof-flush".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            flush::run(server);
+        })?;
+        let ended = control::run(server, threads, control_reactor, io_inboxes).inspect_err(|_| server.stop(1));
+        flush::stop(server);
+        ended
     })?;
     // Before the port is free: the next server, which may start at once, has a file of its own.
     drop(pid_file);

@@ -95,23 +95,22 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
         is_near.then(|| client.card.clone())
     }
 
-    /// Sends what is in a client's output, if it is not too much for one turn. False when something is left.
+    /// Sends what is in a client's output, if it is not too much for one turn. False when something is left or held.
     fn send_all(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         let mut share = SHARE;
         loop {
             let Some(client) = self.worker().client(token) else { return true };
-            let left = client.out.len();
+            let (left, is_held) = (client.sendable_len(), !client.replies.is_empty());
             if left == 0 {
-                return true;
+                return !is_held;
             }
-            let slices: SmallVec<[IoSlice<'_>; SLICES]> =
-                client.out.bytes.pieces().take(SLICES).map(IoSlice::new).collect();
+            let slices: SmallVec<[IoSlice<'_>; SLICES]> = client.sendable().take(SLICES).map(IoSlice::new).collect();
             let offered: usize = slices.iter().map(|slice| slice.len()).sum();
             let n = send(&slices);
             drop(slices);
             self.worker().sent(token, n);
             if n < offered || n == left {
-                return n == left;
+                return n == left && !is_held;
             }
             share = share.saturating_sub(n);
             if share == 0 {

@@ -23,6 +23,7 @@ use journal::{ReplId, ReplOffset};
 use node::control::Role;
 use node::drive::assemble::{self, Parts, assemble};
 use node::drive::control::ServerCron;
+use node::drive::flush;
 use node::drive::snapshot;
 use node::persistence::aof::load::Failure;
 use node::persistence::jobs::Job;
@@ -55,6 +56,9 @@ pub const PORT: u16 = 6379;
 const LOCAL: usize = 0;
 /// How long a snapshot takes, at least and at most.
 const SNAPSHOT: (Micros, Micros) = (1_000, 60_000);
+
+/// How long the flush thread takes, at least and at most.
+const FLUSH: (Micros, Micros) = (50, 3_000);
 
 /// The address of a process.
 pub fn address(pid: Pid) -> IpAddr {
@@ -95,6 +99,8 @@ pub struct ServerProgram<'s> {
     tokens: Vec<Option<ConnId>>,
     conns: BTreeMap<ConnId, usize>,
     job: Option<(Micros, Job)>,
+    /// When the requested AOF flush happens.
+    flush_at: Option<Micros>,
     touched: Vec<usize>,
     /// The snapshot that the primary sends.
     file: Vec<u8>,
@@ -167,6 +173,7 @@ impl<'s> ServerProgram<'s> {
             tokens: Vec::new(),
             conns: BTreeMap::new(),
             job: None,
+            flush_at: None,
             touched: Vec::new(),
             file: Vec::new(),
             disk: disk.clone(),
@@ -317,6 +324,7 @@ impl<'s> ServerProgram<'s> {
             Link::Stands { look, .. } => *look,
         };
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
+        let job = job.min(self.flush_at.unwrap_or(Micros::MAX));
         let node = self.server.cluster.as_ref().and_then(|node| node.deadline());
         let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at.0));
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
@@ -337,6 +345,9 @@ impl<'s> ServerProgram<'s> {
             && let Some((_, job)) = self.job.take()
         {
             snapshot::work(self.server, background(self.server, assemble::SNAPSHOTS), job);
+        }
+        if self.flush_at.take_if(|at| *at <= u.now).is_some() {
+            flush::step(self.server);
         }
         if self.cron.is_due() {
             self.cron.tick();
@@ -390,6 +401,9 @@ impl<'s> ServerProgram<'s> {
             {
                 self.job = Some((u.now + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }
+            if self.flush_at.is_none() && self.server.persistence.aof.requests.is_pending() {
+                self.flush_at = Some(u.now + u.random.between(FLUSH.0, FLUSH.1));
+            }
             if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
                 let is_live = self.threads.slow_until().is_some() || self.threads.is_calm();
                 assert!(is_live, "deadlock: requests are parked although no lock is held");
@@ -421,16 +435,16 @@ impl<'s> ServerProgram<'s> {
             let Some(conn) = self.tokens[token] else { continue };
             let mut bytes = Vec::new();
             while let Some(client) = self.threads.of(token).client(token) {
-                let ready = client.out.len();
-                client.out.bytes.pieces().for_each(|piece| bytes.extend_from_slice(piece));
+                let (ready, is_held) = (client.sendable_len(), !client.replies.is_empty());
+                client.sendable().for_each(|piece| bytes.extend_from_slice(piece));
                 self.threads.of(token).sent(token, ready);
-                if !self.threads.of(token).refill(token) {
+                if is_held || !self.threads.of(token).refill(token) {
                     break;
                 }
             }
             u.send(conn, CALLED, bytes);
             let Some(client) = self.threads.of(token).peek(token) else { continue };
-            if client.close_asap || client.close_after_reply {
+            if client.close_asap || client.close_after_reply && client.replies.is_empty() {
                 self.tokens[token] = None;
                 self.conns.remove(&conn);
                 self.threads.of(token).closed(token);
@@ -512,6 +526,10 @@ impl<'s> ServerProgram<'s> {
         self.calm_down(u);
         self.feed(LOCAL, &bytes);
         self.settle(u);
+        if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|client| !client.replies.is_empty()) {
+            flush::step(self.server);
+            self.settle(u);
+        }
         let Some(client) = self.threads.of(LOCAL).client(LOCAL) else { return String::new() };
         let text = String::from_utf8_lossy(&client.out.bytes.copy_from(0)).into_owned();
         client.out.bytes.clear();

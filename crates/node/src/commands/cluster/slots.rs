@@ -144,7 +144,6 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             let args = call.args.to_owned_args();
             call.client.waiting = Waiting::Replicated { args, wanted: online as i64, offset, deadline };
             call.client.card.set(Flag::Blocked, true);
-            server.replication.note_waiter();
             call.executor.pending.wants_acks = true;
             return Ok(());
         }

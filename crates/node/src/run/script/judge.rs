@@ -72,6 +72,7 @@ impl Calls<'_, '_> {
                 &[(row, args)],
                 &mut executor.pending.rests_on_nodes,
             )
+            .inspect_err(|_| executor.hold(executor.server.journal.end().0))
         });
         match here {
             Ok(()) => {}
