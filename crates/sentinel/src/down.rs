@@ -23,7 +23,7 @@
 //! By default this shortcut is taken only where the primary provably accepts no writes:
 //!
 //! 1. It did not announce a clean shutdown. `down-after` is meant for an administrator's restart.
-//! 2. It holds its writes after a restart until its role is confirmed (`node/src/life/watched.rs`), as its INFO says.
+//! 2. It holds its writes after a restart until its role is confirmed (`monitored.rs`), as its INFO says.
 //! 3. It is addressed directly: it sees both ends of our connection as we do. A refusal from a proxy or through NAT says nothing
 //!    about the server behind it.
 //! 4. No replica reports a working link to it.
