@@ -44,6 +44,7 @@ pub struct Feed {
     hold: Option<Hold>,
     /// The client was given a piece of the stream, which is still held.
     has_given: bool,
+    write_ahead: WriteAhead,
 }
 
 enum At {
@@ -60,12 +61,12 @@ enum At {
 impl Feed {
     /// Everything behind `from`, which the journal has.
     pub fn stream(journal: &Arc<Journal>, replica: Replica, from: ReplOffset) -> Self {
-        Feed { hold: journal.hold(from), replica, at: At::Stream(Reader { at: from }), has_given: false }
+        Feed { hold: journal.hold(from), at: At::Stream(Reader { at: from }), ..Feed::full(replica) }
     }
 
     /// A snapshot and what follows.
     pub fn full(replica: Replica) -> Self {
-        Feed { replica, at: At::Waits, hold: None, has_given: false }
+        Feed { replica, at: At::Waits, hold: None, has_given: false, write_ahead: WriteAhead::default() }
     }
 
     fn has_acked(&self, server: &Server) -> bool {
@@ -89,7 +90,9 @@ impl Feed {
             At::Waits => {
                 let Some(sync) = server.transfers.of(client.id()) else { return false };
                 self.hold = server.journal.hold(sync.cut);
-                write_ahead(server, sync.cut);
+                if self.write_ahead.limit(server, client, sync.cut) < sync.cut {
+                    return false;
+                }
                 if !self.replica.announced().old_sync {
                     client.out.raw(format!("+FULLRESYNC {} {}\r\n", sync.id, sync.cut).as_bytes());
                 }
@@ -142,11 +145,10 @@ impl Feed {
                 if let Some(hold) = self.hold.as_ref().filter(|_| std::mem::take(&mut self.has_given)) {
                     hold.advance(reader.at);
                 }
-                let end = end_of_stream(server, client.id());
+                let end = self.write_ahead.limit(server, client, end_of_stream(server, client.id()));
                 if reader.at >= end {
                     return false;
                 }
-                write_ahead(server, end);
                 match reader.next(&server.journal, PIECE.min((end.0 - reader.at.0) as usize)) {
                     Ok(chunk) => {
                         let any = !chunk.pieces.is_empty();
@@ -190,9 +192,28 @@ fn end_of_stream(server: &Server, replica: u64) -> ReplOffset {
     end.min(ReplOffset(server.replication.with(|state| state.replica(replica).map_or(0, Replica::until))))
 }
 
-/// A replica is sent only what the AOF has.
-fn write_ahead(server: &Server, to: ReplOffset) {
-    server.persistence.aof.write_ahead(to, || server.control.load().config.clone());
+/// Keeps a replica from getting ahead of the AOF.
+#[derive(Default)]
+struct WriteAhead {
+    /// The offset at which the `written` watermark will wake the feed's thread.
+    armed: ReplOffset,
+}
+
+impl WriteAhead {
+    /// How much of the journal up to `to` may be sent now. If not all, the client's thread is woken when there is more.
+    fn limit(&mut self, server: &Server, client: &Client, to: ReplOffset) -> ReplOffset {
+        if server.persistence.aof.write_ahead(to, || server.control.load().config.clone()) {
+            return to;
+        }
+        let written = server.journal.written.get().min(to);
+        let (next, mailbox) = (ReplOffset(written.0 + 1), &server.clients.mailboxes[client.card.thread]);
+        if std::mem::replace(&mut self.armed, next) != next
+            && server.journal.written.wait(next, mailbox.clone(), 0).is_none()
+        {
+            mailbox.post(Letter::Progress);
+        }
+        written
+    }
 }
 
 /// Tells a thread that the journal has grown.

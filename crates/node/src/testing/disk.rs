@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -17,7 +18,7 @@ type Bytes = Arc<Mutex<Vec<u8>>>;
 
 /// See the head of this file.
 #[derive(Clone, Default)]
-pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<Option<usize>>>);
+pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<Option<usize>>>, Synced);
 
 fn name(path: &Path) -> PathBuf {
     path.components().filter(|part| *part != Component::CurDir).collect()
@@ -27,6 +28,19 @@ impl MemoryDisk {
     /// Files without a name cannot grow beyond this size.
     pub fn limit_scratch_files(&self, bytes: usize) {
         *self.1.lock() = Some(bytes);
+    }
+
+    /// Runs `sync` on another thread, and `meanwhile` while that is inside its first fsync of an appended file.
+    pub fn while_fsync_stalls<T>(&self, sync: impl FnOnce() + Send, meanwhile: impl FnOnce() -> T) -> T {
+        let barrier = Arc::new(Barrier::new(2));
+        *self.2.0.lock() = Some(barrier.clone());
+        std::thread::scope(|scope| {
+            scope.spawn(sync);
+            barrier.wait();
+            let result = catch_unwind(AssertUnwindSafe(meanwhile));
+            barrier.wait();
+            result.unwrap_or_else(|panic| resume_unwind(panic))
+        })
     }
 
     /// A file that somebody has written.
@@ -60,15 +74,15 @@ impl Disk for MemoryDisk {
     }
 
     fn append(&self, path: &Path) -> Result<Box<dyn AppendFile>> {
-        Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0)))
+        Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0, self.2.clone())))
     }
 
     fn overwrite(&self, path: &Path) -> Result<Box<dyn FixedFile>> {
-        Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0)))
+        Ok(Box::new(Open(self.0.lock().entry(name(path)).or_default().clone(), 0, self.2.clone())))
     }
 
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>> {
-        Ok(self.find(path).map(|bytes| Box::new(Open(bytes, 0)) as Box<dyn ReadFile>))
+        Ok(self.find(path).map(|bytes| Box::new(Open(bytes, 0, self.2.clone())) as Box<dyn ReadFile>))
     }
 
     fn create(&self, path: &Path, _: Making<'_>) -> Result<Box<dyn NewFile>> {
@@ -128,7 +142,7 @@ impl Disk for MemoryDisk {
 }
 
 /// A file, and how far it was read.
-struct Open(Bytes, u64);
+struct Open(Bytes, u64, Synced);
 
 impl FixedFile for Open {
     fn overwrite(&mut self, bytes: &[u8]) -> Result<()> {
@@ -165,7 +179,7 @@ impl AppendFile for Open {
     }
 
     fn syncer(&self) -> Result<Box<dyn Syncer>> {
-        Ok(Box::new(Synced))
+        Ok(Box::new(self.2.clone()))
     }
 }
 
@@ -191,10 +205,17 @@ impl ScratchFile for Scratch {
     }
 }
 
-struct Synced;
+/// The fsync of a file that is appended to, and the barrier at which the next one stalls.
+#[derive(Clone, Default)]
+struct Synced(Arc<Mutex<Option<Arc<Barrier>>>>);
 
 impl Syncer for Synced {
     fn sync(&self) -> Result<()> {
+        let stall = self.0.lock().take();
+        if let Some(barrier) = stall {
+            barrier.wait();
+            barrier.wait();
+        }
         Ok(())
     }
 }

@@ -179,15 +179,20 @@ impl Aof {
     }
 
     /// Writes the journal up to `to` before a replica is sent those bytes, so that no replica is ahead of the files after `kill -9`.
-    /// A disk that fails holds up no replica; [`Aof::flush`] reports it.
-    pub fn write_ahead(&self, to: ReplOffset, config: impl FnOnce() -> Arc<Config>) {
-        let is_done = || self.journal.written.get() >= to || self.has_failed.load(Ordering::Acquire);
-        if self.is_on()
-            && !is_done()
-            && let Some(state) = self.state.lock().as_mut().filter(|_| !is_done())
-        {
+    /// Returns false if the write was left to the flush thread. A disk that fails holds up no replica; [`Aof::flush`] reports it.
+    pub fn write_ahead(&self, to: ReplOffset, config: impl FnOnce() -> Arc<Config>) -> bool {
+        let is_done = || !self.is_on() || self.journal.written.get() >= to || self.has_failed();
+        if is_done() {
+            return true;
+        }
+        let Some(mut state) = self.lock_for_quick_write() else {
+            self.requests.add(0);
+            return false;
+        };
+        if let Some(state) = state.as_mut().filter(|_| !is_done()) {
             let _ = self.write(state, &config());
         }
+        true
     }
 
     /// Begins while the server runs, behind whatever an earlier append-only file has left: its files are in force until the

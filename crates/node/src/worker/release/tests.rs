@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use journal::{History, ReplId, ReplOffset};
 
+use crate::drive::flush;
 use crate::run::limits::{ENOUGH_OUTPUT, PATIENCE_MS};
 use crate::testing::{Node, Peer};
 
@@ -63,6 +64,45 @@ fn only_replies_that_depend_on_a_stalled_fsync_wait() {
 }
 
 #[test]
+fn an_io_thread_and_its_replica_go_on_while_the_flush_thread_is_inside_an_fsync() {
+    let mut node = stalled("", 1);
+    let (server, disk) = (node.server, node.disk.clone());
+    let (replica, _) = ask(&mut node, &format!("PSYNC {} 1", server.journal.history().id));
+    let (first, _) = ask(&mut node, "SET first v");
+    let second = disk.while_fsync_stalls(
+        || _ = flush::step(server),
+        || {
+            let (second, heard) = ask(&mut node, "PING\r\nGET other\r\nSET second v");
+            assert_eq!((heard.as_str(), node.heard(first).as_str()), ("+PONG\r\n$-1\r\n", ""));
+            assert!(ask(&mut node, "INFO persistence").1.contains("aof_pending_bio_fsync:1"));
+            let streamed = node.streamed(replica);
+            assert!(streamed.contains("first") && !streamed.contains("second"), "only what the AOF has: {streamed}");
+            second
+        },
+    );
+    node.settle();
+    assert_eq!((node.heard(first).as_str(), node.heard(second).as_str()), ("+OK\r\n", ""));
+    node.stall_flush(false);
+    assert_eq!(node.heard(second), "+OK\r\n");
+    assert!(node.streamed(replica).contains("second"));
+}
+
+#[test]
+fn with_everysec_the_flush_thread_writes_while_an_fsync_runs() {
+    let mut node = stalled("appendfsync everysec", 1);
+    let (server, disk) = (node.server, node.disk.clone());
+    disk.while_fsync_stalls(
+        || server.persistence.aof.sync().expect("the disk works"),
+        || {
+            let (writer, heard) = ask(&mut node, "PING\r\nSET k v");
+            assert_eq!((heard.as_str(), server.journal.written.get()), ("+PONG\r\n", ReplOffset(0)));
+            node.stall_flush(false);
+            assert_eq!((node.heard(writer).as_str(), server.journal.written.get()), ("+OK\r\n", server.journal.end()));
+        },
+    );
+}
+
+#[test]
 fn a_write_without_keys_holds_reads_of_every_key() {
     let mut node = stalled("", 1);
     ask(&mut node, "SWAPDB 0 1\r\nSET k v");
@@ -84,7 +124,7 @@ fn pushes_wait_for_the_fsync_and_arrive_before_the_writers_reply() {
             let writer = node.connect_to(1, "127.0.0.1:2");
             assert_eq!(node.say(writer, "LPUSH k v"), "");
             assert_eq!(node.told(listener), "", "{command}");
-            crate::drive::flush::step(node.server);
+            flush::step(node.server);
             node.end_turn(1);
             assert_eq!(node.told(listener).ends_with(push), direct, "{command}");
             node.settle();
