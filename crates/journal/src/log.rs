@@ -361,13 +361,12 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Lets go of what is before `offset`; a hold moves only forwards.
-    pub fn advance(&self, offset: ReplOffset) {
+    /// Lets go of what is before `offset`; a hold moves only forwards. False if a restart of the journal has voided it.
+    pub fn advance(&self, offset: ReplOffset) -> bool {
         let mut state = self.journal.state.lock();
-        if let Some(held) = state.holds.get_mut(&self.id) {
-            *held = offset.max(*held);
-        }
+        let is_valid = state.holds.get_mut(&self.id).map(|held| *held = offset.max(*held)).is_some();
         self.journal.trim(state);
+        is_valid
     }
 }
 
@@ -547,7 +546,7 @@ mod tests {
         journal.restart(History::new(id(9)), ReplOffset(50), Some(DbIndex(2)));
         assert_eq!((journal.end(), journal.stream_db()), (ReplOffset(50), Some(DbIndex(2))));
         assert_eq!(count.0.load(Ordering::Relaxed), 1);
-        hold.advance(ReplOffset(70));
+        assert!(!hold.advance(ReplOffset(70)));
         drop(hold);
         assert!(journal.can_continue(&id(9), ReplOffset(50)));
         assert_eq!(

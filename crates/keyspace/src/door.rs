@@ -316,7 +316,7 @@ impl Space<'_> {
                 if let PayloadMut::Value(copy) = entry.payload_mut() {
                     value.hand_changes_to(copy);
                 }
-                shard.orphan(at_cut, key.bytes, value);
+                drop(shard.orphan(at_cut, key.bytes, value));
             }
         }
         Some(entry)
@@ -555,14 +555,11 @@ impl Space<'_> {
             shard.dbs[db.index()].timed.forget(key);
         }
         let at_cut = shard.db(db).at_cut;
-        if is_owed && let Some(loan) = shard.lend(at_cut, key.bytes) {
-            shard.orphan(at_cut, key.bytes, value);
-            return self.keep_loan(key, loan);
-        }
         match shard.orphan(at_cut, key.bytes, value) {
-            Some(value) if is_owed => self.keep_back(key, value),
-            Some(value) => self.free(value, deletion),
-            None => {}
+            Ok(orphan) if is_owed => self.keep_loan(key, orphan),
+            Ok(_) => {}
+            Err(value) if is_owed => self.keep_back(key, value),
+            Err(value) => self.free(value, deletion),
         }
     }
 

@@ -7,6 +7,7 @@
 use structures::hash::Map;
 
 use crate::ShardMap;
+use crate::key::slot_of_hash;
 
 /// See the head of this file.
 #[derive(Default, Debug)]
@@ -28,6 +29,11 @@ impl Kept {
     /// Whether the key with this name is kept.
     pub(crate) fn has(&self, map: ShardMap, name: &[u8]) -> bool {
         !self.is_empty() && self.keys.contains_key(&map.hash(name))
+    }
+
+    /// Whether a key of this cluster slot is kept.
+    pub fn has_slot(&self, slot: u16) -> bool {
+        self.keys.keys().any(|hash| slot_of_hash(*hash) == slot)
     }
 
     /// Anyone but `me` who keeps some.

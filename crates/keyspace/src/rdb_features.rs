@@ -44,7 +44,8 @@ impl RdbFeatures {
         self.0 & any.0 != 0
     }
 
-    pub(crate) fn of(value: &Value) -> Self {
+    /// What this value needs, apart from field TTLs.
+    pub fn of(value: &Value) -> Self {
         match value {
             Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_) => Self::NONE,
             Value::Stream(stream) => {

@@ -95,30 +95,25 @@ impl Shard {
     /// goes to the snapshot first.
     pub fn take_db(&mut self, db: DbIndex) -> Option<Db> {
         self.begin_noted();
+        // The big collections of one snapshot are about to leave their entries, so the other must begin them too.
+        for (hash, key) in self.walked_keys(self.db(db).at_cut) {
+            self.before_change(db, hash, &key);
+        }
         let mut old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
         self.counts.note(db);
         self.publish_counts();
         self.orphan_all(&mut old, |_| Value::Raw(RawString::new()));
-        for k in 0..2 {
-            if old.tables.walking() & (1 << k) != 0
-                && let Some(at_cut) = old.at_cut[k]
-                && let Some(sink) = &mut self.sinks[k]
-            {
-                if old.tables.walking() & !(1 << k) == 0 {
-                    sink.take(at_cut, old);
-                    return None;
-                }
-                // Two snapshots want the same table: the first gets what it lacks now, the second the table.
-                walk_rest(&mut old, k as u8, sink.as_mut());
-                let other = 1 - k;
-                if let (Some(at_cut), Some(sink)) = (old.at_cut[other], &mut self.sinks[other]) {
-                    sink.take(at_cut, old);
-                    return None;
-                }
-                return Some(old);
-            }
+        let walking = old.tables.walking();
+        // If two snapshots need it, the second gets its one slot now, and the first gets the database.
+        if walking == 0b11
+            && let Some(sink) = &mut self.sinks[1]
+        {
+            walk_rest(&mut old, 1, sink.as_mut());
         }
-        Some(old)
+        let Some(k) = (0..2).find(|k| walking >> k & 1 == 1) else { return Some(old) };
+        let (Some(at_cut), Some(sink)) = (old.at_cut[k], &mut self.sinks[k]) else { return Some(old) };
+        sink.take(at_cut, old);
+        None
     }
 
     /// Takes the keys of one slot of a database out, to be freed or kept elsewhere. What a snapshot still needs of them goes
@@ -201,22 +196,46 @@ impl Shard {
         self.sinks[usize::from(id.0)] = Some(sink);
     }
 
+    /// Begins a snapshot of one cluster slot of this shard. `O(databases)`.
+    pub fn begin_slot_snapshot(&mut self, id: SnapshotId, slot: u16, sink: Box<dyn HandOver>) {
+        debug_assert!(self.sinks[usize::from(id.0)].is_none(), "a snapshot's place is free when another takes it");
+        for (number, db) in self.dbs.iter_mut() {
+            if let Some((_, table)) = db.tables.slot_mut(slot).filter(|(_, table)| !table.is_empty()) {
+                table.begin_snapshot(id.0);
+                db.at_cut[usize::from(id.0)] = Some(number);
+            }
+        }
+        self.sinks[usize::from(id.0)] = Some(sink);
+    }
+
+    /// Whether a snapshot with this id can begin. One whose sink has closed is ended first.
+    pub fn free_snapshot_id(&mut self, id: SnapshotId) -> bool {
+        if self.sinks[usize::from(id.0)].as_ref().is_some_and(|sink| sink.is_closed()) {
+            self.end_snapshot(id);
+        }
+        self.sinks[usize::from(id.0)].is_none()
+    }
+
     /// Hands over up to about `budget` entries that are still owed. True when nothing is owed any more.
     pub fn walk_snapshot(&mut self, id: SnapshotId, cursor: &mut WalkCursor, budget: usize) -> bool {
         let k = usize::from(id.0);
         let mut left = budget;
         loop {
             // SWAPDB may have moved tables since the last step, so each step looks for one that still walks.
-            let at = cursor.table;
+            let (at, slot) = (cursor.table, cursor.slot);
             let walked = self.dbs.iter_mut().find_map(|(_, db)| {
                 let number = db.at_cut[k]?;
                 let from = at.filter(|(table, _)| *table == number).map_or(0, |(_, place)| place);
                 let at_cut = db.at_cut;
-                db.tables.walked_by(id.0, from).map(|(place, table)| (at_cut, number, place, table))
+                let table = match slot {
+                    Some(slot) => db.tables.slot_mut(slot).filter(|(_, table)| table.walking() >> k & 1 == 1),
+                    None => db.tables.walked_by(id.0, from),
+                };
+                table.map(|(place, table)| (at_cut, number, place, table))
             });
             let Some((at_cut, number, place, table)) = walked else { return true };
             if at != Some((number, place)) {
-                *cursor = WalkCursor { table: Some((number, place)), position: 0 };
+                *cursor = WalkCursor { table: Some((number, place)), position: 0, slot };
             }
             let walking = table.walking();
             let mut observers = Observers { sinks: &mut self.sinks, noted: &mut self.noted, at_cut, walking };
@@ -249,8 +268,13 @@ impl Shard {
             for table in db.tables.iter_mut().filter(|table| table.walking() & (1 << id.0) != 0) {
                 table.abandon_snapshot(id.0);
             }
-            db.at_cut[usize::from(id.0)] = None;
         }
+        self.finish_snapshot(id)
+    }
+
+    /// The same for a snapshot that is owed nothing any more. `O(databases)`.
+    pub fn finish_snapshot(&mut self, id: SnapshotId) -> Option<Box<dyn HandOver>> {
+        self.dbs.iter_mut().for_each(|(_, db)| db.at_cut[usize::from(id.0)] = None);
         self.dbs.tidy_all();
         self.sinks[usize::from(id.0)].take()
     }
@@ -285,6 +309,14 @@ pub struct WalkCursor {
     /// The database's number at the cut, and the table's place in it.
     table: Option<(DbIndex, usize)>,
     position: u64,
+    slot: Option<u16>,
+}
+
+impl WalkCursor {
+    /// For a snapshot of one slot: the other tables are not looked at.
+    pub fn of_slot(slot: u16) -> Self {
+        WalkCursor { slot: Some(slot), ..WalkCursor::default() }
+    }
 }
 
 fn walk_rest(db: &mut Db, snapshot: u8, sink: &mut dyn HandOver) {

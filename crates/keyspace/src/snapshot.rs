@@ -51,6 +51,11 @@ pub trait HandOver: Send {
 
     /// They are not needed any more.
     fn lets_go(&mut self, _bytes: usize) {}
+
+    /// Whether the snapshot's owner has gone without ending it.
+    fn is_closed(&self) -> bool {
+        false
+    }
 }
 
 /// Where the elements of big collections go, one collection after the other.
@@ -91,27 +96,24 @@ pub(crate) struct Big {
     begun: bool,
     cursor: u64,
     /// The value, when it is no longer in its table. Of a list or a stream, a copy that shares its nodes.
-    orphan: Option<Value>,
+    orphan: Option<Orphan>,
     /// How many bytes nobody else needs.
     kept: usize,
-    /// Set if a script has deleted the orphan, and may be rolled back.
-    loan: Option<Loan>,
 }
 
-/// A value that a snapshot is walking and an undo log may need: the snapshot puts it here when it is done. Used under the
+/// A value that has left its table. Both snapshots may be walking it, and the undo log of a script may need it back. Used under the
 /// shard's lock only.
-#[derive(Clone, Default)]
-pub(crate) struct Loan(Arc<Mutex<Option<Value>>>);
+#[derive(Clone)]
+pub(crate) struct Orphan(Arc<Mutex<Option<Value>>>);
 
-impl Loan {
-    /// The value, if the snapshot has returned it.
-    pub(crate) fn returned(&self) -> Option<Value> {
-        self.0.lock().take()
+impl Orphan {
+    fn new(value: Value) -> Self {
+        Orphan(Arc::new(Mutex::new(Some(value))))
     }
 
-    /// Returns the value to the undo log. It comes back if that has ended.
-    fn give_back(&self, value: Value) -> Option<Value> {
-        if Arc::strong_count(&self.0) == 1 { Some(value) } else { self.0.lock().replace(value) }
+    /// The value, to be freed, if this was its last user.
+    pub(crate) fn release(self) -> Option<Value> {
+        Arc::into_inner(self.0)?.into_inner()
     }
 }
 
@@ -123,6 +125,13 @@ impl Big {
 
     fn is_of(&self, at_cut: [Option<DbIndex>; 2], key: &[u8]) -> bool {
         *self.key == *key && at_cut[usize::from(self.snapshot)] == Some(self.db)
+    }
+
+    fn value_in<'d>(&self, part: &'d mut Db) -> Option<&'d mut Value> {
+        match part.tables.of_mut(self.hash).find_mut(self.hash, &self.key, &mut ())?.into_payload_mut() {
+            PayloadMut::Value(value) => Some(value),
+            _ => None,
+        }
     }
 
     /// The keyspace has done with the value.
@@ -204,56 +213,46 @@ impl Shard {
             };
             let head = BigHead { expire, access, len: value.len(), fields_expire_from };
             // Sets, hashes and sorted sets are walked where they are; the other types share their memory with a copy.
-            let orphan = if value.begin_snapshot(snapshot) { None } else { Some(value.clone()) };
-            self.bigs.push_back(Big {
-                snapshot,
-                db,
-                key,
-                hash,
-                head,
-                begun: false,
-                cursor: 0,
-                orphan,
-                kept: 0,
-                loan: None,
-            });
+            let orphan = if value.begin_snapshot(snapshot) { None } else { Some(Orphan::new(value.clone())) };
+            self.bigs.push_back(Big { snapshot, db, key, hash, head, begun: false, cursor: 0, orphan, kept: 0 });
         }
     }
 
-    /// Gives a value that has left its table to the snapshot that is not done with it. What nobody wants comes back.
-    pub(crate) fn orphan(&mut self, at_cut: [Option<DbIndex>; 2], key: &[u8], value: Value) -> Option<Value> {
+    /// Gives a value that has left its table to the snapshots that are walking it. It comes back if there is none.
+    pub(crate) fn orphan(&mut self, at_cut: [Option<DbIndex>; 2], key: &[u8], value: Value) -> Result<Orphan, Value> {
         // Of a list or a stream the snapshot has a copy, whose nodes are its own from now on.
-        for copy in self.bigs.iter_mut().filter(|big| big.kept == 0 && big.orphan.is_some() && big.is_of(at_cut, key)) {
-            copy.keep(&value, &mut self.sinks);
+        for big in self.bigs.iter_mut().filter(|big| big.kept == 0 && big.is_of(at_cut, key)) {
+            big.keep(&value, &mut self.sinks);
         }
-        let mut owners = self.bigs.iter_mut().filter(|big| big.is_under(at_cut, key));
-        let Some(owner) = owners.next() else { return Some(value) };
-        debug_assert!(owners.next().is_none(), "one snapshot at a time walks a value");
-        owner.keep(&value, &mut self.sinks);
-        owner.orphan = Some(value);
-        None
+        if !self.is_walked(at_cut, key) {
+            return Err(value);
+        }
+        let orphan = Orphan::new(value);
+        self.bigs.iter_mut().filter(|big| big.is_under(at_cut, key)).for_each(|big| big.orphan = Some(orphan.clone()));
+        Ok(orphan)
     }
 
-    /// Marks the value under this key, if a snapshot is walking it, as one that an undo log needs after [`Shard::orphan`].
-    pub(crate) fn lend(&mut self, at_cut: [Option<DbIndex>; 2], key: &[u8]) -> Option<Loan> {
-        let big = self.bigs.iter_mut().find(|big| big.is_under(at_cut, key))?;
-        Some(big.loan.insert(Loan::default()).clone())
-    }
-
-    /// Takes a lent value back. The caller puts it under its key, where an unfinished walk continues.
-    pub(crate) fn reclaim(&mut self, loan: &Loan) -> Option<Value> {
-        let has_it = |big: &&mut Big| big.loan.as_ref().is_some_and(|other| Arc::ptr_eq(&other.0, &loan.0));
-        let Some(big) = self.bigs.iter_mut().find(has_it) else { return loan.returned() };
-        big.loan = None;
-        if let Some(sink) = &mut self.sinks[usize::from(big.snapshot)] {
-            sink.lets_go(std::mem::take(&mut big.kept));
+    /// Takes an orphan back. The caller puts it under its key, where unfinished walks continue.
+    pub(crate) fn reclaim(&mut self, orphan: Orphan) -> Option<Value> {
+        for big in &mut self.bigs {
+            if big.orphan.take_if(|other| Arc::ptr_eq(&other.0, &orphan.0)).is_some()
+                && let Some(sink) = &mut self.sinks[usize::from(big.snapshot)]
+            {
+                sink.lets_go(std::mem::take(&mut big.kept));
+            }
         }
-        big.orphan.take()
+        orphan.release()
     }
 
     /// Whether a snapshot has still to walk the value under this key.
     pub(crate) fn is_walked(&self, at_cut: [Option<DbIndex>; 2], key: &[u8]) -> bool {
         self.bigs.iter().any(|big| big.is_under(at_cut, key))
+    }
+
+    /// The hashes and names of all such keys.
+    pub(crate) fn walked_keys(&self, at_cut: [Option<DbIndex>; 2]) -> Vec<(u64, Box<[u8]>)> {
+        let walked = self.bigs.iter().filter(|big| big.is_under(at_cut, &big.key));
+        walked.map(|big| (big.hash, big.key.clone())).collect()
     }
 
     /// Whether big collections are left for snapshot `id`.
@@ -267,31 +266,21 @@ impl Shard {
         self.begin_noted();
         let Some(at) = self.bigs.iter().position(|big| big.snapshot == id.0) else { return true };
         let Some(mut big) = self.bigs.remove(at) else { return true };
-        let mut orphan = big.orphan.take();
-        let is_orphan = orphan.is_some();
-        let value = match &mut orphan {
-            Some(value) => Some(value),
-            None => self.db_in_snapshot(id.0, big.db).and_then(|part| {
-                match part.tables.of_mut(big.hash).find_mut(big.hash, &big.key, &mut ())?.into_payload_mut() {
-                    PayloadMut::Value(value) => Some(value),
-                    _ => None,
-                }
-            }),
-        };
-        let value = value.expect("a big collection under way is in its table or an orphan");
-        if !big.begun {
-            sink.begin(big.db, &big.key, &big.head, value);
-            big.begun = true;
-        }
-        let next = value.walk_snapshot(id.0, big.cursor, budget, |element| sink.element(element));
-        if next.is_none() {
-            value.end_snapshot(id.0);
-            sink.end();
-        }
-        match next {
+        let (db, head, begun, cursor) = (big.db, big.head, big.begun, big.cursor);
+        let next = self.with_value(&big, |value| {
+            if !begun {
+                sink.begin(db, &big.key, &head, value);
+            }
+            let next = value.walk_snapshot(id.0, cursor, budget, |element| sink.element(element));
+            if next.is_none() {
+                value.end_snapshot(id.0);
+                sink.end();
+            }
+            next
+        });
+        match next.expect("a big collection under way is in its table or an orphan") {
             Some(cursor) => {
-                big.cursor = cursor;
-                big.orphan = orphan;
+                (big.cursor, big.begun) = (cursor, true);
                 // The record in progress stays first: the elements of two collections must not mix.
                 self.bigs.push_front(big);
                 false
@@ -300,29 +289,31 @@ impl Shard {
                 if let Some(sink) = &mut self.sinks[usize::from(id.0)] {
                     sink.lets_go(big.kept);
                 }
-                if is_orphan {
-                    spent.extend(match &big.loan {
-                        Some(loan) => orphan.and_then(|value| loan.give_back(value)),
-                        None => orphan,
-                    });
-                }
+                spent.extend(big.orphan.and_then(Orphan::release));
                 !self.bigs.iter().any(|big| big.snapshot == id.0)
             }
+        }
+    }
+
+    /// Calls `f` with a big collection, in its table or orphaned.
+    fn with_value<R>(&mut self, big: &Big, f: impl FnOnce(&mut Value) -> R) -> Option<R> {
+        match &big.orphan {
+            Some(orphan) => orphan.0.lock().as_mut().map(f),
+            None => big.value_in(self.db_in_snapshot(big.snapshot, big.db)?).map(f),
         }
     }
 
     /// Gives the big collections under way in a database that has left the keyspace to their snapshots. Their entries stay,
     /// because a table from which one is removed may shrink, and hold what `left` makes of the value.
     pub(crate) fn orphan_all(&mut self, part: &mut Db, left: fn(&Value) -> Value) {
-        for big in self.bigs.iter_mut().filter(|big| big.orphan.is_none()) {
-            if part.at_cut[usize::from(big.snapshot)] == Some(big.db)
-                && let Some(found) = part.tables.of_mut(big.hash).find_mut(big.hash, &big.key, &mut ())
-                && let PayloadMut::Value(value) = found.into_payload_mut()
+        let at_cut = part.at_cut;
+        for index in 0..self.bigs.len() {
+            let big = &self.bigs[index];
+            if big.is_under(at_cut, &big.key)
+                && let Some(value) = big.value_in(part)
             {
-                let left = left(value);
-                let value = std::mem::replace(value, left);
-                big.keep(&value, &mut self.sinks);
-                big.orphan = Some(value);
+                let (key, left) = (big.key.clone(), left(value));
+                drop(self.orphan(at_cut, &key, std::mem::replace(value, left)));
             }
         }
     }
@@ -333,18 +324,10 @@ impl Shard {
         let (ended, others) = std::mem::take(&mut self.bigs).into_iter().partition(|big| big.snapshot == id.0);
         self.bigs = others;
         let ended: VecDeque<Big> = ended;
-        for big in ended {
-            if let Some(mut value) = big.orphan {
-                if let Some(loan) = big.loan {
-                    value.abandon_snapshot(id.0);
-                    loan.give_back(value);
-                }
-            } else if let Some(part) = self.db_in_snapshot(id.0, big.db)
-                && let Some(found) = part.tables.of_mut(big.hash).find_mut(big.hash, &big.key, &mut ())
-                && let PayloadMut::Value(value) = found.into_payload_mut()
-            {
-                value.abandon_snapshot(id.0);
-            }
+        // An orphan without another user is only freed.
+        for big in ended.iter().filter(|big| big.orphan.as_ref().is_none_or(|orphan| Arc::strong_count(&orphan.0) > 1))
+        {
+            self.with_value(big, |value| value.abandon_snapshot(id.0));
         }
     }
 

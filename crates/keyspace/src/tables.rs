@@ -240,6 +240,13 @@ impl Tables {
         slots.places.get(usize::from(slot) >> slots.shift)?.as_deref()
     }
 
+    /// The same with its place, for a snapshot: the number of entries must stay as it is.
+    pub fn slot_mut(&mut self, slot: u16) -> Option<(usize, &mut KeyTable)> {
+        let slots = self.slots.as_mut()?;
+        let place = usize::from(slot) >> slots.shift;
+        Some((place, slots.places.get_mut(place)?.as_deref_mut()?))
+    }
+
     /// Takes the table of a slot out.
     pub fn take_slot(&mut self, slot: u16) -> Option<Box<KeyTable>> {
         let slots = self.slots.as_mut()?;

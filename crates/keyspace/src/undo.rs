@@ -21,7 +21,7 @@ use structures::hash::{Map, Set};
 use structures::undo::Meter;
 use value::Value;
 
-use crate::snapshot::{Loan, word};
+use crate::snapshot::{Orphan, word};
 use crate::timed::first_due;
 use crate::{DbIndex, Deletion, Key, Space};
 
@@ -68,7 +68,7 @@ enum Was {
     /// The value has left its key.
     Left(Box<[u8]>, Value),
     /// The value has left its key while a snapshot was walking it, and is with that snapshot.
-    Lent(Box<[u8]>, Loan),
+    Lent(Box<[u8]>, Orphan),
     /// A value that records was taken from under one name …
     Taken(Box<[u8]>),
     /// … and has come under another.
@@ -206,7 +206,7 @@ impl Space<'_> {
     }
 
     /// Keeps the claim to such a value, which a snapshot has taken over.
-    pub(crate) fn keep_loan(&mut self, key: &Key<'_>, loan: Loan) {
+    pub(crate) fn keep_loan(&mut self, key: &Key<'_>, loan: Orphan) {
         self.note_step(key, |name| Was::Lent(name, loan));
     }
 
@@ -257,7 +257,7 @@ impl Space<'_> {
                     let key = self.key(&name);
                     // First, so that the snapshot does not take a later value under this key for its own.
                     self.clear(&key);
-                    if let Some(value) = self.shard(&key).reclaim(&loan) {
+                    if let Some(value) = self.shard(&key).reclaim(loan) {
                         self.insert(&key, Entry::new_value(&name, value, None), 0);
                     }
                 }
@@ -291,7 +291,7 @@ impl Space<'_> {
                 }
                 Was::Lent(key, loan) => {
                     noting.remove(&(db, key));
-                    loan.returned().into_iter().for_each(|value| self.free(value, Deletion::Lazy));
+                    loan.release().into_iter().for_each(|value| self.free(value, Deletion::Lazy));
                 }
                 Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. } | Was::Counted(..) => {}
             }

@@ -106,6 +106,9 @@ struct Node {
     cursors: Vec<WalkCursor>,
     given: Arc<Mutex<Given>>,
     bigs: Bigs,
+    /// The snapshot that the three fields above are about, and those of the other one.
+    id: SnapshotId,
+    other: (Vec<WalkCursor>, Arc<Mutex<Given>>, Bigs),
 }
 
 #[derive(Default)]
@@ -122,7 +125,23 @@ impl Node {
             cursors: Vec::new(),
             given: Arc::default(),
             bigs: Bigs::default(),
+            id: ID,
+            other: Default::default(),
         }
+    }
+
+    /// Turns to the other snapshot.
+    fn switch(&mut self) {
+        self.id = SnapshotId(1 - self.id.0);
+        std::mem::swap(&mut self.cursors, &mut self.other.0);
+        std::mem::swap(&mut self.given, &mut self.other.1);
+        std::mem::swap(&mut self.bigs, &mut self.other.2);
+    }
+
+    /// Begins a snapshot of one slot, in a keyspace of one shard.
+    fn begin_slot(&mut self, slot: u16) {
+        self.shards[0].begin_slot_snapshot(self.id, slot, Box::new(Gather(self.given.clone())));
+        self.cursors = vec![WalkCursor::of_slot(slot)];
     }
 
     fn space(&mut self, db: u16) -> Space<'_> {
@@ -197,7 +216,7 @@ impl Node {
 
     fn begin(&mut self) {
         for shard in &mut self.shards {
-            shard.begin_snapshot(ID, Box::new(Gather(self.given.clone())));
+            shard.begin_snapshot(self.id, Box::new(Gather(self.given.clone())));
         }
         self.cursors = self.shards.iter().map(|_| WalkCursor::default()).collect();
     }
@@ -206,21 +225,21 @@ impl Node {
     fn step(&mut self, budget: usize) -> bool {
         let mut spent = Vec::new();
         self.shards.iter_mut().zip(&mut self.cursors).all(|(shard, cursor)| {
-            shard.walk_bigs(ID, budget, &mut self.bigs, &mut spent)
-                && shard.walk_snapshot(ID, cursor, budget)
-                && !shard.has_bigs(ID)
+            shard.walk_bigs(self.id, budget, &mut self.bigs, &mut spent)
+                && shard.walk_snapshot(self.id, cursor, budget)
+                && !shard.has_bigs(self.id)
         })
     }
 
     /// Walks to the end and answers all that the snapshot was given, each once.
     fn finish(&mut self, budget: usize) -> State {
         while !self.step(budget) {}
-        self.shards.iter_mut().for_each(|shard| drop(shard.end_snapshot(ID)));
+        self.shards.iter_mut().for_each(|shard| drop(shard.end_snapshot(self.id)));
         let detached = std::mem::take(&mut self.given.lock().detached);
         for (db, mut part) in detached {
             let (mut cursor, mut sink) = (0, Gather(self.given.clone()));
             while let Some(next) =
-                part.walk_detached(ID, cursor, budget, |entry, access| sink.hand_over(db, entry, access))
+                part.walk_detached(self.id, cursor, budget, |entry, access| sink.hand_over(db, entry, access))
             {
                 cursor = next;
             }
@@ -395,6 +414,76 @@ proptest! {
             }
         }
         check(&mut node, &at_cut);
+    }
+
+    #[test]
+    fn a_snapshot_of_one_slot_runs_beside_one_of_the_keyspace(
+        before in proptest::collection::vec((0..2u16, 0u8..3, 0u8..6), 1..8),
+        steps in proptest::collection::vec((0u8..24, 0..2u16, 0u8..3, 0u8..3), 0..60),
+        second_at in 0usize..6,
+        budget in 1usize..600,
+    ) {
+        // Two of the three names are in the slot.
+        let name = |number: u8| key_name([0, 4, 1][usize::from(number)]);
+        let slot = crc16::slot(name(0).as_bytes());
+        let mut node = Node::new(ShardMap::by_slot(1));
+        let any_value = |kind: u8, tag| value(kind, if kind < 4 { BIG } else { 3 }, tag);
+        for (tag, (db, number, kind)) in before.into_iter().enumerate() {
+            node.put(db, &name(number), any_value(kind, tag % 7));
+        }
+        let mut at_cut = [Some(node.state()), None];
+        node.begin();
+        for (tag, (what, db, number, other)) in steps.into_iter().enumerate() {
+            if tag == second_at {
+                let of_slot = |((_, key), _): &((u16, String), Elements)| crc16::slot(key.as_bytes()) == slot;
+                at_cut[1] = Some(node.state().into_iter().filter(of_slot).collect());
+                node.switch();
+                node.begin_slot(slot);
+            }
+            let name_and_other = (name(number), name(other));
+            let (name, other) = (&name_and_other.0, &name_and_other.1);
+            match what {
+                0 => drop(node.space(0).flush(DbIndex(db))),
+                1 => node.take_slot(db, name),
+                2 => node.delete(db, name),
+                3 => node.rename((db, name), (0, other)),
+                4 => node.put(db, name, any_value(tag as u8 % 6, tag % 7)),
+                5..=7 => {
+                    // A script deletes the key, a snapshot goes on or is abandoned, and the script is rolled back.
+                    let (key, mut space) = (node.map.key(name.as_bytes()), node.space(db));
+                    space.undo = Some(Box::default());
+                    space.remove(&key, Deletion::Lazy);
+                    let undo = space.undo.take();
+                    drop(space);
+                    if what == 7 && tag > second_at && at_cut[usize::from(node.id.0)].take().is_some() {
+                        drop(node.shards[0].end_snapshot(node.id));
+                    }
+                    node.step(budget);
+                    let mut space = node.space(db);
+                    space.undo = undo;
+                    drop(space.rollback());
+                }
+                8..=12 => node.edit(db, name, tag),
+                13..=17 if tag > second_at => node.switch(),
+                _ => drop(node.step(budget)),
+            }
+        }
+        for _ in 0..2 {
+            if let Some(wanted) = &at_cut[usize::from(node.id.0)] {
+                let given = node.finish(100);
+                prop_assert_eq!(short(&given), short(wanted));
+                prop_assert!(given == *wanted, "the elements are those of the cut");
+            }
+            node.switch();
+        }
+        // Neither has left a mark in a value.
+        for _ in 0..2 {
+            (node.given, node.bigs) = Default::default();
+            let now = node.state();
+            node.begin();
+            prop_assert!(node.finish(100) == now);
+            node.switch();
+        }
     }
 }
 

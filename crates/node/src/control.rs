@@ -14,7 +14,6 @@ use config::directives::aof::AppendFsync;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use keyspace::UnixMillis;
 use pubsub::Subscriber;
-use rdb::Version;
 use value::Limits;
 
 pub use replication::Role;
@@ -299,17 +298,9 @@ fn env_of(config: &Config) -> Env {
         lazy_server_del: config.lazyfree.lazy_server_del,
         lazy_expire: config.lazyfree.lazy_expire,
         lazy_user_flush: config.lazyfree.lazy_user_flush,
-        rdb_version: u32::from(newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
+        rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
         for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
         ..Env::default()
-    }
-}
-
-/// The newest version that the reader of files and payloads is taken to know.
-pub(crate) fn newest_rdb(with: RdbCompatibleWith) -> Version {
-    match with {
-        RdbCompatibleWith::Valkey => Version::FIELD_EXPIRY,
-        RdbCompatibleWith::Redis | RdbCompatibleWith::Redis70 | RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
     }
 }

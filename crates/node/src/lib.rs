@@ -20,7 +20,7 @@
 //! | restart of a primary that Sentinels monitor | `replication/watched.rs` |
 //! | `FAILOVER` | `replication/failover.rs` |
 //! | function libraries | `data/functions.rs` |
-//! | the AOF, and loading at startup | `persistence/` |
+//! | starting saves, and loading at startup | `persistence/` |
 //! | side effects of a commit | `run/hooks.rs` |
 //! | assembly, periodic tasks, snapshots | `drive/` |
 //!

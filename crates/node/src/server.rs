@@ -14,7 +14,7 @@ use engine::control::Published;
 use journal::{History, Journal, ReplOffset};
 use keyspace::{ShardMap, WaitState};
 use log_text::Complaint;
-use persistence::aof::Aof;
+use persistence::Persistence;
 use pubsub::PubSub;
 use replication::Replication;
 use resp::error::Error;
@@ -29,8 +29,6 @@ use crate::expiry::Missed;
 use crate::functions::Functions;
 use crate::life::Life;
 use crate::migrate::Frozen;
-use crate::persistence::Persistence;
-use crate::replication::sync::Transfers;
 use crate::run::busy::Busy;
 use crate::run::call::Commands;
 use crate::run::eviction::Pressure;
@@ -50,8 +48,6 @@ pub struct Complaints {
     pub aof_write: Complaint,
     /// It cannot be synced.
     pub aof_sync: Complaint,
-    /// Snapshots that nobody has asked for fail.
-    pub save: Complaint,
     /// Clients take too much, and none may be closed.
     pub client_memory: Complaint,
     /// The file of keys that were set aside cannot be written.
@@ -84,8 +80,6 @@ pub struct Server {
     pub persistence: Persistence,
     /// Replicas, and the link to a primary.
     pub replication: Replication,
-    /// The snapshots that replicas are receiving.
-    pub transfers: Transfers,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
     /// Libraries of functions. They change only inside a world unit, or while a file is loaded.
@@ -154,7 +148,7 @@ impl Server {
         let config = control.config.clone();
         let server = Server {
             quiet: NoLog(journal.clone()),
-            persistence: Persistence::new(Aof::new(journal.clone(), platform.clone()), platform, started),
+            persistence: Persistence::new(platform, journal.clone(), started),
             journal,
             handlers: Handlers::new(&registry, commands),
             registry,
@@ -162,7 +156,6 @@ impl Server {
             pubsub: PubSub::default(),
             stats: Stats::new(rows, io_threads, executors, host.used_memory()),
             replication: Replication::new(&control.role),
-            transfers: Transfers::default(),
             watched: Watched::default(),
             control: Published::new(control),
             functions: Functions::new(scripting.clone()),
@@ -250,18 +243,13 @@ impl Server {
         self.life.mute.load(Ordering::Acquire)
     }
 
-    /// Whether the data could not be loaded at the start.
-    pub fn is_unrecovered(&self) -> bool {
-        self.persistence.unrecovered.load(Ordering::Relaxed)
-    }
-
     /// Ends the server: every thread finishes its turn.
     pub fn stop(&self, exit_code: i32) {
         self.life.exit_code.store(exit_code, Ordering::Relaxed);
         self.life.over.store(true, Ordering::Release);
         self.recheck();
         self.replication.wake_link();
-        self.persistence.snapshots.wake();
+        self.persistence.jobs.wake();
         self.host.wake_control();
     }
 

@@ -36,11 +36,11 @@ use resp::error;
 use session::Letter;
 
 use crate::control::{Change, Control, Pause, PauseReason};
-use crate::persistence::saving::Exit;
 use crate::replication::primary;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
 use persistence::aof::Trouble;
+use persistence::save::{Exit, Kind};
 
 /// How long a replica that takes over is waited for, in ms.
 const HEIR_MS: i64 = 1000;
@@ -132,7 +132,7 @@ pub fn abort(server: &Server) -> bool {
     let mut shutdown = server.life.shutdown.lock();
     let Some(shutdown) = &mut *shutdown else { return false };
     shutdown.stage = Stage::Aborted;
-    server.persistence.saving.lock().then_exit = None;
+    server.persistence.save_before_exit(None);
     server.host.log(LogLevel::Notice, log_text::shutdown::ABORTED);
     server.host.wake_control();
     true
@@ -216,7 +216,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             set_stage(server, Stage::Saves);
             pause_writes(executor);
             let asks = server.life.shutdown.lock().as_ref().is_some_and(|shutdown| !shutdown.waiters.is_empty());
-            server.persistence.saving.lock().then_exit = Some(Exit { force: wish.force, asks });
+            server.persistence.save_before_exit(Some(Exit { force: wish.force, asks }));
             server.host.wake_control();
         }
         Stage::HandOver => *hand_over_attempt = Some(hand_over(executor, attempt)),
@@ -257,7 +257,7 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
         }
         server.host.log(LogLevel::Warning, log_text::shutdown::VOTES_FORCED);
     }
-    let rewrites = server.persistence.saving.lock().current.as_ref().is_some_and(|current| current.is_rewrite());
+    let rewrites = server.persistence.running() == Some(Kind::Rewrite);
     if rewrites && server.persistence.aof.is_incomplete() {
         if !wish.force {
             server.host.log(LogLevel::Warning, log_text::shutdown::WRITING_AOF);
@@ -265,8 +265,7 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
         }
         server.host.log(LogLevel::Warning, log_text::shutdown::WRITING_AOF_FORCED);
     }
-    if let Some(current) = &server.persistence.saving.lock().current {
-        current.cancelled.set();
+    if server.persistence.cancel(&[Kind::Dump, Kind::Sync, Kind::Rewrite]) {
         server.host.log(LogLevel::Warning, log_text::shutdown::SNAPSHOT_GIVEN_UP);
     }
     let points = !control.config.snapshot.save.is_empty();
@@ -285,7 +284,7 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
 /// Nothing stands before the end but the heir, if there is to be one.
 fn end(server: &Server, wish: Wish) {
     let primary = server.control.load().cluster.as_ref().is_some_and(|view| view.me().is_primary);
-    if wish.failover && primary && !server.persistence.unrecovered.load(Ordering::Relaxed) {
+    if wish.failover && primary && !server.persistence.is_unrecovered() {
         set_stage(server, Stage::HandOver);
         return server.host.wake_control();
     }

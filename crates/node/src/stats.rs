@@ -321,6 +321,11 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// The number of changes since startup. Each thread counts its own: a shared counter would move between CPUs with every write.
+    pub fn changes(&self) -> u64 {
+        self.counters.iter().map(|counters| counters.changes.load(Ordering::Relaxed)).sum()
+    }
+
     /// For a registry of `rows` commands. Of the executors the first `io_threads` have connections.
     pub fn new(rows: usize, io_threads: usize, executors: usize, startup_memory: usize) -> Self {
         Stats {

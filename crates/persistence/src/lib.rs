@@ -1,17 +1,103 @@
-//! Snapshot writing, as a state machine without I/O.
+//! Snapshots, the append-only file and exports. The crate reaches files and time only through [`platform`], and the server only
+//! through a [`Dataset`] and the traits [`save::Owner`], [`load::Context`] and [`load::Importer`].
 //!
-//! | topic | location |
+//! | Topic | Location |
 //! |---|---|
-//! | starting a snapshot and scanning the keyspace | `snapshot.rs`, `spool.rs` |
-//! | encoding keys | `records.rs` |
-//! | reporting keys that the format cannot store | `missing.rs` |
-//!
-//! The driver (a runtime thread or the simulator) supplies files and time.
+//! | A snapshot and the journal's tail, for any receiver | `export/` |
+//! | `BGSAVE`, save points, AOF rewrites, full syncs, and their thread | `save/` |
+//! | One snapshot shared by several replicas | `transfer.rs` |
+//! | Writing the AOF | `aof/` |
+//! | Loading snapshots and the AOF | `load/`, `staging.rs` |
+//! | Encoding keys, and queueing what writers have encoded | `records.rs`, `spool.rs` |
+//! | The RDB version to write, and keys that it cannot store | `version.rs`, `origin.rs`, `missing.rs` |
 #![forbid(unsafe_code)]
 
 pub mod aof;
+mod dataset;
+pub mod export;
+pub mod load;
 pub mod missing;
+pub mod origin;
 pub mod records;
-pub mod snapshot;
-pub mod spool;
+pub mod save;
+mod spool;
 pub mod staging;
+pub mod transfer;
+pub mod version;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use journal::Journal;
+use parking_lot::Mutex;
+use platform::Platform;
+
+use self::aof::Aof;
+pub use self::dataset::Dataset;
+use self::export::Exports;
+use self::transfer::Transfers;
+
+/// The persistence of one server. Its methods for saves are in [`save`].
+pub struct Persistence {
+    /// The append-only file.
+    pub aof: Aof,
+    /// Starts exports.
+    pub exports: Exports,
+    /// The snapshots that replicas are reading.
+    pub transfers: Transfers,
+    /// The queue of the snapshot thread.
+    pub jobs: save::Jobs,
+    /// The progress of loading.
+    pub loading: load::Progress,
+    platform: Platform,
+    journal: Arc<Journal>,
+    saves: Mutex<save::State>,
+    warned: origin::Warned,
+    /// How many of all changes since startup are in a snapshot file.
+    saved_changes: AtomicU64,
+    unrecovered: AtomicBool,
+}
+
+impl Persistence {
+    /// For a server that started at this Unix time, in ms.
+    pub fn new(platform: Platform, journal: Arc<Journal>, started_ms: i64) -> Self {
+        Persistence {
+            aof: Aof::new(journal.clone(), platform.clone()),
+            exports: Exports::new(platform.clone(), journal.clone()),
+            transfers: Transfers::default(),
+            jobs: save::Jobs::default(),
+            loading: load::Progress::default(),
+            platform,
+            journal,
+            saves: Mutex::new(save::State::new(started_ms / 1000)),
+            warned: origin::Warned::default(),
+            saved_changes: AtomicU64::new(0),
+            unrecovered: AtomicBool::new(false),
+        }
+    }
+
+    /// How many of the server's `changes` since startup are in no snapshot file.
+    pub fn unsaved_changes(&self, changes: u64) -> u64 {
+        changes.saturating_sub(self.saved_changes.load(Ordering::Relaxed))
+    }
+
+    /// The first `changes` are on disk.
+    pub fn count_saved(&self, changes: u64) {
+        self.saved_changes.fetch_max(changes, Ordering::Relaxed);
+    }
+
+    /// Loading at startup has failed, so the server has no data and must write none.
+    pub fn set_unrecovered(&self) {
+        self.unrecovered.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether loading at startup has failed.
+    pub fn is_unrecovered(&self) -> bool {
+        self.unrecovered.load(Ordering::Relaxed)
+    }
+
+    /// The current Unix time in seconds.
+    fn seconds(&self) -> i64 {
+        self.platform.clock.unix_millis() / 1000
+    }
+}

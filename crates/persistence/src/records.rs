@@ -178,6 +178,11 @@ impl Records {
 }
 
 impl Progress {
+    /// Whether the last command lacks elements that its length announces.
+    pub(crate) fn is_in_command(&self) -> bool {
+        self.in_command > 0
+    }
+
     /// Begins a command, if the last one has all that it takes.
     fn head(&mut self, out: &mut Vec<u8>) {
         if self.in_command == 0 {

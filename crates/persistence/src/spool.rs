@@ -16,12 +16,12 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use keyspace::{BigHead, BigSink, Db, DbIndex, HandOver};
+use keyspace::{BigHead, BigSink, Db, DbIndex, HandOver, RdbFeatures};
 use parking_lot::Mutex;
 use rdb::encode::Meta;
-use structures::entry::Entry;
+use structures::entry::{Entry, Payload};
 use value::{Element, Value};
 
 use crate::missing::Missing;
@@ -37,11 +37,16 @@ const PIECE: usize = 256 * 1024;
 pub struct Spool {
     form: Records,
     accesses: Accesses,
+    /// Values of these types count as missing.
+    refused: RdbFeatures,
     queue: Mutex<Queue>,
     waiting: AtomicUsize,
-    most: AtomicUsize,
     /// Bytes of values and databases that left the keyspace before they were written.
     orphaned: AtomicUsize,
+    /// Bytes of commands that a slot export has queued.
+    changes: AtomicUsize,
+    /// The export has ended: whatever still comes is dropped.
+    is_closed: AtomicBool,
     records: AtomicU64,
     copied: AtomicU64,
     missing: Mutex<Missing>,
@@ -63,12 +68,21 @@ pub struct Detached {
 }
 
 /// Chunks on their way into the file.
-pub struct Drained<'s> {
-    spool: &'s Spool,
+pub struct Drained {
+    spool: Arc<Spool>,
     chunks: Vec<Vec<u8>>,
 }
 
-impl Deref for Drained<'_> {
+impl Drained {
+    /// Removes one of them.
+    pub fn pop(&mut self) -> Option<Vec<u8>> {
+        self.chunks.pop().inspect(|chunk| {
+            self.spool.waiting.fetch_sub(chunk.len(), Ordering::Relaxed);
+        })
+    }
+}
+
+impl Deref for Drained {
     type Target = [Vec<u8>];
 
     fn deref(&self) -> &[Vec<u8>] {
@@ -76,7 +90,7 @@ impl Deref for Drained<'_> {
     }
 }
 
-impl Drop for Drained<'_> {
+impl Drop for Drained {
     fn drop(&mut self) {
         self.spool.waiting.fetch_sub(self.chunks.iter().map(Vec::len).sum(), Ordering::Relaxed);
     }
@@ -84,13 +98,15 @@ impl Drop for Drained<'_> {
 
 impl Spool {
     /// An empty spool.
-    pub fn new(form: Records, accesses: Accesses) -> Arc<Self> {
+    pub fn new(form: Records, accesses: Accesses, refused: RdbFeatures) -> Arc<Self> {
         Arc::new(Spool {
             form,
             accesses,
+            refused,
             queue: Mutex::default(),
             waiting: AtomicUsize::new(0),
-            most: AtomicUsize::new(0),
+            changes: AtomicUsize::new(0),
+            is_closed: AtomicBool::new(false),
             orphaned: AtomicUsize::new(0),
             records: AtomicU64::new(0),
             copied: AtomicU64::new(0),
@@ -104,8 +120,8 @@ impl Spool {
     }
 
     /// Takes the chunks that wait. They count as waiting for as long as they are held.
-    pub fn drain(&self) -> Drained<'_> {
-        Drained { spool: self, chunks: std::mem::take(&mut self.queue.lock().chunks) }
+    pub fn drain(self: &Arc<Self>) -> Drained {
+        Drained { spool: self.clone(), chunks: std::mem::take(&mut self.queue.lock().chunks) }
     }
 
     /// Takes a database that left the keyspace before the walk had finished with it.
@@ -122,17 +138,30 @@ impl Spool {
 
     /// Bytes of memory that nobody needs but the snapshot.
     pub fn kept(&self) -> usize {
-        self.waiting.load(Ordering::Relaxed) + self.orphaned.load(Ordering::Relaxed)
+        [&self.waiting, &self.orphaned, &self.changes].iter().map(|bytes| bytes.load(Ordering::Relaxed)).sum()
+    }
+
+    /// A slot export has queued this many bytes of commands.
+    pub fn set_changes(&self, bytes: usize) {
+        self.changes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Frees what is queued. Sinks that are still in a shard encode nothing from now on.
+    pub fn close(self: &Arc<Self>) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        drop(self.drain());
+        while let Some(detached) = self.take_detached() {
+            self.free_detached(detached);
+        }
+    }
+
+    fn refuses(&self, value: &Value) -> bool {
+        self.refused != RdbFeatures::NONE && self.refused.has(RdbFeatures::of(value))
     }
 
     /// Bytes of chunks that are queued or on their way into the file.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
-    }
-
-    /// The most bytes that have waited at a time.
-    pub fn peak(&self) -> usize {
-        self.most.load(Ordering::Relaxed)
     }
 
     /// How many keys have been handed over.
@@ -159,8 +188,7 @@ impl Spool {
     }
 
     fn push(&self, chunk: Vec<u8>) {
-        let waiting = self.waiting.fetch_add(chunk.len(), Ordering::Relaxed) + chunk.len();
-        self.most.fetch_max(waiting, Ordering::Relaxed);
+        self.waiting.fetch_add(chunk.len(), Ordering::Relaxed);
         self.queue.lock().chunks.push(chunk);
     }
 }
@@ -190,6 +218,12 @@ impl Sink {
 
 impl HandOver for Sink {
     fn hand_over(&mut self, db: DbIndex, entry: &Entry<Value>, access: u32) {
+        if self.is_closed() {
+            return;
+        }
+        if matches!(entry.payload(), Payload::Value(value) if self.spool.refuses(value)) {
+            return self.spool.note(db, entry.key(), false);
+        }
         self.select(db);
         let meta = self.spool.accesses.meta(entry.expire(), access);
         let written = self.spool.form.record(&mut self.chunk, entry.key(), &meta, entry.payload());
@@ -218,6 +252,10 @@ impl HandOver for Sink {
     fn lets_go(&mut self, bytes: usize) {
         self.spool.orphaned.fetch_sub(bytes, Ordering::Relaxed);
     }
+
+    fn is_closed(&self) -> bool {
+        self.spool.is_closed.load(Ordering::Relaxed)
+    }
 }
 
 impl Drop for Sink {
@@ -232,7 +270,9 @@ pub struct BigRecords {
     /// `None` for one that cannot be written.
     progress: Option<Progress>,
     /// Bytes of the record in progress, or of several that have been finished.
-    pub bytes: Vec<u8>,
+    bytes: Vec<u8>,
+    /// How many of them, at the end, are an incomplete command. They are not given away yet.
+    incomplete: usize,
     /// Whether a record has begun and not ended: nothing else may be written before the rest of it.
     pub open: bool,
     /// A value that shares its memory and is to be written when no lock is held.
@@ -242,7 +282,7 @@ pub struct BigRecords {
 impl BigRecords {
     /// Nothing begun yet.
     pub fn new(spool: Arc<Spool>) -> Self {
-        BigRecords { spool, progress: None, bytes: Vec::new(), open: false, shared: None }
+        BigRecords { spool, progress: None, bytes: Vec::new(), incomplete: 0, open: false, shared: None }
     }
 
     /// Gives away what was encoded, and the shared value that was begun. No lock is held. `out` answers false to give the snapshot up.
@@ -260,7 +300,10 @@ impl BigRecords {
                 return false;
             }
         }
-        give(&mut self.bytes, 1)
+        let complete = self.bytes.len() - self.incomplete;
+        let goes_on = complete == 0 || out(&self.bytes[..complete]);
+        self.bytes.drain(..complete);
+        goes_on
     }
 }
 
@@ -270,6 +313,10 @@ impl BigSink for BigRecords {
         form.select_db(&mut self.bytes, u64::from(db.0));
         self.open = true;
         let meta = self.spool.accesses.meta(head.expire, head.access);
+        if self.spool.refuses(value) {
+            self.progress = None;
+            return self.spool.note(db, key, false);
+        }
         if !matches!(value, Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_)) {
             self.shared = Some((key.to_vec(), meta, value.clone()));
             self.progress = None;
@@ -282,7 +329,9 @@ impl BigSink for BigRecords {
 
     fn element(&mut self, element: Element<'_>) {
         if let Some(progress) = &mut self.progress {
+            let start = self.bytes.len() - self.incomplete;
             self.spool.form.element(&mut self.bytes, element, progress);
+            self.incomplete = if progress.is_in_command() { self.bytes.len() - start } else { 0 };
         }
     }
 

@@ -2,5 +2,6 @@
 
 mod aof_position;
 mod append_only;
+mod export;
 mod nodes_file;
 mod seeds;

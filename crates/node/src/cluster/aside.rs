@@ -29,6 +29,7 @@ use command::row::Row;
 use keyspace::{Db, DbIndex, Expiry, UnixMillis};
 use parking_lot::Mutex;
 use persistence::records::{Accesses, Records};
+use persistence::save::Job;
 use rdb::Version;
 use rdb::decode::{Decoder, Options};
 use rdb::encode::{Checksum, Form};
@@ -37,7 +38,6 @@ use resp::encode;
 use structures::number;
 
 use crate::control::Control;
-use crate::persistence::jobs::Job;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use persistence::staging::Staging;
@@ -451,7 +451,7 @@ pub fn tick(executor: &mut Executor<'_>) {
     }
     let may_write = { node.aside.table.lock().put_back.is_none() };
     if is_stale && may_write {
-        server.persistence.snapshots.submit(Job::Aside);
+        server.persistence.jobs.submit(Job::SetAside);
     }
 }
 

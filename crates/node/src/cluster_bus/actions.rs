@@ -1,7 +1,6 @@
 //! Carrying out what the machine asks for.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ::cluster::{Action, Cluster, Event, Loaded, View};
 use command::registry::Lookup;
@@ -138,7 +137,7 @@ impl Executor<'_> {
                 }
             }
             Action::FlushAll => {
-                crate::persistence::loading::flush(self);
+                crate::import::flush(self);
                 node.aside.drop_slots(server, |_| true);
                 server.journal.set_history(History::new(replication_id(&*server.host)));
                 server.disconnect_replicas();
@@ -198,7 +197,7 @@ impl Executor<'_> {
             self.bring_back(|slot| view.is_mine(slot));
         }
         let held = self.held_slots();
-        let saved_at = UnixMillis(server.persistence.loading.saved_at.load(Ordering::Relaxed).saturating_mul(1000));
+        let saved_at = UnixMillis(server.persistence.loading.figures().saved_at.saturating_mul(1000));
         let saved_at = (!self.control().config.aof.appendonly).then_some(saved_at);
         let now = server.engine.now();
         node.with(|machine, out| {

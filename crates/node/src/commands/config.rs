@@ -101,14 +101,14 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
     match effect {
         Effect::AppendOnly => {
             if !config.aof.appendonly {
-                return saving::give_up_rewrite(server);
+                return server.persistence.stop_rewrites();
             }
             // What had happened to the former append-only file says nothing of the new one.
             executor.publish_control(|control| (control.aof_failed, control.aof_unsynced) = (None, None));
             // An append-only file is worth nothing before it has a base.
             if executor.in_exec() || saving::begin_rewrite(executor).is_err() {
                 server.host.log(LogLevel::Notice, log_text::aof::SCHEDULED);
-                server.persistence.saving.lock().ask_rewrite();
+                server.persistence.schedule_rewrite();
             }
         }
         Effect::Password => executor.publish_control(|control| {

@@ -1,5 +1,6 @@
 //! SAVE, BGSAVE, LASTSAVE, SHUTDOWN.
 
+use persistence::save::{Kind, Waiter};
 use resp::error;
 use session::{Flag, Waiting};
 
@@ -21,15 +22,12 @@ pub(super) const TABLE: &[ControlBinding] = &[
 /// SAVE is a BGSAVE whose client waits; the others go on. Beside a rewrite of the append-only file, or a copy that replicas
 /// are being sent, its turn comes after that.
 fn save(call: &mut Call<'_, '_>) -> Done {
-    let beside =
-        call.executor.server.persistence.saving.lock().current.as_ref().is_some_and(|current| !current.is_dump());
+    let persistence = &call.executor.server.persistence;
+    let beside = persistence.running().is_some_and(|kind| kind != Kind::Dump);
     if !beside {
         saving::begin(call.executor)?;
     }
-    let mut saving = call.executor.server.persistence.saving.lock();
-    saving.scheduled |= beside;
-    saving.wait(call.client.id(), call.executor.me);
-    drop(saving);
+    persistence.wait_for_save(Waiter { client: call.client.id(), thread: call.executor.me }, beside);
     call.client.waiting = Waiting::Action;
     Ok(())
 }
@@ -43,12 +41,12 @@ fn bgsave(call: &mut Call<'_, '_>) -> Done {
         Some(word) if call.args.len() == 2 && word.eq_ignore_ascii_case(b"cancel") => return cancel(call),
         Some(_) => return Err(error::common::SYNTAX),
     }
-    let busy = server.persistence.saving.lock().current.as_ref().map(saving::Current::is_snapshot);
+    let busy = server.persistence.running().map(|kind| matches!(kind, Kind::Dump | Kind::Sync));
     match busy {
         Some(true) => return Err(error::persistence::SAVE_IN_PROGRESS),
         // What a transaction has done so far is not in the journal yet, so its middle is no place for a cut.
         _ if schedule && busy.is_some() || call.executor.in_exec() => {
-            server.persistence.saving.lock().scheduled = true;
+            server.persistence.schedule_save();
             server.host.log(LogLevel::Notice, log_text::snapshot::SCHEDULED);
             call.client.out.status("Background saving scheduled");
         }
@@ -63,31 +61,29 @@ fn bgsave(call: &mut Call<'_, '_>) -> Done {
 
 fn cancel(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
-    let mut saving = server.persistence.saving.lock();
-    if saving.current.as_ref().is_some_and(saving::Current::is_snapshot) {
-        drop(saving);
+    if let Some(Kind::Dump | Kind::Sync) = server.persistence.running() {
         server.host.log(LogLevel::Notice, log_text::snapshot::BACKGROUND_CANCELLED);
-        saving::give_up_dump(server);
+        server.persistence.cancel(&[Kind::Dump]);
         call.client.out.status("Background saving cancelled");
-    } else if saving.unschedule(server) {
-        server.host.log(LogLevel::Notice, log_text::snapshot::CANCELLED);
-        call.client.out.status("Scheduled background saving cancelled");
-    } else {
+        return Ok(());
+    }
+    let (was_scheduled, waiters) = server.persistence.unschedule_save();
+    saving::answer(server, waiters, false);
+    if !was_scheduled {
         return Err(error::persistence::NOTHING_TO_CANCEL);
     }
+    server.host.log(LogLevel::Notice, log_text::snapshot::CANCELLED);
+    call.client.out.status("Scheduled background saving cancelled");
     Ok(())
 }
 
 fn bgrewriteaof(call: &mut Call<'_, '_>) -> Done {
-    let server = call.executor.server;
-    let mut saving = server.persistence.saving.lock();
-    let rewrites = saving.current.as_ref().is_some_and(|current| current.is_rewrite() && !current.cancelled.get());
-    let started = if rewrites || saving.rewrites.promised {
+    let persistence = &call.executor.server.persistence;
+    let started = if persistence.is_rewriting() {
         return Err(error::persistence::REWRITE_IN_PROGRESS);
-    } else if saving.current.is_some() || call.executor.in_exec() {
-        saving.ask_rewrite()
+    } else if persistence.running().is_some() || call.executor.in_exec() {
+        persistence.schedule_rewrite()
     } else {
-        drop(saving);
         saving::begin_rewrite(call.executor)?;
         true
     };
@@ -99,7 +95,7 @@ fn bgrewriteaof(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn lastsave(call: &mut Call<'_, '_>) -> Done {
-    call.client.out.integer(call.executor.server.persistence.saving.lock().last_save);
+    call.client.out.integer(call.executor.server.persistence.status().history.last_save);
     Ok(())
 }
 

@@ -578,7 +578,7 @@ mod tests {
             node.server.replication.with(|state| state.set_hollow(hollow));
             assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
             assert_eq!(node.server.persistence.aof.is_incomplete(), begins_anew, "{config}");
-            assert_eq!(node.server.persistence.saving.lock().rewrites.scheduled, rewritten, "{config}");
+            assert_eq!(node.server.persistence.status().rewrites.scheduled, rewritten, "{config}");
             assert!(!node.server.replication.with(|state| state.is_hollow()));
         }
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
+use persistence::load::LoadError;
 
 use crate::cluster::ClusterNode;
 use crate::commands;
 use crate::control::{Control, Role};
-use crate::persistence::aof::load::Failure;
-use crate::persistence::aof::recover;
+use crate::persistence::recover;
 use crate::persistence::users;
 use crate::server::Server;
 use platform::Platform;
@@ -61,7 +61,7 @@ pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
 }
 
 /// Loads what there is, and lets those go on who wait for data. `executor` is this thread's alone.
-pub fn recover(server: &Server, executor: usize) -> Result<(), Failure> {
+pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
     recover::recover(server, executor)?;
     server.recheck();
     if let Some(node) = &server.cluster {

@@ -100,7 +100,7 @@ impl<'s> ServerCron<'s> {
             self.expire_missed();
         }
         let expired = clock.nanos();
-        saving::tick(&mut self.executor);
+        saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
         if self.server.persistence.aof.is_on() {
@@ -139,7 +139,7 @@ impl<'s> ServerCron<'s> {
         self.executor.evict_in_background();
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
-        saving::tick(&mut self.executor);
+        saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
     }

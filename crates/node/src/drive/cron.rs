@@ -12,13 +12,18 @@ use crate::stats::rates::Buffers;
 /// The places of the control thread's tasks in the queue for the global lock.
 pub struct Attempts {
     pub(super) failover: Attempt,
+    pub(super) save: Attempt,
     pub(super) shutdown: Option<Attempt>,
 }
 
 impl Attempts {
     /// None is queued.
     pub fn new(executor: &Executor<'_>) -> Self {
-        Attempts { failover: executor.new_attempt(OwnTask::Failover), shutdown: None }
+        Attempts {
+            failover: executor.new_attempt(OwnTask::Failover),
+            save: executor.new_attempt(OwnTask::Save),
+            shutdown: None,
+        }
     }
 }
 

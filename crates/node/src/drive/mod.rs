@@ -7,4 +7,3 @@ pub mod cron;
 pub mod flush;
 mod pause;
 pub mod snapshot;
-mod spill;

@@ -9,6 +9,7 @@
 //! arrives. No step sleeps, so an I/O thread can import as well as a background thread. [`Source`] names all differences between the
 //! users. [`Replay`] is the importer of AOF files.
 
+mod files;
 mod replay;
 mod resolve;
 mod snapshot;
@@ -16,15 +17,17 @@ mod snapshot;
 use command::registry::RowId;
 use command::row::Row;
 use engine::lease::Taken;
+pub use persistence::load::Refused;
 use resp::args::Args;
 use resp::error::{self, Error};
 use session::Client;
 use smallvec::SmallVec;
 
+pub(crate) use self::files::{Files, Loading};
 pub use self::replay::{Replay, knows};
 pub use self::resolve::Renamed;
 use self::resolve::Step;
-pub(crate) use self::snapshot::{Snapshot, Staged};
+pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::run::busy::Meanwhile;
 use crate::run::{Executor, Purpose, Shards};
@@ -39,15 +42,6 @@ pub enum Source {
     File,
     /// The owner of slots that move to this server. Only commands that change data run, and they are journaled.
     Migration,
-}
-
-/// Why an imported command has had no effect.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Refused {
-    /// This server does not have the command. The text is the error that a client would get.
-    Unknown(Vec<u8>),
-    /// The command replied with this error.
-    Failed(Vec<u8>),
 }
 
 /// What happened to one command of an operation.
@@ -197,6 +191,7 @@ mod tests {
     use std::sync::Arc;
 
     use journal::ReplId;
+    pub use persistence::load::Refused;
     use resp::args::OwnedArgs;
     use session::ClientCard;
 

@@ -1,10 +1,14 @@
 //! Imports a primary's snapshot into a staging keyspace, which then replaces the data in one step.
 
+use std::sync::Arc;
+
 use keyspace::DbIndex;
+use persistence::load::{Loader, Options, SnapshotError, Summary};
+use persistence::origin::Writer;
 use persistence::staging::Staging;
 use rdb::{Acceptance, Header};
 
-use crate::persistence::loading::{Loader, Told, flush};
+use super::Loading;
 use crate::run::{Executor, Purpose};
 use crate::server::{LogLevel, Server};
 
@@ -18,7 +22,7 @@ pub(crate) struct Snapshot {
 pub(crate) struct Staged {
     staging: Staging,
     /// Its auxiliary fields, functions and counts.
-    pub told: Told,
+    pub told: Summary,
     /// Its header, if a restart would load the same data from its bytes.
     pub reloadable: Option<Header>,
 }
@@ -27,23 +31,25 @@ impl Snapshot {
     /// Starts a snapshot. A trial keeps no key: it costs the time of a load and the memory of one value.
     pub fn new(executor: &mut Executor<'_>, is_trial: bool) -> Self {
         let staging = Staging::new(executor.server.engine.map, usize::from(executor.control().env.databases));
-        Snapshot { loader: if is_trial { Loader::that_tries(executor) } else { Loader::of_primary(executor) }, staging }
+        let options = Options { keep_expired: true, from_primary: true, is_trial, ..Options::default() };
+        Snapshot { loader: Loader::new(&Loading(executor.server), options), staging }
     }
 
-    /// Decodes the next bytes, and returns how many keys they completed. The error says what cannot be read.
-    pub fn feed(&mut self, server: &Server, bytes: &[u8]) -> Result<u64, String> {
+    /// Decodes the next bytes, and returns how many keys they completed.
+    pub fn feed(&mut self, server: &Server, bytes: &[u8]) -> Result<u64, SnapshotError> {
         let before = self.loader.keys();
-        self.loader.feed_staging(server, &mut self.staging, bytes)?;
+        self.loader.feed(&Loading(server), &mut self.staging.space(DbIndex(0), server.engine.now()), bytes)?;
         Ok(self.loader.keys() - before)
     }
 
     /// There are no more bytes.
-    pub fn finish(self, server: &Server) -> Result<Staged, String> {
+    pub fn finish(self, server: &Server) -> Result<Staged, SnapshotError> {
         let Snapshot { loader, mut staging } = self;
         // A restart is stricter than a link, and reads commands from whatever follows the snapshot.
         let header = loader.header().filter(|header| header.is_accepted(Acceptance::Strict));
         let header = header.filter(|_| loader.is_done() && loader.rest().is_empty());
-        match loader.finish_staging(server, &mut staging) {
+        let finished = loader.finish(&Loading(server), &mut staging.space(DbIndex(0), server.engine.now()));
+        match finished {
             Ok(told) => Ok(Staged { staging, reloadable: header.filter(|_| told.left_out == 0), told }),
             Err(why) => {
                 server.host.free_dbs(staging.give_up());
@@ -60,7 +66,7 @@ impl Snapshot {
 
 impl Staged {
     /// Replaces all keys and functions. The executor holds the global lock.
-    pub fn install(self, executor: &mut Executor<'_>) -> Told {
+    pub fn install(self, executor: &mut Executor<'_>) -> Summary {
         let server = executor.server;
         flush(executor);
         self.staging.install(&mut executor.lease.space(DbIndex(0)));
@@ -90,5 +96,29 @@ impl Staged {
     /// Frees its keys in the background.
     pub fn discard(self, server: &Server) {
         server.host.free_dbs(self.staging.give_up());
+    }
+}
+
+/// Removes all keys without journaling that. The executor holds the global lock.
+pub(crate) fn flush(executor: &mut Executor<'_>) {
+    let (server, control) = (executor.server, executor.control());
+    server.persistence.aof.diverge();
+    let mut space = executor.lease.space(DbIndex(0));
+    for db in 0..control.env.databases {
+        space.flush(DbIndex(db));
+    }
+    let gone = std::mem::take(&mut space.detached);
+    drop(space);
+    crate::clients::tracking::tell_all(server, executor.counters, 0);
+    match control.config.replication.replica_lazy_flush {
+        true => server.host.free_dbs(gone),
+        false => drop(gone),
+    }
+}
+
+/// The data were replaced by those of a snapshot from this writer. The executor holds the global lock.
+pub(crate) fn inherit_origin(executor: &mut Executor<'_>, writer: Writer) {
+    if let Some(config) = executor.server.persistence.inherit_origin(writer, &executor.control().config) {
+        executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
     }
 }

@@ -1,6 +1,7 @@
 //! `# Persistence`: snapshots and the append-only file.
 
-use std::sync::atomic::Ordering;
+use persistence::load::Figures;
+use persistence::save::{Kind, Status};
 
 use super::Page;
 
@@ -9,10 +10,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     let loading = page.control.loading;
     let now = server.engine.now().0 / 1000;
     let aof_ok = page.control.aof_fault().is_none();
-    let saving = server.persistence.saving.lock();
-    let current = saving.current.as_ref();
-    let copied = current.map_or(0, |current| current.spool.copied());
-    let (done, keys) = current.map_or((0, 0), |current| (current.spool.records(), current.keys));
+    let Status { running: current, history: saving, rewrites } = server.persistence.status();
+    let progress = server.persistence.loading.figures();
+    let (copied, done, keys) = current.map_or((0, 0, 0), |current| (current.copied, current.keys_done, current.keys));
     page.flag("loading", loading);
     page.flag("async_loading", page.control.async_loading);
     page.field("current_cow_peak", copied);
@@ -21,9 +21,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("current_fork_perc", format_args!("{:.2}", done as f64 * 100.0 / keys.max(1) as f64));
     page.field("current_save_keys_processed", done);
     page.field("current_save_keys_total", keys);
-    page.field("rdb_changes_since_last_save", server.unsaved_changes());
-    let snapshot = current.filter(|current| current.is_snapshot());
-    page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.transfers.diskless_memory().is_some());
+    page.field("rdb_changes_since_last_save", server.persistence.unsaved_changes(server.stats.changes()));
+    let snapshot = current.filter(|current| current.kind != Kind::Rewrite);
+    page.flag("rdb_bgsave_in_progress", snapshot.is_some() || server.persistence.transfers.is_streaming());
     page.field("rdb_last_save_time", saving.last_save);
     page.field("rdb_last_bgsave_status", if saving.last_ok { "ok" } else { "err" });
     // Keys that the last snapshot or rewrite could not hold.
@@ -35,10 +35,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("rdb_current_bgsave_time_sec", snapshot.map_or(-1, |current| now - current.since));
     page.field("rdb_saves", saving.saves);
     page.field("rdb_last_cow_size", saving.last_copied);
-    page.field("rdb_last_load_keys_expired", server.persistence.loading.last_expired.load(Ordering::Relaxed));
-    page.field("rdb_last_load_keys_loaded", server.persistence.loading.last_keys.load(Ordering::Relaxed));
-    let rewrites = &saving.rewrites;
-    let rewrite = current.filter(|current| current.is_rewrite() && !current.cancelled.get());
+    page.field("rdb_last_load_keys_expired", progress.last_expired);
+    page.field("rdb_last_load_keys_loaded", progress.last_keys);
+    let rewrite = current.filter(|current| current.kind == Kind::Rewrite && !current.is_cancelled);
     page.flag("aof_enabled", page.control.config.aof.appendonly);
     page.flag("aof_rewrite_in_progress", rewrite.is_some() || rewrites.promised);
     page.flag("aof_rewrite_scheduled", rewrites.scheduled && !rewrites.promised);
@@ -60,15 +59,11 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.flag("aof_pending_bio_fsync", written > synced);
         page.absent(&["aof_delayed_fsync"]);
     }
-    drop(saving);
     if loading || page.control.async_loading {
-        let progress = &server.persistence.loading;
-        let (total, loaded) = (progress.total.load(Ordering::Relaxed), progress.loaded.load(Ordering::Relaxed));
-        let since = progress.since.load(Ordering::Relaxed);
+        let Figures { since, total, loaded, used_mem, .. } = progress;
         let elapsed = now - since;
         page.field("loading_start_time", since);
         page.field("loading_total_bytes", total);
-        let used_mem = progress.used_mem.load(Ordering::Relaxed);
         page.field("loading_rdb_used_mem", used_mem);
         page.field("loading_loaded_bytes", loaded);
         let (perc, left) = share(loaded, total, used_mem);

@@ -47,13 +47,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("pubsub_channels", server.pubsub.count(Kind::Channel));
     page.field("pubsub_patterns", server.pubsub.count(Kind::Pattern));
     page.field("pubsubshard_channels", server.pubsub.count(Kind::Shard));
-    // Where the peers fork, there is a cut.
-    let (cuts, nanos) = {
-        let saving = server.persistence.saving.lock();
-        (saving.cuts, saving.last_cut_nanos)
-    };
-    page.field("latest_fork_usec", nanos / 1000);
-    page.field("total_forks", cuts);
+    // The start of a snapshot stands for a fork.
+    let history = server.persistence.status().history;
+    page.field("latest_fork_usec", history.last_start_nanos / 1000);
+    page.field("total_forks", history.started);
     page.field("migrate_cached_sockets", server.host.migration_sockets());
     page.field("slave_expires_tracked_keys", server.replication.local_expiry_count());
     page.absent(&["active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses"]);

@@ -5,7 +5,7 @@
 //!
 //! | file | what happens |
 //! |---|---|
-//! | append-only file | the next rewrite puts it there (`persistence/aof`) |
+//! | append-only file | the next rewrite puts it there ([`persistence::aof`]) |
 //! | snapshot | the next save writes it there |
 //! | `nodes.conf`, its copy, the keys set aside | copied at once, and written there from then on |
 //! | ACL file | copied, unless one is there |

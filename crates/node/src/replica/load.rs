@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use journal::History;
 use keyspace::DbIndex;
+use persistence::load::SnapshotError;
+use persistence::save::Kind;
 use platform::replication_id;
 use rdb::Header;
 use replication::follower::{LinkError, Load, OldData};
 
 use super::Applier;
-use crate::import::{Snapshot, Staged};
-use crate::persistence::loading::flush;
-use crate::persistence::{origin, saving, snapshot_version};
+use crate::import::{Snapshot, Staged, flush, inherit_origin};
 use crate::server::{LogLevel, Server};
 use persistence::aof::received::{Received, Receiving};
 
@@ -45,7 +45,7 @@ impl Applier<'_> {
         if let Err(error) = self.lock_globally() {
             if load.is_stored && load.old == OldData::Flush {
                 // The primary's snapshot has replaced the file of the data that stay after all.
-                server.persistence.saving.lock().scheduled = true;
+                server.persistence.schedule_save();
             }
             return Err(error);
         }
@@ -71,7 +71,7 @@ impl Applier<'_> {
     /// This server's replicas have the old data, and a snapshot of those must not replace a newer file.
     fn retire_old_data(&self) {
         self.server.disconnect_replicas();
-        saving::give_up_snapshot(self.server);
+        self.server.persistence.cancel(&[Kind::Dump, Kind::Sync]);
     }
 
     /// A killed connection does not stop a load: the snapshot may be all that is left of the data.
@@ -108,7 +108,7 @@ impl Applier<'_> {
         server.replication.with(|state| state.snapshot_installed());
         server.replication.take_local_writes();
         server.replication.set_keepalive_bytes(0);
-        origin::inherit(&mut self.executor, told.writer);
+        inherit_origin(&mut self.executor, told.writer);
         let base = if server.persistence.aof.is_on() { self.restart_log(base) } else { None };
         self.go_online();
         if let (Some(node), Some(text)) = (&server.cluster, &told.open_slots) {
@@ -132,7 +132,7 @@ impl Applier<'_> {
         let (server, control) = (self.server, self.executor.control());
         server.persistence.aof.follow_restart();
         server.persistence.aof.record_position();
-        saving::overtake_rewrite(server);
+        server.persistence.cancel(&[Kind::Rewrite]);
         let base = received.as_ref().and_then(|(received, _)| {
             // What was set aside may be in the old files only.
             let aside = server.cluster.as_ref().map(|node| &node.aside);
@@ -141,9 +141,9 @@ impl Applier<'_> {
             for_base(server, server.persistence.aof.take_as_base(received, &control.config))
         });
         // Files have the version that `rdb-compatible-with` asks for, whatever the primary writes.
-        let wanted = Header::of(snapshot_version::of_file(server, &control.config, self.executor.lease.all_shards()));
+        let wanted = Header::of(server.persistence.file_version(&mut self.executor.dataset()));
         if base.is_none() || received.is_none_or(|(_, header)| header != wanted) {
-            server.persistence.saving.lock().ask_rewrite();
+            server.persistence.schedule_rewrite();
         }
         base
     }
@@ -166,8 +166,8 @@ impl Applier<'_> {
     }
 }
 
-fn unreadable(why: String) -> LinkError {
-    LinkError::Refused(log_text::replica::cannot_read(&why))
+fn unreadable(why: SnapshotError) -> LinkError {
+    LinkError::Refused(log_text::replica::cannot_read(&why.to_string()))
 }
 
 /// Logs a failure to make the snapshot the base of the AOF. The snapshot is loaded all the same.

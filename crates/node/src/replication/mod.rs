@@ -12,9 +12,7 @@
 pub mod failover;
 pub mod primary;
 pub mod role;
-pub mod sync;
 pub mod wait;
 pub mod watched;
 
 pub use primary::{Feed, gone};
-pub use sync::Sync;

@@ -10,40 +10,35 @@
 //! there before; so a slow replica costs a position in the copy or in the journal and no buffer. What it has yet to be sent
 //! of the stream is held in the journal, up to a limit that is that of a replica's output buffer.
 //!
-//! Copies are in `sync.rs`. Whoever has read the mark at the end of a streamed one must acknowledge before the stream begins:
+//! Snapshots are in [`persistence::transfer`]. Whoever has read the mark at the end of a streamed one must acknowledge before the stream begins:
 //! the peers' replicas look for the mark at the end of what they have read.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use journal::watermark::Reached;
-use journal::{Hold, Journal, Reader, ReplOffset};
+use journal::{Journal, ReplOffset};
 use keyspace::RdbFeatures;
-use rdb::Version;
-use rdb::encode::{Checksum, Form};
+use persistence::export::{Position, Tail};
+use persistence::transfer::{Part, Transfer};
+use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
 use resp::encode;
 use session::{Client, ClientCard, Flag, Letter, Mailbox};
 
-use super::sync::{Part, Sync, leave};
 use crate::control::{Control, Pause, PauseReason};
-use crate::persistence::snapshot_version::Written;
+use crate::persistence::saving;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
-
-/// How much of the stream a replica is given at a time.
-const PIECE: usize = 256 * 1024;
 
 /// What one replica is being sent. In the [`Executor`] of its thread.
 pub struct Feed {
     /// The replica as it was when it sent `PSYNC`.
     replica: Replica,
     at: At,
-    hold: Option<Hold>,
-    /// The client was given a piece of the stream, which is still held.
-    has_given: bool,
+    /// `None` until its snapshot has started, or if the journal has lost its position.
+    tail: Option<Tail>,
     write_ahead: WriteAhead,
 }
 
@@ -51,22 +46,23 @@ enum At {
     /// No cut has been made for it.
     Waits,
     /// It has been told of this cut; the file is being written.
-    Told(Arc<Sync>),
-    File(Arc<Sync>, u64),
+    Told(Arc<Transfer>),
+    File(Arc<Transfer>, u64),
     /// It has all of the snapshot; when it says so, the stream begins here.
-    Acks(ReplOffset),
-    Stream(Reader),
+    Acks,
+    Stream,
 }
 
 impl Feed {
     /// Everything behind `from`, which the journal has.
     pub fn stream(journal: &Arc<Journal>, replica: Replica, from: ReplOffset) -> Self {
-        Feed { hold: journal.hold(from), at: At::Stream(Reader { at: from }), ..Feed::full(replica) }
+        let from = Position { id: journal.history().id, offset: from, db: None };
+        Feed { at: At::Stream, tail: Tail::resume(journal, from).ok(), ..Feed::full(replica) }
     }
 
     /// A snapshot and what follows.
     pub fn full(replica: Replica) -> Self {
-        Feed { replica, at: At::Waits, hold: None, has_given: false, write_ahead: WriteAhead::default() }
+        Feed { replica, at: At::Waits, tail: None, write_ahead: WriteAhead::default() }
     }
 
     fn has_acked(&self, server: &Server) -> bool {
@@ -76,11 +72,15 @@ impl Feed {
     /// Whether there may be something to send.
     fn is_due(&self, server: &Server, end: ReplOffset) -> bool {
         match &self.at {
-            At::Waits => server.transfers.of(self.replica.id()).is_some(),
+            At::Waits => server.persistence.transfers.of(self.replica.id()).is_some(),
             At::Told(sync) => sync.may_begin(),
             At::File(sync, at) => sync.has_more(*at),
-            At::Acks(_) => self.has_acked(server),
-            At::Stream(reader) => reader.at < end && reader.at < end_of_stream(server, self.replica.id()),
+            At::Acks => self.has_acked(server),
+            At::Stream => self
+                .tail
+                .as_ref()
+                .map(Tail::offset)
+                .is_none_or(|at| at < end && at < end_of_stream(server, self.replica.id())),
         }
     }
 
@@ -88,13 +88,14 @@ impl Feed {
     fn pump(&mut self, server: &Server, client: &mut Client) -> bool {
         match &mut self.at {
             At::Waits => {
-                let Some(sync) = server.transfers.of(client.id()) else { return false };
-                self.hold = server.journal.hold(sync.cut);
-                if self.write_ahead.limit(server, client, sync.cut) < sync.cut {
+                let Some(sync) = server.persistence.transfers.of(client.id()) else { return false };
+                let start = sync.start();
+                self.tail = Tail::resume(&server.journal, start).ok();
+                if self.write_ahead.limit(server, client, start.offset) < start.offset {
                     return false;
                 }
                 if !self.replica.announced().old_sync {
-                    client.out.raw(format!("+FULLRESYNC {} {}\r\n", sync.id, sync.cut).as_bytes());
+                    client.out.raw(format!("+FULLRESYNC {} {}\r\n", start.id, start.offset).as_bytes());
                 }
                 self.at = At::Told(sync);
                 true
@@ -103,7 +104,7 @@ impl Feed {
                 if !sync.may_begin() {
                     return false;
                 }
-                let Some(head) = sync.head().filter(|_| self.hold.is_some()) else {
+                let Some(head) = sync.head().filter(|_| self.tail.is_some()) else {
                     client.close_asap = true;
                     return false;
                 };
@@ -133,31 +134,23 @@ impl Feed {
                     }
                 }
             }
-            &mut At::Acks(cut) => {
+            At::Acks => {
                 if !self.has_acked(server) {
                     return false;
                 }
-                self.at = At::Stream(Reader { at: cut });
+                self.at = At::Stream;
                 true
             }
-            At::Stream(reader) => {
-                // Only what has left: the blocks of a piece on its way are memory of the journal, for which no key is evicted.
-                if let Some(hold) = self.hold.as_ref().filter(|_| std::mem::take(&mut self.has_given)) {
-                    hold.advance(reader.at);
-                }
+            At::Stream => {
                 let end = self.write_ahead.limit(server, client, end_of_stream(server, client.id()));
-                if reader.at >= end {
-                    return false;
-                }
-                match reader.next(&server.journal, PIECE.min((end.0 - reader.at.0) as usize)) {
-                    Ok(chunk) => {
-                        let any = !chunk.pieces.is_empty();
+                match self.tail.as_mut().map(|tail| tail.read(end)) {
+                    Some(Ok(Some(chunk))) => {
+                        server.replication.with(|state| state.stream_sent(client.id(), chunk.end.0));
                         chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
-                        server.replication.with(|state| state.stream_sent(client.id(), reader.at.0));
-                        self.has_given = any;
-                        any
+                        true
                     }
-                    Err(_) => {
+                    Some(Ok(None)) => false,
+                    Some(Err(_)) | None => {
                         client.close_asap = true;
                         false
                     }
@@ -166,19 +159,19 @@ impl Feed {
         }
     }
 
-    fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Sync, bytes: u64) -> bool {
-        self.at = if sync.streamed { At::Acks(sync.cut) } else { At::Stream(Reader { at: sync.cut }) };
+    fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Transfer, bytes: u64) -> bool {
+        self.at = if sync.is_streamed() { At::Acks } else { At::Stream };
         server.replication.with(|state| state.snapshot_sent(client.id()));
-        if sync.streamed {
-            client.out.raw(&sync.mark);
+        if sync.is_streamed() {
+            client.out.raw(sync.mark());
         }
         leave(server, &self.replica, true);
         if self.replica.announced().rdb_only {
             client.close_after_reply = true;
-            return sync.streamed;
+            return sync.is_streamed();
         }
         server.host.log(LogLevel::Notice, &log_text::primary::succeeded(&self.replica.name()));
-        let (keys, ms) = (sync.keys.load(Ordering::Relaxed), server.engine.now().0 - self.replica.since());
+        let (keys, ms) = (sync.keys(), server.engine.now().0 - self.replica.since());
         let summary = log_text::primary::full_sync_sent(&self.replica.name(), keys, bytes, ms.max(0) as f64 / 1e3);
         server.host.log(LogLevel::Notice, &summary);
         server.host.wake_control();
@@ -295,60 +288,60 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     if waiting.is_empty() {
         return;
     }
-    let current = server.persistence.saving.lock().current.clone();
-    if let Some((sync, given_up)) = current.and_then(|current| Some((current.sync()?, current.cancelled.get()))) {
-        if !given_up && sync.is_open() && sync.id == server.journal.history().id {
-            waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(server, replica));
+    let transfer = match server.persistence.running_transfer() {
+        Some((transfer, true)) => transfer,
+        None if is_time(&control, &waiting, server.engine.now().0) => {
+            let format = ReplicaFormat::new(&control.config, reads(&waiting[0]), features);
+            if format.lacks_field_times() {
+                server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
+            }
+            // Open slots concern a replica of this moment, and no file that is loaded later.
+            let extra = control.cluster.iter().filter_map(|view| crate::cluster::open_slots_aux(view)).collect();
+            let streamed = is_streamed(&control, &waiting);
+            let Ok(transfer) = server.persistence.begin_sync(&mut executor.dataset(), format, streamed, extra) else {
+                return;
+            };
+            saving::note_started(server);
+            transfer
         }
-        return;
-    }
-    if !is_time(&control, &waiting, server.engine.now().0) {
-        return;
-    }
-    let streamed = is_streamed(&control, &waiting);
-    let snapshot = &control.config.snapshot;
-    let written = Written::for_replica(&control.config, waiting[0].announced(), features);
-    if written.lacks_times() {
-        server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
-    }
-    let is_file = written.is_that_of_files(&control.config);
-    let kept = is_file && !streamed && !snapshot.save.is_empty() && !snapshot.rdb_del_sync_files;
-    let sync = Arc::new(Sync::cut(server, written, streamed, kept));
-    let target = if streamed { "replicas sockets" } else { "disk" };
-    server.host.log(LogLevel::Notice, &log_text::primary::snapshot_for(target));
-    if crate::persistence::saving::begin_sync(executor, sync.clone()).is_err() {
-        return;
-    }
-    if streamed {
-        let pid = server.host.process().pid;
-        server.host.log(LogLevel::Notice, &log_text::primary::transfer_started(pid));
-        *server.transfers.diskless.lock() = Some(sync.clone());
-    }
-    // Replicas that read something else get the next one.
-    waiting.iter().filter(|replica| sync.suits(replica)).for_each(|replica| sync.join(server, replica));
+        _ => return,
+    };
+    // Replicas that need another encoding get the next snapshot.
+    let suits = |replica: &&Replica| {
+        transfer.suits(reads(replica)) && replica.announced().lacks(transfer.format().features()).is_none()
+    };
+    waiting.iter().filter(suits).for_each(|replica| join(server, &transfer, replica));
 }
 
-/// A replica that wants no keys gets its copy at once. The lease has the world.
+/// A replica that wants no keys gets its snapshot at once. The executor holds the global lock.
 pub fn send_part(executor: &mut Executor<'_>, replica: &Replica) {
-    let server = executor.server;
-    let config = &executor.control().config.snapshot;
-    let sync = Arc::new(Sync::cut(server, Written::FOR_ALL, true, false));
-    let form = Form { version: Version::COMMON, compress: config.rdbcompression };
-    let mut bytes = Vec::new();
-    form.header(&mut bytes);
-    for (name, value) in crate::persistence::saving::aux(server, executor.lease.now().0 / 1000, sync.cut.0, false) {
-        form.aux(&mut bytes, &name, &value);
+    let (server, with_functions) = (executor.server, replica.announced().wants == Wants::Functions);
+    join(server, &server.persistence.sync_without_keys(&executor.dataset(), with_functions), replica);
+    server.clients.mailboxes[replica.card().thread].post(Letter::Stream);
+}
+
+fn reads(replica: &Replica) -> ReplicaReads {
+    let announced = replica.announced();
+    ReplicaReads {
+        is_valkey_9: announced.version.is_some_and(|version| version >= (9, 0, 0)),
+        is_redis_8: announced.version.is_none() && announced.rdb_channel,
+        is_backup: announced.rdb_only,
+        eof_mark: announced.eof,
     }
-    if replica.announced().wants == Wants::Functions {
-        server.functions.codes().iter().for_each(|code| form.function(&mut bytes, code));
-    }
-    Form::eof(&mut bytes);
-    let mut sum = Checksum::new(config.rdbchecksum);
-    sum.update(&bytes);
-    bytes.extend_from_slice(&sum.finish());
-    sync.join(server, replica);
-    sync.push(server, bytes.into());
-    sync.end(server, Ok(()));
+}
+
+fn join(server: &Server, transfer: &Arc<Transfer>, replica: &Replica) {
+    server.replication.with(|state| {
+        if state.snapshot_assigned(replica.id(), transfer.start().offset.0, transfer.is_streamed()) {
+            server.persistence.transfers.join(transfer, replica.id(), replica.name());
+        }
+    });
+}
+
+/// A replica has received its whole snapshot, or has disconnected.
+fn leave(server: &Server, replica: &Replica, was_served: bool) {
+    let is_connected = |client| server.replication.with(|state| state.replica(client).is_some());
+    server.persistence.leave_transfer(replica.id(), was_served, &server.control.load().config, is_connected);
 }
 
 fn waiting(server: &Server) -> Vec<Replica> {
@@ -512,9 +505,7 @@ impl ReplicationCron {
         let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
         let forget = is_unused && !can_be_replaced(server);
         let waiting = waiting(server);
-        let cut = !waiting.is_empty()
-            && server.persistence.saving.lock().current.is_none()
-            && is_time(control, &waiting, now);
+        let cut = !waiting.is_empty() && server.persistence.running().is_none() && is_time(control, &waiting, now);
         if !forget && !cut && self.attempt.is_none() {
             return;
         }

@@ -81,7 +81,7 @@ fn take_log_over(server: &Server, config: &config::Config) {
         server.persistence.aof.diverge();
     }
     if hollow || has_local_writes || !config.replication.replica_read_only {
-        server.persistence.saving.lock().ask_rewrite();
+        server.persistence.schedule_rewrite();
     }
 }
 

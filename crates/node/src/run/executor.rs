@@ -54,7 +54,6 @@ pub struct Executor<'s> {
     pub(super) turn: TurnAccount,
     /// The eviction pool.
     pub(super) candidates: Candidates,
-    pub(crate) save_attempt: Attempt,
 }
 
 /// The atomic operation in progress.
@@ -145,7 +144,6 @@ impl<'s> Executor<'s> {
             pending: Pending::new(own_attempt(OwnTask::Change, me), own_attempt(OwnTask::EndMigrations, me)),
             turn: TurnAccount::default(),
             candidates: Candidates::default(),
-            save_attempt: own_attempt(OwnTask::Save, me),
         }
     }
 
@@ -210,7 +208,7 @@ impl<'s> Executor<'s> {
     /// Syncs the append-only file, once a second, if that is wanted. Who wants no syncs is not held up by one that has failed.
     pub fn sync_aof(&mut self) {
         let config = &self.control().config.aof;
-        let makes_way = config.no_appendfsync_on_rewrite && self.server.persistence.saving.lock().current.is_some();
+        let makes_way = config.no_appendfsync_on_rewrite && self.server.persistence.running().is_some();
         let wanted = config.appendfsync != AppendFsync::No && !makes_way;
         self.note_sync(if wanted { self.server.persistence.aof.sync().map_err(|e| e.to_string()) } else { Ok(()) });
     }

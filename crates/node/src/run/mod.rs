@@ -40,7 +40,6 @@ use self::call::Call;
 use self::handlers::Bound;
 use crate::control::Control;
 use crate::expiry;
-use crate::persistence::saving;
 use crate::run::hooks::NodeHooks;
 
 mod accounts;
@@ -50,6 +49,7 @@ mod blocking;
 pub mod busy;
 pub mod call;
 mod client;
+mod dataset;
 pub mod denials;
 pub(crate) mod durability;
 pub mod eviction;
@@ -233,7 +233,7 @@ impl<'s> Executor<'s> {
         }
         if !failed && matches!(bound, Bound::Data(_, Class::World)) {
             let alone = purpose == Purpose::Client && !control.is_replica();
-            saving::after(self, control, row, client.db, alone);
+            self.follow_flush(control, row, client.db, alone);
         }
         failed
     }

@@ -155,7 +155,7 @@ impl Executor<'_> {
             return;
         }
         // First, so that a snapshot which fails for want of these keys is known to be given up, and is begun anew.
-        crate::persistence::saving::give_up(self.server);
+        self.server.persistence.restart_save();
         let taken = node.aside.take_back(is_mine);
         let mut noted = None;
         for (slot, db, keys) in taken {

@@ -124,9 +124,9 @@ pub(crate) fn counted(server: &Server) -> u64 {
 /// clients that had to make room themselves and are about to go.
 pub(crate) fn not_counted(server: &Server) -> u64 {
     let stream = server.journal.backlog().map_or(0, |backlog| backlog.memory.saturating_sub(backlog.size));
-    let snapshot = server.persistence.saving.lock().current.as_ref().map_or(0, |current| current.spool.kept() as u64);
+    let snapshot = server.persistence.exports.memory();
     let queries = server.clients.spare_input.load(Ordering::Relaxed).max(0) as u64;
     let unheard = server.clients.tracking.unheard.load(Ordering::Relaxed);
     let leaving = server.clients.memory.leaving();
-    stream + unheard + leaving + server.transfers.diskless_memory().unwrap_or(0) + snapshot + queries
+    stream + unheard + leaving + server.persistence.transfers.memory() + snapshot + queries
 }

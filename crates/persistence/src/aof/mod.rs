@@ -237,7 +237,7 @@ impl Aof {
     }
 
     /// Runs `read` while no rewrite can replace the files that the manifest names.
-    pub fn with_files_pinned<T>(&self, read: impl FnOnce() -> T) -> T {
+    pub(crate) fn with_files_pinned<T>(&self, read: impl FnOnce() -> T) -> T {
         let _files = self.files.lock();
         read()
     }

@@ -16,10 +16,10 @@ use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Sur
 use node::drive::assemble::{self, Parts};
 use node::drive::{flush, snapshot};
 use node::info::report;
-use node::persistence::aof::load::Failure;
 use node::persistence::users;
 use node::sentinel::{SentinelHost, state_file};
 use node::server::Server;
+use persistence::load::LoadError;
 use platform::Platform;
 use platform::disk::{Disk, NOT_THERE};
 use runtime::accept::Acceptor;
@@ -259,7 +259,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         .map_err(during("cannot start the server's threads"))?;
     // The last line says where it cannot listen.
     let Some(connections) = served else { return Ok(1) };
-    if server.is_unrecovered() {
+    if server.persistence.is_unrecovered() {
         // The last line says why there are no data.
         return Ok(1);
     }
@@ -424,10 +424,10 @@ fn arm() {
 fn recover_data(server: &Server, config: &Config, executor: usize, outside: &Outside) -> bool {
     match assemble::recover(server, executor) {
         Ok(()) => {}
-        Err(Failure::Over) => return false,
-        Err(Failure::Fatal(reason)) => {
-            log::warning(reason);
-            server.persistence.unrecovered.store(true, Ordering::Relaxed);
+        Err(LoadError::Aborted) => return false,
+        Err(error) => {
+            log::warning(error.to_string());
+            server.persistence.set_unrecovered();
             server.stop(1);
             return false;
         }

@@ -25,12 +25,11 @@ use node::drive::assemble::{self, Parts, assemble};
 use node::drive::control::ServerCron;
 use node::drive::flush;
 use node::drive::snapshot;
-use node::persistence::aof::load::Failure;
-use node::persistence::jobs::Job;
 use node::persistence::users;
 use node::replica::{self, Follower};
 use node::server::Server;
 use node::worker::NoTurn;
+use persistence::save::Job;
 use replication::follower::LinkError;
 use replication::{LinkStage, Target};
 use session::ClientCard;
@@ -155,7 +154,7 @@ impl<'s> ServerProgram<'s> {
         disk: &SimDisk,
     ) -> Result<Self, String> {
         if !server.is_sentinel() {
-            assemble::recover(server, background(server, assemble::SNAPSHOTS)).map_err(Failure::text)?;
+            assemble::recover(server, background(server, assemble::SNAPSHOTS)).map_err(|error| error.to_string())?;
         }
         let mut program = ServerProgram {
             bus: server.cluster.as_ref().map(|_| BusSide::new(pid, server, disk.clone())),
@@ -397,7 +396,7 @@ impl<'s> ServerProgram<'s> {
                 self.look_after_link(u);
             }
             if self.job.is_none()
-                && let Some(job) = self.server.persistence.snapshots.take()
+                && let Some(job) = self.server.persistence.jobs.take()
             {
                 self.job = Some((u.now + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }

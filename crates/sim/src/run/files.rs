@@ -103,7 +103,7 @@ impl World<'_> {
 impl ServerProgram<'_> {
     /// How many snapshot files were tried, and whether the last one is good.
     fn saves(&self) -> (u64, bool) {
-        let saving = self.server.persistence.saving.lock();
+        let saving = self.server.persistence.status().history;
         (saving.saves, saving.last_ok)
     }
 }

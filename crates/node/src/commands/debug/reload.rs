@@ -3,13 +3,13 @@
 //! The command has the world from the beginning to the end, so nobody sees half of the data, and no change falls between
 //! what is written and what is read. The stream goes on where it was: replicas notice nothing.
 
+use persistence::load::{Options, Reader};
+use persistence::save::Kind;
 use resp::error;
 
 use super::{MANY, Sub, sub};
 use crate::commands::{Call, Done};
-use crate::persistence::aof::load;
-use crate::persistence::loading::{self, How};
-use crate::persistence::saving;
+use crate::import::{self, Files, Loading};
 use crate::server::LogLevel;
 
 pub(super) const SUBS: &[Sub] = &[
@@ -37,19 +37,22 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
     let executor = &mut *call.executor;
     let server = executor.server;
     if save {
-        saving::give_up_dump(server);
-        if let Err(reason) = saving::save_alone(executor) {
-            server.host.log(LogLevel::Warning, &reason);
+        server.persistence.cancel(&[Kind::Dump]);
+        if let Err(reason) = executor.save_now() {
+            server.host.log(LogLevel::Warning, &reason.to_string());
             return Err(error::common::BARE);
         }
     }
     if !save {
         server.persistence.aof.diverge();
     }
-    let ends_fields = !executor.control().is_replica();
-    let how = How { keep_expired: true, ends_fields, flush, no_duplicates: !flush && !merge, ..How::default() };
-    if let Err(reason) = load::load_snapshot(executor, how) {
-        server.host.log(LogLevel::Warning, &reason);
+    let expire_fields = !executor.control().is_replica();
+    let options =
+        Options { keep_expired: true, expire_fields, flush, no_duplicates: !flush && !merge, ..Options::default() };
+    if let Err(reason) =
+        Reader::new(&Loading(server), &mut Files::in_command(executor, call.meanwhile)).reload_snapshot(options)
+    {
+        server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_RDB);
     }
     crate::clients::tracking::tell_all(server, executor.counters, 0);
@@ -66,13 +69,13 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_AOF);
     }
-    loading::flush(executor);
+    import::flush(executor);
     server.functions.flush();
-    if let Err(reason) = load::load_log(executor, call.meanwhile) {
-        server.host.log(LogLevel::Warning, &reason);
+    if let Err(reason) = Reader::new(&Loading(server), &mut Files::in_command(executor, call.meanwhile)).reload_aof() {
+        server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_AOF);
     }
-    server.count_saved(server.changes());
+    server.persistence.count_saved(server.stats.changes());
     server.host.log(LogLevel::Notice, log_text::aof::RELOADED);
     call.client.out.ok();
     Ok(())

@@ -1,7 +1,7 @@
 //! When the append-only file is rewritten, and when not: who has asked, how the last one ended, whether a start would find it.
 
 use super::Current;
-use persistence::aof::Trouble;
+use crate::aof::Trouble;
 
 /// After so many failures in a row an automatic rewrite of the append-only file waits, first a minute, then twice as long
 /// each time, up to an hour.
@@ -13,7 +13,7 @@ const LONGEST_WAIT_MINUTES: i64 = 60;
 const ASTRAY_SECONDS: i64 = 10;
 
 /// What is known of rewrites of the append-only file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Rewrites {
     /// BGREWRITEAOF was asked for while another save was under way.
     pub scheduled: bool,

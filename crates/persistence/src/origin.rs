@@ -7,17 +7,16 @@
 //! The field carries the origin across restarts and to replicas. Redis and Valkey ignore it. An AOF base that is made of commands
 //! has an annotation of the same name instead.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use ::aof::Annotation;
 use config::Config;
 use config::directives::snapshot::RedisVersion;
 use keyspace::RdbFeatures;
+use platform::Platform;
 use rdb::Version;
 
-use crate::run::Executor;
-use crate::server::{LogLevel, Server};
+use crate::Persistence;
 
 /// The auxiliary field.
 pub const FIELD: &str = "redis-origin";
@@ -33,17 +32,17 @@ pub struct Writer {
 
 impl Writer {
     /// Of a base that is made of commands, if this annotation gives its origin.
-    pub(super) fn of_annotation(annotation: Annotation<'_>) -> Option<Self> {
+    pub(crate) fn of_annotation(annotation: Annotation<'_>) -> Option<Self> {
         let Annotation::Other(text) = annotation else { return None };
         let version = text.strip_prefix(FIELD.as_bytes())?.strip_prefix(b":")?;
         Some(Writer { inherited: RedisVersion::parse(version), ..Writer::default() })
     }
 
-    pub(super) fn note_format(&mut self, format: Version) {
+    pub(crate) fn note_format(&mut self, format: Version) {
         self.format = Some(format);
     }
 
-    pub(super) fn note_field(&mut self, name: &[u8], value: &[u8]) {
+    pub(crate) fn note_field(&mut self, name: &[u8], value: &[u8]) {
         match name {
             b"redis-ver" => self.redis = RedisVersion::parse(value),
             b"valkey-ver" => self.is_valkey = true,
@@ -70,7 +69,7 @@ fn is_written_by(redis: RedisVersion, format: Version) -> bool {
 }
 
 /// The newest format that a Redis reads, among those that Rubellite writes.
-pub(super) fn newest_format(redis: RedisVersion) -> Version {
+pub(crate) fn newest_format(redis: RedisVersion) -> Version {
     match (redis.0, redis.1) {
         (..7, _) | (7, ..2) => Version::COMMON,
         (7, 2..4) => Version::ACTIVE_TIMES,
@@ -80,30 +79,32 @@ pub(super) fn newest_format(redis: RedisVersion) -> Version {
     }
 }
 
-/// The data were replaced by those of a snapshot from this writer. The lease has the global lock.
-pub(crate) fn inherit(executor: &mut Executor<'_>, writer: Writer) {
-    let (origin, control) = (writer.origin(), executor.control());
-    if control.config.snapshot.rdb_compatible_with.origin == origin {
-        return;
+impl Persistence {
+    /// The configuration after a snapshot from this writer has replaced the data, if it differs.
+    pub fn inherit_origin(&self, writer: Writer, config: &Config) -> Option<Config> {
+        let (origin, platform) = (writer.origin(), &self.platform);
+        if config.snapshot.rdb_compatible_with.origin == origin {
+            return None;
+        }
+        let mut config = config.clone();
+        config.snapshot.rdb_compatible_with.origin = origin;
+        match config.snapshot.rdb_compatible_with.inherited() {
+            Some(redis) if redis < RedisVersion(7, 0) => {
+                platform.warning(log_text::snapshot::origin_too_old(&redis.to_string()));
+            }
+            Some(redis) => platform.notice(log_text::snapshot::origin(&redis.to_string())),
+            None => {}
+        }
+        Some(config)
     }
-    let mut config = Config::clone(&control.config);
-    config.snapshot.rdb_compatible_with.origin = origin;
-    if let Some(redis) = config.snapshot.rdb_compatible_with.inherited() {
-        let (level, text) = match redis < RedisVersion(7, 0) {
-            true => (LogLevel::Warning, log_text::snapshot::origin_too_old(&redis.to_string())),
-            false => (LogLevel::Notice, log_text::snapshot::origin(&redis.to_string())),
-        };
-        executor.server.host.log(level, &text);
-    }
-    executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
 }
 
 /// The types that were reported as unreadable by the origin, a bit for each.
 #[derive(Debug, Default)]
-pub struct Warned(AtomicU8);
+pub(crate) struct Warned(AtomicU8);
 
 /// A file with these types is being written: warns, once for each, about those that the origin cannot read.
-pub(super) fn warn(server: &Server, config: &Config, features: RdbFeatures) {
+pub(crate) fn warn(warned: &Warned, platform: &Platform, config: &Config, features: RdbFeatures) {
     const TYPES: [(RdbFeatures, &str, RedisVersion); 3] = [
         (RdbFeatures::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4)),
         (RdbFeatures::VECTOR_SETS, "vector sets", RedisVersion(8, 0)),
@@ -111,9 +112,8 @@ pub(super) fn warn(server: &Server, config: &Config, features: RdbFeatures) {
     ];
     let Some(redis) = config.snapshot.rdb_compatible_with.inherited() else { return };
     for (bit, (kind, name, since)) in TYPES.into_iter().enumerate() {
-        let warned = &server.persistence.warned.0;
-        if features.has(kind) && redis < since && warned.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
-            server.host.log(LogLevel::Warning, &log_text::snapshot::origin_lacks(&redis.to_string(), name));
+        if features.has(kind) && redis < since && warned.0.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
+            platform.warning(log_text::snapshot::origin_lacks(&redis.to_string(), name));
         }
     }
 }

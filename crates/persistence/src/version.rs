@@ -17,13 +17,31 @@
 
 use config::Config;
 use config::directives::snapshot::{RdbCompatibility, RdbCompatibleWith};
-use keyspace::{RdbFeatures, Shard};
+use keyspace::RdbFeatures;
 use rdb::Version;
 
-use super::origin;
-use crate::control::newest_rdb;
-use crate::server::Server;
-use replication::Announced;
+use crate::{Dataset, Persistence, origin};
+
+/// What a replica has announced about the snapshots that it reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaReads {
+    /// It is Valkey 9 or later, or Rubellite.
+    pub is_valkey_9: bool,
+    /// It is Redis 8 or later.
+    pub is_redis_8: bool,
+    /// It wants no stream after the snapshot.
+    pub is_backup: bool,
+    /// It reads a payload up to a mark.
+    pub eof_mark: bool,
+}
+
+/// The newest version that the reader of files and payloads is taken to know.
+pub fn newest_rdb(with: RdbCompatibleWith) -> Version {
+    match with {
+        RdbCompatibleWith::Valkey => Version::FIELD_EXPIRY,
+        RdbCompatibleWith::Redis | RdbCompatibleWith::Redis70 | RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
+    }
+}
 
 /// The oldest version that holds these things for one who reads up to `newest`.
 fn oldest(features: RdbFeatures, newest: Version) -> Version {
@@ -42,11 +60,13 @@ fn oldest(features: RdbFeatures, newest: Version) -> Version {
     }
 }
 
-/// The version of a file that holds what is in these shards.
-pub(crate) fn of_file<'s>(server: &Server, config: &Config, shards: impl Iterator<Item = &'s mut Shard>) -> Version {
-    let features = RdbFeatures::among(shards);
-    origin::warn(server, config, features);
-    in_file(features, config.snapshot.rdb_compatible_with)
+impl Persistence {
+    /// The version of a file of these data. Warns about types that the Redis from which they came cannot read.
+    pub fn file_version(&self, data: &mut Dataset<'_>) -> Version {
+        let features = data.features();
+        origin::warn(&self.warned, &self.platform, &data.config, features);
+        in_file(features, data.config.snapshot.rdb_compatible_with)
+    }
 }
 
 /// A file never goes without the times of fields, whoever is to read it.
@@ -62,53 +82,61 @@ fn in_file(features: RdbFeatures, with: RdbCompatibility) -> Version {
 }
 
 /// Neither does a backup: no stream follows that would tell of their end.
-fn in_copy(features: RdbFeatures, announced: &Announced, with: RdbCompatibility) -> Version {
-    let is_file = announced.rdb_only && features.has(RdbFeatures::FIELD_TIMES);
-    if is_file { in_file(features, with) } else { oldest(features, reads(announced, with.reader())) }
+fn in_copy(features: RdbFeatures, replica: ReplicaReads, with: RdbCompatibility) -> Version {
+    let is_file = replica.is_backup && features.has(RdbFeatures::FIELD_TIMES);
+    if is_file { in_file(features, with) } else { oldest(features, reads(replica, with.reader())) }
 }
 
-/// The version of a copy for replicas.
+/// The encoding of a full sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
-    /// The version. Who would get another one for itself gets another copy.
-    pub version: Version,
+pub struct ReplicaFormat {
+    version: Version,
     features: RdbFeatures,
     with: RdbCompatibility,
 }
 
-impl Written {
-    /// What every replica reads whole.
+impl ReplicaFormat {
+    /// What every replica reads.
     pub(crate) const FOR_ALL: Self =
-        Written { version: Version::COMMON, features: RdbFeatures::NONE, with: RdbCompatibility::DEFAULT };
+        ReplicaFormat { version: Version::COMMON, features: RdbFeatures::NONE, with: RdbCompatibility::DEFAULT };
 
-    /// As this replica reads these things.
-    pub(crate) fn for_replica(config: &Config, announced: &Announced, features: RdbFeatures) -> Self {
+    /// The encoding of these data types for this replica.
+    pub fn new(config: &Config, replica: ReplicaReads, features: RdbFeatures) -> Self {
         let with = config.snapshot.rdb_compatible_with;
-        Written { version: in_copy(features, announced, with), features, with }
+        ReplicaFormat { version: in_copy(features, replica, with), features, with }
     }
 
-    /// Whether it is what this replica would get for itself.
-    pub(crate) fn suits(self, announced: &Announced) -> bool {
-        announced.lacks(self.features).is_none() && in_copy(self.features, announced, self.with) == self.version
+    /// The data types in the snapshot.
+    pub fn features(self) -> RdbFeatures {
+        self.features
     }
 
-    /// Whether fields come without the time that they have.
-    pub(crate) fn lacks_times(self) -> bool {
+    /// Whether hash fields lose their TTL.
+    pub fn lacks_field_times(self) -> bool {
         self.features.has(RdbFeatures::FIELD_TIMES) && self.version == Version::COMMON
     }
 
-    /// Whether a file of the same data would be written like this.
+    pub(crate) fn version(self) -> Version {
+        self.version
+    }
+
+    /// Whether this replica would get the same version.
+    pub(crate) fn suits(self, replica: ReplicaReads) -> bool {
+        in_copy(self.features, replica, self.with) == self.version
+    }
+
+    /// Whether a file of the same data would have the same version.
     pub(crate) fn is_that_of_files(self, config: &Config) -> bool {
         self.version == in_file(self.features, config.snapshot.rdb_compatible_with)
     }
 }
 
-/// The newest version that a replica is known to read. Redis 8.0 and 8.8 introduce themselves with the same words.
-fn reads(announced: &Announced, with: RdbCompatibleWith) -> Version {
-    match announced.version {
-        Some(version) if version >= (9, 0, 0) => Version::FIELD_EXPIRY,
-        None if announced.rdb_channel && with == RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
-        None if announced.rdb_channel => Version::REDIS_FIELD_EXPIRY,
+/// The newest version that a replica is known to read. Redis 8.0 and 8.8 announce the same capabilities.
+fn reads(replica: ReplicaReads, with: RdbCompatibleWith) -> Version {
+    match replica {
+        _ if replica.is_valkey_9 => Version::FIELD_EXPIRY,
+        _ if replica.is_redis_8 && with == RdbCompatibleWith::Redis88 => Version::REDIS_8_8,
+        _ if replica.is_redis_8 => Version::REDIS_FIELD_EXPIRY,
         _ => Version::COMMON,
     }
 }

@@ -1,0 +1,151 @@
+//! Imports the snapshot file and the AOF into the live keyspace, for [`persistence::load::Reader`].
+//!
+//! `DEBUG RELOAD` and `DEBUG LOADAOF` hold the global lock from the first byte to the last. At startup it is released after each
+//! piece, so that `INFO` and `PING` are answered; no client can write then, because `Control::loading` is set.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::Config;
+use engine::background::Sleeper;
+use engine::lease::{Attempt, Taken};
+use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
+use persistence::Persistence;
+use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
+use persistence::origin::Writer;
+use resp::args::Args;
+use resp::error::Error;
+use script::Library;
+use value::Limits;
+
+use super::{Replay, inherit_origin};
+use crate::run::busy::Meanwhile;
+use crate::run::{Executor, OwnTask};
+use crate::server::Server;
+
+/// How often `key-load-delay` checks whether it is still set.
+const POLL: Duration = Duration::from_millis(10);
+
+/// A server as the loaders see it.
+pub(crate) struct Loading<'s>(pub &'s Server);
+
+impl Context for Loading<'_> {
+    fn persistence(&self) -> &Persistence {
+        &self.0.persistence
+    }
+
+    fn config(&self) -> Arc<Config> {
+        self.0.control.load().config.clone()
+    }
+
+    fn limits(&self) -> Limits {
+        self.0.control.load().env.limits
+    }
+
+    fn is_replica(&self) -> bool {
+        self.0.control.load().is_replica()
+    }
+
+    fn access_clock(&self, now: UnixMillis) -> AccessClock {
+        self.0.engine.access_clock(now)
+    }
+
+    fn flush_functions(&self) {
+        self.0.functions.flush();
+    }
+
+    fn load_function(&self, code: &[u8], replace: bool) -> Result<(), Error> {
+        self.0.functions.adopt(self.0, code, replace)
+    }
+
+    fn check_function(&self, code: &[u8]) -> Result<(), Error> {
+        Library::name_in(code).map(drop)
+    }
+}
+
+/// An executor that imports files.
+pub(crate) struct Files<'c, 's> {
+    executor: &'c mut Executor<'s>,
+    replay: Replay,
+    lock: Lock<'c>,
+}
+
+enum Lock<'c> {
+    /// A command holds the global lock. The other clients of its thread are served while a long script is replayed.
+    Held(&'c mut dyn Meanwhile),
+    /// It is taken for each piece.
+    PerPiece(Arc<Sleeper>, Attempt),
+}
+
+impl<'c, 's> Files<'c, 's> {
+    /// For a command that holds the global lock.
+    pub fn in_command(executor: &'c mut Executor<'s>, meanwhile: &'c mut dyn Meanwhile) -> Self {
+        Files { executor, replay: Replay::default(), lock: Lock::Held(meanwhile) }
+    }
+
+    /// Takes the global lock. The executor's wakes go to `sleeper`.
+    pub fn at_startup(executor: &'c mut Executor<'s>, sleeper: Arc<Sleeper>) -> Self {
+        let lock = Lock::PerPiece(sleeper, executor.new_attempt(OwnTask::Load));
+        let mut files = Files { executor, replay: Replay::default(), lock };
+        files.take_lock();
+        files
+    }
+
+    fn take_lock(&mut self) {
+        if let Lock::PerPiece(sleeper, attempt) = &mut self.lock {
+            while self.executor.lease.take_world(attempt) != Taken::Yes {
+                sleeper.sleep();
+            }
+            attempt.reset();
+        }
+    }
+}
+
+impl Importer for Files<'_, '_> {
+    fn space(&mut self) -> Space<'_> {
+        self.executor.lease.space(DbIndex(0))
+    }
+
+    fn begin_file(&mut self) {
+        self.replay = Replay::default();
+    }
+
+    fn execute(&mut self, args: Args<'_>) -> Result<bool, Refused> {
+        let before = self.replay.commands;
+        let result = match &mut self.lock {
+            Lock::Held(meanwhile) => self.replay.execute_beside(self.executor, args, *meanwhile),
+            Lock::PerPiece(..) => self.replay.execute(self.executor, args),
+        };
+        result.inspect_err(|_| crate::stats::add(&self.executor.counters.unexpected_errors, 1))?;
+        Ok(self.replay.commands > before)
+    }
+
+    fn inherit(&mut self, writer: Writer) {
+        inherit_origin(self.executor, writer);
+    }
+
+    fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
+        if let Lock::Held(_) = self.lock {
+            return Ok(());
+        }
+        let server = self.executor.server;
+        self.executor.lease.release();
+        let began = server.engine.clock().nanos();
+        loop {
+            if server.is_over() {
+                return Err(LoadError::Aborted);
+            }
+            let delay = delay_micros(server.control.load().config.snapshot.key_load_delay, keys);
+            match delay.saturating_sub(u128::from((server.engine.clock().nanos() - began) / 1000)) {
+                0 => break,
+                left => server.disk.pause(Duration::from_micros(left.min(POLL.as_micros()) as u64)),
+            }
+        }
+        self.take_lock();
+        Ok(())
+    }
+
+    fn was_flushed(&self) -> bool {
+        self.executor.server.replication.with(|state| state.is_hollow())
+    }
+}

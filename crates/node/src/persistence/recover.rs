@@ -1,0 +1,34 @@
+//! Loading at startup. Clients connect meanwhile, and get `LOADING` until `Control::loading` is cleared.
+
+use engine::background::Sleeper;
+use persistence::load::{LoadError, Reader, Recovery};
+
+use crate::control::Guard;
+use crate::import::{Files, Loading};
+use crate::run::Executor;
+use crate::server::{LogLevel, Server};
+
+/// Loads what the working directory holds, and opens the data to clients. `executor` is this thread's alone.
+pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
+    let sleeper = Sleeper::new();
+    let mut executor = Executor::with_wake(server, executor, sleeper.clone());
+    let recovery = Reader::new(&Loading(server), &mut Files::at_startup(&mut executor, sleeper)).recover()?;
+    if recovery == Recovery::Unverified {
+        server.watched.with(|monitored| monitored.loaded_unverified());
+    }
+    let (now, waits) = (server.engine.now(), server.recall_sentinels(&executor.control()));
+    executor.publish_control(|control| {
+        (control.loading, control.recovering) = (false, false);
+        control.start_guard(now, waits);
+    });
+    let control = executor.control();
+    match control.guard {
+        Some(Guard::Refuses(_)) => {
+            server.host.log(LogLevel::Notice, &log_text::start::guarded(control.config.replication.sentinel_guard_ms));
+        }
+        Some(Guard::Waits | Guard::Stale) => server.host.log(LogLevel::Notice, log_text::start::WAITS_FOR_SENTINELS),
+        None => {}
+    }
+    executor.lease.release();
+    Ok(())
+}

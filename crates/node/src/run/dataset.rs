@@ -1,0 +1,60 @@
+//! The data as the `persistence` crate sees them, and what a flush means for its files.
+
+use command::row::Row;
+use keyspace::DbIndex;
+use persistence::Dataset;
+use persistence::save::SaveError;
+
+use super::Executor;
+use crate::control::Control;
+
+impl Executor<'_> {
+    /// What a snapshot or an export starts from. The executor holds the global lock.
+    pub fn dataset(&mut self) -> Dataset<'_> {
+        let (server, now) = (self.server, self.lease.now());
+        debug_assert!(self.lease.world().is_some(), "a snapshot starts under the global lock");
+        Dataset {
+            map: server.engine.map,
+            config: self.control().config.clone(),
+            now,
+            access_clock: server.engine.access_clock(now),
+            functions: server.functions.codes(),
+            changes: server.stats.changes(),
+            has_local_writes: server.replication.has_local_writes(),
+            times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
+            shards: self.lease.all_shards().collect(),
+        }
+    }
+
+    /// Writes the snapshot file without releasing the global lock.
+    pub(crate) fn save_now(&mut self) -> Result<(), SaveError> {
+        let server = self.server;
+        if let Some(node) = &server.cluster {
+            node.aside
+                .write(server, &self.control(), Some(node.aside.times_put_back()))
+                .map_err(SaveError::SetAside)?;
+        }
+        server.persistence.save_now(&mut self.dataset())
+    }
+
+    /// A data command has run under the global lock in `db`. If it is `FLUSHALL` and there are save points, the snapshot file is
+    /// emptied too: at once if the command ran `alone`, otherwise by the next save.
+    pub(super) fn follow_flush(&mut self, control: &Control, row: &Row, db: DbIndex, alone: bool) {
+        let server = self.server;
+        if let Some(node) = &server.cluster {
+            node.aside.follow_flush(server, row, db);
+        }
+        if row.fullname != "flushall" {
+            return;
+        }
+        server.persistence.cancel_flushed();
+        if control.config.snapshot.save.is_empty() {
+            return;
+        }
+        let can_save = alone && server.persistence.running().is_none() && self.lease.world().is_some();
+        if !(can_save && self.save_now().is_ok()) {
+            server.persistence.schedule_save();
+            server.host.wake_control();
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Reads the snapshot file and the files of the AOF, piece by piece, and gives their keys and commands to an [`Importer`].
+
+use std::path::{Path, PathBuf};
+
+use ::aof::{Item, Manifest, Names, Place, Role, Scanner, Tail, begins_with_snapshot};
+use config::Config;
+use config::directives::replication::PropagationErrorBehavior;
+use platform::Platform;
+use platform::disk::{self, DiskError};
+use resp::args::{Args, OwnedArgs};
+
+use super::{Context, Importer, LoadError, Loader, Options, Refused, Summary};
+use crate::aof::read_manifest;
+use crate::{Persistence, origin};
+
+/// The most bytes that are read at a time.
+const READ: usize = 1 << 20;
+
+/// Loads files into the live keyspace.
+pub struct Reader<'a> {
+    pub(super) server: &'a dyn Context,
+    pub(super) importer: &'a mut dyn Importer,
+    pub(super) persistence: &'a Persistence,
+    pub(super) platform: &'a Platform,
+    pub(super) piece: usize,
+    /// A command has failed, or a key was left out: the data are not those that the files' writer had.
+    pub(super) is_incomplete: bool,
+}
+
+impl<'a> Reader<'a> {
+    /// A reader for this server.
+    pub fn new(server: &'a dyn Context, importer: &'a mut dyn Importer) -> Self {
+        let persistence = server.persistence();
+        Reader { server, importer, persistence, platform: &persistence.platform, piece: READ, is_incomplete: false }
+    }
+
+    /// Loads the snapshot file of a running server.
+    pub fn reload_snapshot(&mut self, options: Options) -> Result<(), LoadError> {
+        let config = self.server.config();
+        let path = disk::path(&config.snapshot.dbfilename);
+        self.snapshot(path, options)?.map(drop).ok_or_else(|| LoadError::OpenSnapshot(path.into(), None))
+    }
+
+    /// Loads the AOF of a running server into an empty keyspace.
+    pub fn reload_aof(&mut self) -> Result<(), LoadError> {
+        let (config, aof) = (self.server.config(), &self.persistence.aof);
+        aof.with_files_pinned(|| {
+            // It may still be in a former `dir`.
+            let dir = aof.folder().unwrap_or_else(|| PathBuf::from(disk::path(&config.aof.appenddirname)));
+            let manifest = read_manifest(self.platform, &dir, &Names::new(&config.aof.appendfilename))?;
+            self.log(&dir, &manifest.unwrap_or_default(), &config).map(drop)
+        })
+    }
+
+    /// A piece of this many bytes, with this many keys or commands, was loaded.
+    fn pause(&mut self, bytes: usize, keys: u64) -> Result<(), LoadError> {
+        self.persistence.loading.advance(bytes as u64);
+        self.importer.pause(keys)
+    }
+
+    /// Loads one snapshot file; `None` when there is none.
+    pub(super) fn snapshot(&mut self, path: &Path, options: Options) -> Result<Option<Summary>, LoadError> {
+        let opened = self.platform.disk.open(path);
+        let opened = opened.map_err(|e| LoadError::OpenSnapshot(path.into(), Some(e)))?;
+        let Some(mut file) = opened else { return Ok(None) };
+        let mut loader = Loader::new(self.server, options);
+        loader.expect(self.platform.disk.len(path).unwrap_or(0));
+        let mut buffer = vec![0; self.piece];
+        let mut keys = 0;
+        loop {
+            let n = file.read(&mut buffer)?;
+            if n == 0 {
+                break;
+            }
+            loader.feed(self.server, &mut self.importer.space(), &buffer[..n])?;
+            self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
+        }
+        let summary = loader.finish(self.server, &mut self.importer.space())?;
+        self.importer.inherit(summary.writer);
+        Ok(Some(summary))
+    }
+
+    /// Loads the files that a manifest names, in order. Answers whether there was anything.
+    pub(super) fn log(&mut self, dir: &Path, manifest: &Manifest, config: &Config) -> Result<bool, LoadError> {
+        let files: Vec<_> = manifest.base().into_iter().chain(manifest.increments()).collect();
+        let mut total = 0;
+        for file in &files {
+            let path = dir.join(disk::path(&file.name));
+            total += self.platform.disk.len(&path).unwrap_or(0);
+        }
+        self.persistence.loading.begin(self.platform.clock.unix_millis() / 1000, total);
+        for (index, file) in files.iter().enumerate() {
+            let began = self.platform.micros();
+            let is_base = file.role == Role::Base;
+            let is_last = index + 1 == files.len();
+            self.log_file(&dir.join(disk::path(&file.name)), config, is_last)?;
+            let name = String::from_utf8_lossy(&file.name);
+            let seconds = (self.platform.micros() - began) as f64 / 1e6;
+            self.platform.notice(match is_base {
+                true => log_text::aof::base_loaded(&name, seconds),
+                false => log_text::aof::increment_loaded(&name, seconds),
+            });
+        }
+        Ok(total > 0)
+    }
+
+    /// Loads one file of an append-only log: a snapshot, commands, or both. The last file is truncated to where its
+    /// last complete unit ends, if the configuration allows it.
+    pub(super) fn log_file(&mut self, path: &Path, config: &Config, is_last: bool) -> Result<(), LoadError> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let fail = |e: DiskError| LoadError::OpenAof { name: name.clone(), error: Some(e) };
+        let Some(mut file) = self.platform.disk.open(path).map_err(fail)? else {
+            return Err(LoadError::OpenAof { name, error: None });
+        };
+        let mut buffer = vec![0; self.piece];
+        let mut n = file.read(&mut buffer).map_err(fail)?;
+        let mut scanner = Scanner::new(0);
+        let mut rest: Option<Vec<u8>> = None;
+        if begins_with_snapshot(&buffer[..n]) {
+            self.platform.notice(log_text::aof::BASE);
+            let mut loader = Loader::new(self.server, Options { keep_expired: true, ..Options::default() });
+            loader.expect(self.platform.disk.len(path).unwrap_or(0));
+            let (mut read, mut keys) = (0u64, 0);
+            while !loader.is_done() {
+                if n == 0 {
+                    return Err(LoadError::Base { name, error: None });
+                }
+                read += n as u64;
+                let fed = loader.feed(self.server, &mut self.importer.space(), &buffer[..n]);
+                fed.map_err(|error| LoadError::Base { name: name.clone(), error: Some(error) })?;
+                if !loader.is_done() {
+                    self.pause(n, loader.keys() - std::mem::replace(&mut keys, loader.keys()))?;
+                    n = file.read(&mut buffer).map_err(fail)?;
+                }
+            }
+            self.is_incomplete |= loader.summary().left_out > 0;
+            self.importer.inherit(loader.summary().writer);
+            let behind = loader.rest().to_vec();
+            scanner = Scanner::new(read - behind.len() as u64);
+            rest = Some(behind);
+        }
+        self.importer.begin_file();
+        let mut unit: Vec<OwnedArgs> = Vec::new();
+        let mut commands = 0;
+        let mut begins = 0;
+        loop {
+            match rest.take() {
+                Some(bytes) => scanner.feed(&bytes),
+                None if n == 0 => break,
+                None => scanner.feed(&buffer[..n]),
+            }
+            loop {
+                if unit.is_empty() {
+                    begins = scanner.offset();
+                }
+                match scanner.next() {
+                    Ok(Some(Item::Command(args, Place::Alone))) => commands += self.execute(args, &name, begins)?,
+                    // A unit whose EXEC a crash has cut off must not be half executed.
+                    Ok(Some(Item::Command(_, Place::Opens))) => unit.clear(),
+                    Ok(Some(Item::Command(args, Place::Inside))) => unit.push(args.to_owned_args()),
+                    Ok(Some(Item::Command(_, Place::Closes))) => {
+                        for args in unit.drain(..) {
+                            commands += self.execute(args.as_args(), &name, begins)?;
+                        }
+                    }
+                    Ok(Some(Item::Annotation(annotation))) => {
+                        if let Some(writer) = origin::Writer::of_annotation(annotation) {
+                            self.importer.inherit(writer);
+                        }
+                    }
+                    Ok(None) => break,
+                    Err(error) => {
+                        let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
+                        if is_last
+                            && let Tail::CutOff { good_up_to, .. } = scanner.tail()
+                            && let Some(lost) = self.platform.disk.len(path).and_then(|len| len.checked_sub(good_up_to))
+                            && allowed.contains(&lost)
+                        {
+                            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
+                            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+                            self.platform.warning(log_text::aof::damaged_tail(&name, lost));
+                            return Ok(());
+                        }
+                        return Err(LoadError::Corrupt { name, error, is_last });
+                    }
+                }
+            }
+            self.pause(n, std::mem::take(&mut commands))?;
+            n = file.read(&mut buffer).map_err(fail)?;
+        }
+        if let Tail::CutOff { good_up_to, in_multi } = scanner.tail() {
+            if in_multi {
+                self.platform.warning(log_text::aof::reverted(&name));
+            }
+            if !(is_last && config.aof.aof_load_truncated) {
+                return Err(LoadError::Truncated { name, good_up_to, is_last });
+            }
+            self.platform.warning(log_text::aof::short_read(&name));
+            self.platform.warning(log_text::aof::truncating(&name, good_up_to));
+            self.platform.disk.cut(path, good_up_to).map_err(fail)?;
+            self.platform.warning(log_text::aof::truncated(&name));
+        }
+        Ok(())
+    }
+
+    /// An unknown command is as bad as a corrupt file, unless `propagation-error-behavior` is `ignore`. `offset` is where its
+    /// transaction starts. Returns the number of commands that ran.
+    fn execute(&mut self, args: Args<'_>, name: &str, offset: u64) -> Result<u64, LoadError> {
+        let refused = match self.importer.execute(args) {
+            Ok(has_run) => return Ok(u64::from(has_run)),
+            Err(refused) => refused,
+        };
+        self.is_incomplete = true;
+        match (refused, self.server.config().replication.propagation_error_behavior) {
+            (Refused::Unknown(error), PropagationErrorBehavior::Ignore) | (Refused::Failed(error), _) => {
+                self.platform.warning(log_text::aof::refused(name, &error.escape_ascii().to_string()));
+                Ok(0)
+            }
+            (Refused::Unknown(error), _) => Err(LoadError::UnknownCommand { name: name.to_owned(), offset, error }),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Loading snapshots and the AOF.
+//!
+//! | Topic | Location |
+//! |---|---|
+//! | RDB bytes become keys | `snapshot.rs` |
+//! | Reading a snapshot file, or the files of a manifest | `files.rs` |
+//! | What a start loads, and how the AOF continues | `recover.rs` |
+//!
+//! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
+
+mod error;
+mod files;
+mod progress;
+mod recover;
+mod snapshot;
+
+use std::sync::Arc;
+
+use config::Config;
+use keyspace::{AccessClock, Space, UnixMillis};
+use resp::args::Args;
+use value::Limits;
+
+pub use self::error::{LoadError, SnapshotError};
+pub use self::files::Reader;
+pub use self::progress::{Figures, Progress};
+pub use self::recover::Recovery;
+pub use self::snapshot::{Loader, Options, Summary};
+use crate::Persistence;
+use crate::origin::Writer;
+
+/// What loading needs from a server, apart from a keyspace.
+pub trait Context {
+    /// Its persistence.
+    fn persistence(&self) -> &Persistence;
+    /// The current configuration.
+    fn config(&self) -> Arc<Config>;
+    /// The sizes at which encodings change.
+    fn limits(&self) -> Limits;
+    /// Whether it is a replica.
+    fn is_replica(&self) -> bool;
+    /// Encodes the LRU and LFU data of keys.
+    fn access_clock(&self, now: UnixMillis) -> AccessClock;
+    /// Removes all function libraries.
+    fn flush_functions(&self);
+    /// Adds a function library.
+    fn load_function(&self, code: &[u8], replace: bool) -> Result<(), resp::error::Error>;
+    /// Checks the first line of a function library, without adding it.
+    fn check_function(&self, code: &[u8]) -> Result<(), resp::error::Error>;
+}
+
+/// Applies files to the live keyspace. It holds the global lock between two calls.
+pub trait Importer {
+    /// The whole keyspace.
+    fn space(&mut self) -> Space<'_>;
+    /// A file of commands starts, with database 0 selected.
+    fn begin_file(&mut self);
+    /// Executes a command. False if it is one that loading skips.
+    fn execute(&mut self, args: Args<'_>) -> Result<bool, Refused>;
+    /// The data now come from this writer.
+    fn inherit(&mut self, writer: Writer);
+    /// Called after each piece of a file, which held this many keys or commands. It may release the lock meanwhile.
+    fn pause(&mut self, keys: u64) -> Result<(), LoadError>;
+    /// Whether the data were flushed during a pause, as when a cluster node joins another shard.
+    fn was_flushed(&self) -> bool;
+}
+
+/// Why an imported command has had no effect.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refused {
+    /// This server does not have the command. The text is the error that a client would get.
+    Unknown(Vec<u8>),
+    /// The command replied with this error.
+    Failed(Vec<u8>),
+}
+
+/// The microseconds that so many keys take under `key-load-delay`: a negative one says how many keys share one.
+pub fn delay_micros(delay: i32, keys: u64) -> u128 {
+    match delay {
+        0.. => u128::from(keys) * delay.unsigned_abs() as u128,
+        _ => u128::from(keys / u64::from(delay.unsigned_abs())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delay_is_per_key_or_shared_by_several() {
+        assert_eq!(delay_micros(50, 3), 150);
+        assert_eq!(delay_micros(-10, 35), 3);
+        assert_eq!(delay_micros(0, 35), 0);
+    }
+}

@@ -1,0 +1,185 @@
+//! What the server finds when it starts: an append-only file, a snapshot file, or nothing.
+//!
+//! ```text
+//!   appendonly yes:  manifest ─► base, increments        (a tail that a crash has cut off is cut away)
+//!                    no manifest, but a dump.rdb ─► it is loaded and becomes the first base; Redis would ignore it
+//!   appendonly no:   dump.rdb
+//! ```
+
+use std::path::{Path, PathBuf};
+
+use ::aof::{Manifest, Names};
+use config::Config;
+use platform::disk::{self, DiskError};
+use platform::{Platform, replication_id};
+use rdb::Version;
+use rdb::encode::{Checksum, Form};
+
+use super::{LoadError, Options, Reader, Summary};
+use crate::aof::resume::{self, Found};
+use crate::aof::{AofError, read_manifest, write_manifest};
+
+/// What is known about the data that a start has loaded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recovery {
+    /// Nothing casts doubt on them.
+    Clean,
+    /// A replica's AOF has writes beyond its recorded replication offset.
+    Unverified,
+}
+
+impl Reader<'_> {
+    /// Loads what the working directory holds, and opens the AOF if there is to be one. After an error the server must exit.
+    pub fn recover(&mut self) -> Result<Recovery, LoadError> {
+        let (config, began) = (self.server.config(), self.platform.micros());
+        self.piece = self.piece.min(config.snapshot.loading_process_events_interval_bytes as usize);
+        if config.aof.appendonly {
+            return recover_log(self, &config, began);
+        }
+        if recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)?.is_some() {
+            self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
+        }
+        Ok(Recovery::Clean)
+    }
+}
+
+/// `resume_journal`: replicas may continue from the position in the file.
+fn recover_snapshot(reader: &mut Reader<'_>, dump: &Path, resume_journal: bool) -> Result<Option<Summary>, LoadError> {
+    let (server, platform) = (reader.server, reader.platform);
+    reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(dump).unwrap_or(0));
+    // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
+    let keep_expired = server.is_replica() || !resume_journal;
+    let options = Options { keep_expired, expire_fields: !keep_expired, resume_journal, ..Options::default() };
+    reader.snapshot(dump, options).map_err(|error| {
+        if let LoadError::Aborted = error {
+            return error;
+        }
+        if error.to_string().starts_with(log_text::snapshot::DAMAGED) {
+            platform.warning(log_text::snapshot::TERMINATING);
+        }
+        LoadError::Startup(disk::path(&server.config().general.dir).join(dump), Box::new(error))
+    })
+}
+
+fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<Recovery, LoadError> {
+    let platform = reader.platform;
+    let dir = PathBuf::from(disk::path(&config.aof.appenddirname));
+    let names = Names::new(&config.aof.appendfilename);
+    let old = disk::path(&config.aof.appendfilename);
+    let manifest = match read_manifest(platform, &dir, &names)? {
+        Some(manifest) => {
+            // An upgrade that a crash has interrupted between its two steps.
+            let adopted = dir.join(disk::path(names.stem()));
+            let unmoved =
+                manifest.base().is_some_and(|base| base.name == names.stem()) && platform.disk.len(&adopted).is_none();
+            if unmoved && manifest.increments().is_empty() && platform.disk.len(old).is_some() {
+                read_old(reader, old, config)?;
+                adopt_file(platform, old, &adopted)?;
+            } else if reader.log(&dir, &manifest, config)? {
+                platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
+            }
+            manifest
+        }
+        None => first_base(reader, &dir, &names, config)?,
+    };
+    let size = config.replication.repl_backlog_size;
+    let found = resume::find(&*platform.disk, (&dir, &names, &manifest), size, &mut || reader.importer.pause(0))?;
+    continue_log(reader, manifest, found, config)
+}
+
+/// Starts the journal where the loaded files end, and goes on writing them.
+fn continue_log(reader: &Reader<'_>, manifest: Manifest, found: Found, config: &Config) -> Result<Recovery, LoadError> {
+    let (journal, platform) = (&reader.persistence.journal, reader.platform);
+    let Found { digest, has_file, recovered } = found;
+    let new_id = replication_id(&*platform.host);
+    let mut recovery = Recovery::Clean;
+    match recovered.filter(|_| !reader.is_incomplete && !reader.importer.was_flushed()) {
+        Some(recovered) => {
+            let (id, offset) = recovered.position();
+            platform.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));
+            let is_replica = reader.server.is_replica();
+            if is_replica && recovered.surplus() > 0 {
+                recovery = Recovery::Unverified;
+            }
+            recovered.install(journal, is_replica, new_id);
+        }
+        None => {
+            if has_file {
+                platform.notice(log_text::aof::POSITION_UNUSABLE);
+            }
+            journal.wake(new_id);
+        }
+    }
+    reader.persistence.aof.resume(config, manifest, digest, has_file)?;
+    Ok(recovery)
+}
+
+/// No append-only file yet: its first base is the file of a version before 7, the snapshot file, or an empty one.
+fn first_base(reader: &mut Reader<'_>, dir: &Path, names: &Names, config: &Config) -> Result<Manifest, LoadError> {
+    let platform = reader.platform;
+    let made = |e: DiskError| AofError::CreateDirectory(dir.into(), e);
+    let mut manifest = Manifest::default();
+    let old = disk::path(&config.aof.appendfilename);
+    if platform.disk.len(old).is_some() {
+        // A file of before Redis 7: it becomes the base as it is, once it has been read to its end. Until then it stays where
+        // the former server would look for it.
+        read_old(reader, old, config)?;
+        platform.disk.make_folder(dir).map_err(made)?;
+        let target = dir.join(disk::path(&manifest.adopt_base(names.stem()).name));
+        write_manifest(&*platform.disk, dir, names, &manifest)?;
+        adopt_file(platform, old, &target)?;
+        return Ok(manifest);
+    }
+    let dump = disk::path(&config.snapshot.dbfilename);
+    let target = dir.join(disk::path(&manifest.add_base(names, config.aof.aof_use_rdb_preamble).name));
+    let summary = recover_snapshot(reader, dump, false)?;
+    platform.disk.make_folder(dir).map_err(made)?;
+    match summary {
+        Some(summary) => {
+            // The file is a snapshot, whatever a new base would be.
+            manifest = Manifest::default();
+            let target = dir.join(disk::path(&manifest.add_base(names, true).name));
+            platform.warning(log_text::aof::base_of_snapshot(summary.keys, &dump.display().to_string()));
+            platform.disk.copy(dump, &target)?;
+        }
+        None => {
+            let bytes = if config.aof.aof_use_rdb_preamble { empty_snapshot(config) } else { Vec::new() };
+            platform.disk.replace(&target, &bytes)?;
+            let name = target.file_name().unwrap_or_default().to_string_lossy();
+            platform.notice(log_text::aof::creating_base(&name, "on server start"));
+        }
+    }
+    platform.disk.sync_folder(dir)?;
+    Ok(manifest)
+}
+
+/// Loads a file of before Redis 7 where it is.
+fn read_old(reader: &mut Reader<'_>, old: &Path, config: &Config) -> Result<(), LoadError> {
+    let platform = reader.platform;
+    reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(old).unwrap_or(0));
+    let began = platform.micros();
+    reader.log_file(old, config, true)?;
+    platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
+    Ok(())
+}
+
+/// Moves a file of before Redis 7 to where its manifest names it.
+fn adopt_file(platform: &Platform, old: &Path, target: &Path) -> Result<(), DiskError> {
+    platform.disk.rename(old, target)?;
+    let dir = target.parent().unwrap_or(Path::new("."));
+    platform.disk.sync_folder(dir)?;
+    platform.notice(log_text::aof::upgraded(&old.display().to_string(), &dir.display().to_string()));
+    Ok(())
+}
+
+fn empty_snapshot(config: &Config) -> Vec<u8> {
+    let form = Form { version: Version::COMMON, compress: false };
+    let mut bytes = Vec::new();
+    form.header(&mut bytes);
+    form.aux_int(&mut bytes, b"aof-base", 1);
+    Form::eof(&mut bytes);
+    let mut sum = Checksum::new(config.snapshot.rdbchecksum);
+    sum.update(&bytes);
+    bytes.extend_from_slice(&sum.finish());
+    bytes
+}

@@ -1,0 +1,328 @@
+//! The events of an RDB file become keys.
+//!
+//! A primary that starts leaves out expired keys and hash fields. A replica, the base of an AOF and a reload keep them, because their
+//! `DEL` will follow. Replicas that continue from the snapshot's offset still have them, so their deletions are the journal's first
+//! records.
+
+use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
+use journal::{History, ReplId, ReplOffset};
+use keyspace::{AccessClock, DbIndex, Expiry, Space, UnixMillis};
+use platform::{Platform, replication_id};
+use rdb::{Acceptance, Content, Decoder, Event, Header};
+use value::Value;
+
+use super::{Context, SnapshotError};
+use crate::origin::Writer;
+use crate::{Persistence, missing};
+
+/// This many empty or skipped keys are named in the log; the others are only counted.
+const NAMED: u64 = 10;
+
+/// How a snapshot is loaded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Options {
+    /// Expired keys are loaded.
+    pub keep_expired: bool,
+    /// Expired hash fields are left out, and their deletion is propagated.
+    pub expire_fields: bool,
+    /// It comes from the primary: any readable version is accepted, and functions are collected instead of loaded.
+    pub from_primary: bool,
+    /// The keyspace is flushed as soon as the file's version is accepted.
+    pub flush: bool,
+    /// A key that exists already is an error.
+    pub no_duplicates: bool,
+    /// The snapshot is only checked; nothing is kept.
+    pub is_trial: bool,
+    /// The journal continues from the snapshot's replication id and offset, and gets a `DEL` for each key that has expired.
+    pub resume_journal: bool,
+}
+
+/// What a snapshot has contained, apart from its keys.
+#[derive(Clone, Debug, Default)]
+pub struct Summary {
+    /// Keys that were loaded.
+    pub keys: u64,
+    /// Keys that had expired and were left out.
+    expired: u64,
+    /// Collections without elements, which old bugs wrote.
+    empty: u64,
+    repl_id: Option<Vec<u8>>,
+    repl_offset: Option<u64>,
+    /// `repl-stream-db`.
+    pub stream_db: Option<u16>,
+    /// `cluster-slot-states`: the slots that are migrating or importing.
+    pub open_slots: Option<Vec<u8>>,
+    /// A primary's function libraries, to be installed together with its keys.
+    pub functions: Vec<Vec<u8>>,
+    /// Keys and module data that were skipped under `rdb-unsupported-data skip`.
+    pub left_out: u64,
+    /// Which program wrote it.
+    pub writer: Writer,
+}
+
+/// A snapshot that is being loaded.
+pub struct Loader {
+    decoder: Decoder,
+    db: DbIndex,
+    summary: Summary,
+    options: Options,
+    /// The journal has taken the snapshot's position.
+    adopted: bool,
+    lazy_expire: bool,
+}
+
+impl Loader {
+    /// A loader under the current configuration.
+    pub fn new(server: &dyn Context, options: Options) -> Self {
+        let config = server.config();
+        let decoder = Decoder::new(rdb::decode::Options {
+            limits: server.limits(),
+            acceptance: match config.snapshot.rdb_version_check {
+                RdbVersionCheck::Strict if !options.from_primary => Acceptance::Strict,
+                _ => Acceptance::Relaxed,
+            },
+            checksum: config.snapshot.rdbchecksum,
+            skip: config.snapshot.rdb_unsupported_data == UnsupportedData::Skip,
+        });
+        let lazy_expire = config.lazyfree.lazy_expire;
+        Loader { decoder, db: DbIndex(0), summary: Summary::default(), options, adopted: false, lazy_expire }
+    }
+
+    /// Says how long the file is.
+    pub fn expect(&mut self, bytes: u64) {
+        self.decoder.expect(bytes);
+    }
+
+    /// Loads the next bytes into `space`, which has every shard.
+    pub fn feed(&mut self, server: &dyn Context, space: &mut Space<'_>, chunk: &[u8]) -> Result<(), SnapshotError> {
+        self.decoder.feed(chunk);
+        self.step(server, space)
+    }
+
+    /// There are no more bytes.
+    pub fn finish(mut self, server: &dyn Context, space: &mut Space<'_>) -> Result<Summary, SnapshotError> {
+        self.decoder.finish();
+        self.step(server, space)?;
+        self.resume_journal(server);
+        Ok(self.summary)
+    }
+
+    /// How the file begins, once that has been read.
+    pub fn header(&self) -> Option<Header> {
+        self.decoder.header()
+    }
+
+    /// Whether the end of the snapshot has been read; what was fed behind it is in [`Loader::rest`].
+    pub fn is_done(&self) -> bool {
+        self.decoder.is_done()
+    }
+
+    /// What was fed behind the end of the snapshot.
+    pub fn rest(&self) -> &[u8] {
+        self.decoder.rest()
+    }
+
+    /// What has been read so far.
+    pub fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Keys that were read so far, including expired ones.
+    pub fn keys(&self) -> u64 {
+        self.summary.keys + self.summary.expired
+    }
+
+    fn step(&mut self, server: &dyn Context, space: &mut Space<'_>) -> Result<(), SnapshotError> {
+        let persistence = server.persistence();
+        let platform = &persistence.platform;
+        space.select(self.db);
+        let now = space.now;
+        space.clock = server.access_clock(now);
+        let databases = space.databases();
+        let mut ended: Option<(Vec<u8>, Vec<Vec<u8>>)> = None;
+        loop {
+            if let Some((key, fields)) = ended.take() {
+                let words: Vec<&[u8]> =
+                    [b"HDEL", &key[..]].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
+                self.propagate_expiry(server, self.db, &words);
+            }
+            let event = match self.decoder.next() {
+                Ok(Some(event)) => event,
+                Ok(None) => return Ok(()),
+                Err(e) => return Err(SnapshotError::Refused(Box::new(self.decoder.refusal(e)))),
+            };
+            if let Event::Header(header) = &event {
+                self.summary.writer.note_format(header.version);
+            }
+            match event {
+                Event::Aux { .. } | Event::Key(_) | Event::ModuleAux { .. } | Event::Eof(_)
+                    if self.options.is_trial => {}
+                Event::Header(_) if self.options.flush => {
+                    (0..databases as u16).for_each(|db| {
+                        space.flush(DbIndex(db));
+                    });
+                    platform.host.free_dbs(std::mem::take(&mut space.detached));
+                    server.flush_functions();
+                }
+                Event::SelectDb(db) => {
+                    if db >= databases as u64 {
+                        return Err(SnapshotError::Databases { offset: self.decoder.offset(), configured: databases });
+                    }
+                    self.db = DbIndex(db as u16);
+                    space.select(self.db);
+                }
+                Event::Aux { name, value } => note(persistence, &mut self.summary, name, value),
+                Event::Key(mut record) => {
+                    if !self.options.keep_expired && record.expire.is_some_and(|at| at < now.0) {
+                        self.summary.expired += 1;
+                        if self.options.resume_journal {
+                            let verb: &[u8] = if self.lazy_expire { b"UNLINK" } else { b"DEL" };
+                            let (db, key) = (self.db, record.key.to_vec());
+                            self.propagate_expiry(server, db, &[verb, &key]);
+                        }
+                        continue;
+                    }
+                    if self.options.expire_fields
+                        && let Content::Value(Value::Hash(hash)) = &mut record.content
+                    {
+                        let mut fields = Vec::new();
+                        hash.remove_expired(now.0, usize::MAX, |view| fields.push(view.field.to_vec()));
+                        let none_left = hash.is_empty();
+                        if !fields.is_empty() {
+                            ended = Some((record.key.to_vec(), fields));
+                        }
+                        if none_left {
+                            self.summary.expired += 1;
+                            continue;
+                        }
+                    }
+                    let key = space.key(record.key);
+                    if self.options.no_duplicates && space.peek(&key).is_some() {
+                        let key = record.key.to_vec();
+                        return Err(SnapshotError::Duplicate { offset: self.decoder.offset(), key });
+                    }
+                    if let Content::Skipped(_) = record.content {
+                        let name = record.key.escape_ascii().to_string();
+                        self.summary.leave_out(platform, &log_text::snapshot::skipped_key(&name, record.kind.name()));
+                        continue;
+                    }
+                    let expiry = record.expire.map_or(Expiry::None, |at| Expiry::At(UnixMillis(at)));
+                    match record.content {
+                        Content::Int(n) => space.set_int(&key, n, expiry),
+                        Content::Bytes(bytes) => space.set_string(&key, bytes, expiry),
+                        Content::Value(value) => space.insert_value(&key, value, expiry),
+                        Content::Empty | Content::Skipped(_) => {
+                            self.summary.empty += 1;
+                            if self.summary.empty <= NAMED {
+                                let name = record.key.escape_ascii().to_string();
+                                platform.notice(log_text::snapshot::empty_key(&name));
+                            }
+                            continue;
+                        }
+                    }
+                    if let Some(word) = accessed(&space.clock, record.idle, record.freq) {
+                        space.set_access(&key, word);
+                    }
+                    self.summary.keys += 1;
+                }
+                Event::Function(code) if self.options.from_primary => {
+                    server.check_function(code).map_err(SnapshotError::Function)?;
+                    self.summary.functions.push(code.to_vec());
+                }
+                Event::Function(code) => {
+                    server.load_function(code, !self.options.no_duplicates).map_err(SnapshotError::Function)?;
+                }
+                Event::ModuleAux { is_empty: true, .. } => {}
+                Event::ModuleAux { module, .. } => {
+                    self.summary.leave_out(platform, &log_text::snapshot::skipped_notes(&module));
+                }
+                Event::Header(_) | Event::Resize { .. } | Event::SlotInfo { .. } | Event::SlotImport { .. } => {}
+                Event::Eof(_) => self.summary.log_totals(persistence),
+            }
+        }
+    }
+}
+
+impl Summary {
+    /// Something is left out: the first ones are named.
+    fn leave_out(&mut self, platform: &Platform, what: &str) {
+        self.left_out += 1;
+        if self.left_out <= NAMED {
+            platform.warning(what);
+        }
+    }
+
+    /// The file has been read.
+    fn log_totals(&self, Persistence { platform, loading, .. }: &Persistence) {
+        loading.update(|figures| (figures.last_keys, figures.last_expired) = (self.keys, self.expired));
+        platform.notice(log_text::snapshot::loaded(self.keys, self.expired, self.empty));
+        if self.left_out > 0 {
+            platform.warning(log_text::snapshot::left_out(self.left_out));
+        }
+    }
+}
+
+impl Loader {
+    /// The position that the file names, before its first key, becomes that of the journal, if replicas may go on from there.
+    /// A restarted primary has a new id, and the one it finds becomes the second. A replica keeps it, for a later promotion.
+    fn resume_journal(&mut self, server: &dyn Context) {
+        if !self.options.resume_journal || std::mem::replace(&mut self.adopted, true) {
+            return;
+        }
+        let (Some(id), Some(offset)) = (&self.summary.repl_id, self.summary.repl_offset) else { return };
+        let Some(id) = ReplId::parse(id) else { return };
+        let mut history = History::new(id);
+        if !server.is_replica() {
+            history.shift(replication_id(&*server.persistence().platform.host), ReplOffset(offset));
+        }
+        server.persistence().journal.restart(history, ReplOffset(offset), self.summary.stream_db.map(journal::DbIndex));
+    }
+
+    fn propagate_expiry(&mut self, server: &dyn Context, db: DbIndex, command: &[&[u8]]) {
+        self.resume_journal(server);
+        let journal = &server.persistence().journal;
+        if journal.is_awake() {
+            let mut unit = journal::Unit::new();
+            unit.command(db, journal::Kind::Command, command, None);
+            journal.append(&unit);
+        }
+    }
+}
+
+/// The access word of a key of which the file tells how it was used, if the policy goes by that.
+fn accessed(clock: &AccessClock, idle: Option<u64>, freq: Option<u8>) -> Option<u32> {
+    match clock.lfu {
+        true => freq.map(|count| clock.counted(count)),
+        false => idle.map(|seconds| clock.idle_since(seconds)),
+    }
+}
+
+/// Records and logs an auxiliary field.
+fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summary, name: &[u8], value: &[u8]) {
+    let number = std::str::from_utf8(value).ok().and_then(|text| text.parse::<u64>().ok());
+    let log = |line: &str| platform.notice(line);
+    summary.writer.note_field(name, value);
+    match name {
+        b"redis-ver" => log(&log_text::snapshot::produced_by("Redis", &String::from_utf8_lossy(value))),
+        b"valkey-ver" => log(&log_text::snapshot::produced_by("Valkey", &String::from_utf8_lossy(value))),
+        b"ctime" => {
+            let saved_at = number.and_then(|seconds| i64::try_from(seconds).ok());
+            loading.update(|figures| figures.saved_at = saved_at.unwrap_or(0));
+            let now = platform.clock.unix_millis() / 1000;
+            log(&log_text::snapshot::age(now.saturating_sub_unsigned(number.unwrap_or(0)).max(0)));
+        }
+        b"repl-id" => summary.repl_id = Some(value.to_vec()),
+        b"repl-offset" => summary.repl_offset = number,
+        b"repl-stream-db" => summary.stream_db = number.map(|n| n as u16),
+        b"used-mem" => {
+            let bytes = number.unwrap_or(0);
+            loading.update(|figures| figures.used_mem = bytes);
+            log(&log_text::snapshot::memory_then(bytes));
+        }
+        b"cluster-slot-states" => summary.open_slots = Some(value.to_vec()),
+        missing::COUNT => platform.warning(log_text::snapshot::lacks(number.unwrap_or(0))),
+        missing::NAME => platform.warning(log_text::snapshot::lacks_key(&value.escape_ascii().to_string())),
+        b"aof-base" if number == Some(1) => log(log_text::snapshot::IS_BASE),
+        _ => {}
+    }
+}

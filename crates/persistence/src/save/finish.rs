@@ -1,0 +1,98 @@
+//! The end of a save: its result goes to the state, the log and the clients that wait.
+
+use std::path::Path;
+
+use platform::disk::{self, Disk};
+
+use super::{Current, Exit, Kind, Owner, SaveError, State, Target, Waiter};
+use crate::Persistence;
+use crate::transfer::Transfer;
+
+/// The result of writing the snapshot file.
+pub struct Saved {
+    /// Whether the file is on disk.
+    pub succeeded: bool,
+    /// The clients that wait for a reply.
+    pub waiters: Vec<Waiter>,
+    /// Set if a shutdown waits for it.
+    pub exit: Option<Exit>,
+}
+
+impl Persistence {
+    pub(super) fn finish(&self, owner: &dyn Owner, mut result: Result<(), SaveError>) {
+        let (now, config) = (self.seconds(), owner.config());
+        let mut state = self.saves.lock();
+        let Some(current) = state.current.take() else { return };
+        let is_quiet = std::mem::take(&mut state.quiet);
+        if !current.cancelled.get() && current.target.kind() != Kind::Sync {
+            state.history.missing = current.spool.missing();
+        }
+        let mut saved = None;
+        match &current.target {
+            Target::Dump(_) => saved = Some(self.finish_dump(&mut state, &current, &result, is_quiet)),
+            Target::AofBase { .. } => state.rewrites.ended(&current, now, result.is_err()),
+            Target::SyncFile { path, keep, transfer } => {
+                let keep_as = keep.then(|| disk::path(&config.snapshot.dbfilename));
+                result = result.and_then(|()| offer_file(&*self.platform.disk, path, keep_as, transfer));
+                if *keep && result.is_ok() {
+                    (state.history.last_save, state.history.last_ok) = (now, true);
+                    self.count_saved(current.changes);
+                }
+            }
+            Target::SyncStream(_) => {}
+        }
+        drop(state);
+        if let Some(transfer) = current.target.transfer() {
+            transfer.end(result.inspect_err(|error| self.platform.warning(error.to_string())).is_ok());
+            owner.wake_replicas();
+        }
+        saved.into_iter().for_each(|saved| owner.saved(saved));
+        self.platform.host.wake_control();
+    }
+
+    fn finish_dump(
+        &self,
+        state: &mut State,
+        current: &Current,
+        result: &Result<(), SaveError>,
+        is_quiet: bool,
+    ) -> Saved {
+        let (now, is_cancelled) = (self.seconds(), current.cancelled.get());
+        // MISCONF is for failures that are not reported otherwise.
+        let is_reported = is_cancelled || state.then_exit.is_some() || !state.waiters.is_empty();
+        let history = &mut state.history;
+        history.last_seconds = now - current.since;
+        history.last_copied = current.spool.copied();
+        history.saves += 1;
+        history.last_ok = result.is_ok() || is_reported && history.last_ok;
+        match result {
+            Ok(()) => {
+                history.last_save = now;
+                self.count_saved(current.changes);
+                state.complaint.ends();
+                self.platform.notice(log_text::snapshot::BACKGROUND_DONE);
+            }
+            Err(_) if is_quiet => {}
+            Err(error) => {
+                self.platform.warning(error.to_string());
+                self.platform.warning(log_text::snapshot::BACKGROUND_FAILED);
+            }
+        }
+        // A shutdown waits for its own save, not for the one that it has cancelled.
+        let exit = if is_cancelled { None } else { state.then_exit.take() };
+        Saved { succeeded: result.is_ok(), waiters: std::mem::take(&mut state.waiters), exit }
+    }
+}
+
+/// Gives replicas a complete file. Unless it is kept under another name, it is unlinked and disappears with its last reader.
+fn offer_file(disk: &dyn Disk, path: &Path, keep_as: Option<&Path>, transfer: &Transfer) -> Result<(), SaveError> {
+    let failed = |error| SaveError::Reopen(Some(error));
+    let file = disk.open(path).map_err(failed)?.ok_or(SaveError::Reopen(None))?;
+    match keep_as {
+        Some(name) => disk.take_place(path, name).map_err(failed)?,
+        None => disk.remove(path),
+    }
+    let len = file.size().map_err(failed)?;
+    transfer.set_file(file.into(), len);
+    Ok(())
+}

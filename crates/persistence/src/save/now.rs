@@ -1,0 +1,54 @@
+//! Writing the snapshot file under the global lock, for `DEBUG RELOAD` and `FLUSHALL`. Running exports are not disturbed.
+
+use platform::disk::{self, DiskError, Making};
+use rdb::encode::{Checksum, Form};
+
+use super::SaveError;
+use crate::missing::Missing;
+use crate::records::Records;
+use crate::{Dataset, Persistence, export};
+
+/// Bytes that are gathered before a write.
+const WRITE: usize = 256 * 1024;
+
+impl Persistence {
+    /// Writes the snapshot file and returns when it is on disk. It fails if the RDB version cannot store every key.
+    pub fn save_now(&self, data: &mut Dataset<'_>) -> Result<(), SaveError> {
+        let config = data.config.clone();
+        let form = Records::Rdb(Form { version: self.file_version(data), compress: config.snapshot.rdbcompression });
+        let file = self.platform.disk.create(disk::path(&config.snapshot.dbfilename), Making::default());
+        let mut file = file.map_err(SaveError::Write)?;
+        let mut checksum = Checksum::new(config.snapshot.rdbchecksum);
+        let mut write = |bytes: &mut Vec<u8>| -> Result<(), DiskError> {
+            checksum.update(bytes);
+            file.write(bytes).map(|()| bytes.clear())
+        };
+        let mut bytes = export::head(form, &self.aux_fields(data, false), &data.functions);
+        let (accesses, mut missing) = (data.accesses(), Missing::default());
+        for (db, (keys, expires)) in data.sizes() {
+            Form::select_db(&mut bytes, u64::from(db.0));
+            Form::resize_db(&mut bytes, keys, expires);
+            for view in data.shards.iter().flat_map(|shard| shard.db(db).views()) {
+                let meta = accesses.meta(view.expire().map(|at| at.0), view.access());
+                if form.record(&mut bytes, view.key(), &meta, view.payload()).is_err() {
+                    missing.note(db, view.key());
+                }
+                if bytes.len() >= WRITE {
+                    write(&mut bytes).map_err(SaveError::Write)?;
+                }
+            }
+        }
+        if !missing.is_empty() {
+            return Err(SaveError::Lacking(missing));
+        }
+        Form::eof(&mut bytes);
+        write(&mut bytes).map_err(SaveError::Write)?;
+        file.write(&checksum.finish()).and_then(|()| file.commit()).map_err(SaveError::Write)?;
+        self.count_saved(data.changes);
+        let mut state = self.saves.lock();
+        (state.history.last_save, state.history.last_ok) = (data.seconds(), true);
+        drop(state);
+        self.platform.notice(log_text::snapshot::SAVED);
+        Ok(())
+    }
+}
