@@ -6,6 +6,8 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use cluster::{Cluster, Config, Event, LinkId, Outbox, Saved};
+use discovery::sentinel::{SwitchMaster, hello_sender, instances};
+use discovery::{Fields, Refusal, Role, SlotMap};
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use replication::link::{Action, Link, Settings};
@@ -53,6 +55,13 @@ fn requests(stream: &[u8], piece: usize, limits: &RequestLimits) -> (Vec<Vec<Vec
 pub fn reply(bytes: &[u8]) {
     let Some((&choice, stream)) = bytes.split_first() else { return };
     assert_eq!(replies(stream, 1 + usize::from(choice)), replies(stream, stream.len().max(1)));
+    if let Ok((_, Some(reply))) = resp::Decoder::new(Default::default()).decode(stream) {
+        let _ = (Role::parse(&reply), reply.as_error().map(Refusal::parse), Fields::of_info(&reply).keys());
+        let _ = (instances(&reply).count(), hello_sender(&reply), SwitchMaster::parse(&reply));
+        if let Ok(map) = SlotMap::from_slots(&reply, "host") {
+            assert!(map.shards().iter().flat_map(|shard| shard.slots.iter()).all(|slot| map.owner(slot).is_some()));
+        }
+    }
 }
 
 fn replies(stream: &[u8], piece: usize) -> String {
