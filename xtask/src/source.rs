@@ -39,7 +39,7 @@ impl Source {
         Ok(Source::new(path, raw))
     }
 
-    fn new(path: PathBuf, raw: String) -> Source {
+    pub fn new(path: PathBuf, raw: String) -> Source {
         let (mut code, spans) = blank(&raw);
         let tests = test_blocks(&code);
         let test_modules = tests

@@ -12,6 +12,7 @@
 //! | every directive is read, or says that it does nothing | `directives.rs` |
 //! | every link, anchor and path to the manual resolves | `links.rs` |
 //! | every test runs in the quick or the slow tier | `programs.rs` |
+//! | every public item is used | `unused.rs` |
 //!
 //! A rule that must be broken is broken in one place: a row of the rule's own table of exceptions, with the reason.
 
@@ -25,6 +26,7 @@ mod programs;
 mod purity;
 mod rooms;
 mod text;
+mod unused;
 
 pub use links::anchor;
 
@@ -79,6 +81,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     directives::check(root, &members, &mut findings);
     links::check(root, &mut findings);
     programs::check(&members, &mut findings);
+    unused::check(&members, &mut findings);
     findings
 }
 
