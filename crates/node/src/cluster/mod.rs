@@ -46,7 +46,6 @@ pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
 
-use crate::server::Server;
 use platform::{LogLevel, Platform};
 
 /// It is told no more often.
@@ -244,9 +243,4 @@ impl ClusterNode {
 pub(crate) fn asker(card: &session::ClientCard) -> Asker {
     let ipv6 = card.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
     Asker { tls: card.is(session::Flag::Tls), ipv6 }
-}
-
-/// Whether this server is a node of a cluster.
-pub fn is_node(server: &Server) -> bool {
-    server.cluster.is_some()
 }
