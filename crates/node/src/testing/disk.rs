@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
@@ -31,7 +30,10 @@ impl MemoryDisk {
     }
 
     /// Runs `sync` on another thread, and `meanwhile` while that is inside its first fsync of an appended file.
+    #[cfg(test)]
     pub fn while_fsync_stalls<T>(&self, sync: impl FnOnce() + Send, meanwhile: impl FnOnce() -> T) -> T {
+        use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
         let barrier = Arc::new(Barrier::new(2));
         *self.2.0.lock() = Some(barrier.clone());
         std::thread::scope(|scope| {
