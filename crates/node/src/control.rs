@@ -18,6 +18,9 @@ use value::Limits;
 
 pub use replication::Role;
 
+/// The name that clients look for in LOADING and MISCONF texts.
+pub(crate) const PRODUCT: &str = "Redis";
+
 /// CLIENT PAUSE.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Pause {

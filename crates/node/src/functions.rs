@@ -16,41 +16,41 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use platform::{LogLevel, Platform};
 use rdb::Acceptance;
 use rdb::functions::Refused;
 use resp::error::{self, Error, script as text};
 use resp::{Args, Reply};
 use script::{Ended, Engine, Host, Libraries, Library, Present};
 
-use crate::server::{LogLevel, Server};
-
 /// A client's library that takes longer than this to load is refused.
 const LOAD_NANOS: u64 = 500_000_000;
 
-/// See the head of this file.
+/// The function libraries of a server.
 pub struct Functions {
     /// Those that can be called.
     pub libraries: Libraries,
     /// The others, by name.
     carried: Mutex<BTreeMap<Vec<u8>, Arc<[u8]>>>,
+    platform: Platform,
 }
 
 impl Functions {
     /// No library yet.
-    pub fn new(engine: Arc<Engine>) -> Self {
-        Functions { libraries: Libraries::new(engine), carried: Mutex::default() }
+    pub fn new(engine: Arc<Engine>, platform: Platform) -> Self {
+        Functions { libraries: Libraries::new(engine), carried: Mutex::default(), platform }
     }
 
     /// FUNCTION LOAD: takes a library that compiles, and answers its name. `obeys`: it comes from where it has been loaded before.
-    pub fn load(&self, server: &Server, code: &[u8], replace: bool, obeys: bool) -> Result<Vec<u8>, Error> {
-        let name = self.libraries.load(code, replace, &mut Loading::new(server, obeys))?;
+    pub fn load(&self, code: &[u8], replace: bool, obeys: bool) -> Result<Vec<u8>, Error> {
+        let name = self.libraries.load(code, replace, &mut Loading::new(&self.platform, obeys))?;
         self.carried.lock().remove(&name);
         Ok(name)
     }
 
     /// Takes a library of a file or of a full sync: if it does not compile, it is carried.
-    pub fn adopt(&self, server: &Server, code: &[u8], replace: bool) -> Result<(), Error> {
-        match self.load(server, code, replace, true) {
+    pub fn adopt(&self, code: &[u8], replace: bool) -> Result<(), Error> {
+        match self.load(code, replace, true) {
             Ok(_) => Ok(()),
             Err(e) => {
                 let name = Library::name_in(code)?;
@@ -59,7 +59,7 @@ impl Functions {
                     return Err(e);
                 }
                 let line = log_text::snapshot::carried_function(&name.escape_ascii().to_string(), &e.to_string());
-                server.host.log(LogLevel::Warning, &line);
+                self.platform.host.log(LogLevel::Warning, &line);
                 self.libraries.delete(&name);
                 self.carried.lock().insert(name, code.into());
                 Ok(())
@@ -68,21 +68,14 @@ impl Functions {
     }
 
     /// FUNCTION RESTORE: takes what FUNCTION DUMP has made.
-    pub fn restore(
-        &self,
-        server: &Server,
-        payload: &[u8],
-        acceptance: Acceptance,
-        present: Present,
-        obeys: bool,
-    ) -> Result<(), Error> {
+    pub fn restore(&self, payload: &[u8], acceptance: Acceptance, present: Present, obeys: bool) -> Result<(), Error> {
         let codes = rdb::functions::read(payload, acceptance, true).map_err(|refused| match refused {
             Refused::Seal => error::keys::DUMP_VERSION,
             Refused::CutOff => text::RESTORE_FAILED,
             Refused::PreRelease => text::RESTORE_PRE_GA,
             Refused::NoFunction => text::RESTORE_NOT_FUNCTION,
         })?;
-        self.libraries.take(&codes, present, &mut Loading::new(server, obeys))?;
+        self.libraries.take(&codes, present, &mut Loading::new(&self.platform, obeys))?;
         if present == Present::Flush {
             self.carried.lock().clear();
         }
@@ -115,14 +108,14 @@ impl Functions {
 
 /// The surroundings of a library that is being loaded: it can write to the log, and has so much time.
 struct Loading<'s> {
-    server: &'s Server,
+    platform: &'s Platform,
     until: u64,
 }
 
 impl<'s> Loading<'s> {
-    fn new(server: &'s Server, obeys: bool) -> Self {
-        let until = if obeys { u64::MAX } else { server.engine.clock().nanos().saturating_add(LOAD_NANOS) };
-        Loading { server, until }
+    fn new(platform: &'s Platform, obeys: bool) -> Self {
+        let until = if obeys { u64::MAX } else { platform.clock.nanos().saturating_add(LOAD_NANOS) };
+        Loading { platform, until }
     }
 }
 
@@ -136,13 +129,13 @@ impl Host for Loading<'_> {
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
-        self.server.host.log(level, &String::from_utf8_lossy(text));
+        self.platform.host.log(level, &String::from_utf8_lossy(text));
     }
 
     fn log_effects(&mut self, _: bool) {}
 
     fn go_on(&mut self) -> Result<(), Ended> {
-        if self.server.engine.clock().nanos() < self.until { Ok(()) } else { Err(Ended) }
+        if self.platform.clock.nanos() < self.until { Ok(()) } else { Err(Ended) }
     }
 }
 
@@ -156,12 +149,12 @@ mod tests {
         let node = Node::start("");
         let functions = &node.server.functions;
         let code = b"#!js name=other\nregister()";
-        assert!(functions.load(node.server, code, false, false).is_err(), "a client is told");
-        functions.adopt(node.server, code, false).unwrap();
+        assert!(functions.load(code, false, false).is_err(), "a client is told");
+        functions.adopt(code, false).unwrap();
         assert_eq!(functions.codes(), [Arc::from(&code[..])]);
-        assert!(functions.adopt(node.server, code, false).is_err());
-        functions.adopt(node.server, code, true).unwrap();
-        assert!(functions.adopt(node.server, b"nonsense", true).is_err());
+        assert!(functions.adopt(code, false).is_err());
+        functions.adopt(code, true).unwrap();
+        assert!(functions.adopt(b"nonsense", true).is_err());
         assert!(functions.delete(b"other") && functions.codes().is_empty());
     }
 }

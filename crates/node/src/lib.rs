@@ -28,6 +28,7 @@
 //! [`platform::Platform`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
 #![forbid(unsafe_code)]
 
+pub mod busy;
 pub mod clients;
 pub mod cluster;
 pub mod cluster_bus;
@@ -35,11 +36,14 @@ pub mod commands;
 pub mod control;
 pub mod drive;
 pub mod expiry;
+pub mod frozen;
 pub mod functions;
 pub mod import;
 pub mod info;
 pub mod life;
+pub mod maxmemory;
 pub mod migrate;
+pub mod missed_expiry;
 pub mod persistence;
 pub mod replica;
 pub mod replication;
@@ -47,8 +51,8 @@ pub mod run;
 pub mod sentinel;
 pub mod server;
 pub mod shutdown;
-pub mod stats;
 pub mod testing;
+pub mod users;
 pub mod watchdog;
 pub mod watched;
 pub mod worker;

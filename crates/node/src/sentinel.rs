@@ -20,17 +20,22 @@ pub mod state_file;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
+use command::registry::Registry;
 use config::Config;
 use config::{Generated, Mode};
+use engine::Engine;
+use engine::control::Published;
 use parking_lot::Mutex;
+use platform::{Disk, Host, LogLevel};
+use pubsub::PubSub;
 use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Reply;
 use sentinel::{Action, Event, Now, Outbox, Sentinel, World};
 
-use crate::persistence::users::config_lines;
-use crate::run::hooks;
-use crate::server::{LogLevel, Server};
+use crate::clients::owed::Owed;
+use crate::control::Control;
+use crate::users::config_lines;
 
 /// What the runtime does for a Sentinel, besides what its thread takes out of the queue.
 pub trait Driver: Send + Sync {
@@ -44,6 +49,26 @@ pub trait Driver: Send + Sync {
     fn exit(&self, code: i32) -> !;
     /// Makes the thread look into the queue and at the deadline.
     fn wake(&self);
+}
+
+/// The parts of the server that a Sentinel uses.
+#[derive(Clone, Copy)]
+pub struct Context<'s> {
+    pub(crate) engine: &'s Engine,
+    pub(crate) control: &'s Published<Control>,
+    pub(crate) registry: &'s Registry,
+    pub(crate) pubsub: &'s PubSub,
+    pub(crate) owed: &'s Owed,
+    pub(crate) host: &'s dyn Host,
+    pub(crate) disk: &'s dyn Disk,
+}
+
+impl Context<'_> {
+    /// The time as the state machine takes it.
+    pub fn now(self) -> Now {
+        let clock = self.engine.clock();
+        Now { mono_ms: clock.nanos() / 1_000_000, unix_ms: clock.unix_millis() }
+    }
 }
 
 /// The machine, and what belongs to it.
@@ -89,11 +114,11 @@ impl SentinelHost {
     }
 
     /// Gives the machine an event, and does what it wants.
-    pub fn handle(&self, server: &Server, event: Event) {
+    pub fn handle(&self, cx: Context<'_>, event: Event) {
         let mut seat = self.seat.lock();
         let seat = &mut *seat;
-        seat.machine.handle(now(server), event, &mut seat.outbox);
-        self.work_off(server, seat);
+        seat.machine.handle(cx.now(), event, &mut seat.outbox);
+        self.work_off(cx, seat);
     }
 
     /// What is to be done with sockets, names and scripts, in order.
@@ -102,24 +127,24 @@ impl SentinelHost {
     }
 
     /// In how many milliseconds [`Event::Timer`] is due.
-    pub fn due_in_ms(&self, server: &Server) -> u64 {
-        self.seat.lock().machine.deadline().saturating_sub(now(server).mono_ms)
+    pub fn due_in_ms(&self, cx: Context<'_>) -> u64 {
+        self.seat.lock().machine.deadline().saturating_sub(cx.now().mono_ms)
     }
 
     /// SENTINEL.
-    pub fn command(&self, server: &Server, args: Args<'_>, reply: &mut Reply) -> Result<(), Error> {
+    pub fn command(&self, cx: Context<'_>, args: Args<'_>, reply: &mut Reply) -> Result<(), Error> {
         // The only host of another that a command may name is looked up before the machine is locked.
         let named = args.get(1).filter(|verb| verb.eq_ignore_ascii_case(b"monitor")).and_then(|_| args.get(3));
         let known = named.map(|name| (name, self.driver.resolve(name)));
         let mut answers = Answers { driver: &*self.driver, known };
-        self.answer(server, reply, |seat, now, reply| {
+        self.answer(cx, reply, |seat, now, reply| {
             seat.machine.command(now, args, reply, &mut answers, &mut seat.outbox);
         })
     }
 
     /// PUBLISH, by which other Sentinels make themselves known.
-    pub fn publish(&self, server: &Server, channel: &[u8], payload: &[u8], reply: &mut Reply) -> Result<(), Error> {
-        self.answer(server, reply, |seat, now, reply| {
+    pub fn publish(&self, cx: Context<'_>, channel: &[u8], payload: &[u8], reply: &mut Reply) -> Result<(), Error> {
+        self.answer(cx, reply, |seat, now, reply| {
             seat.machine.publish(now, channel, payload, reply, &mut seat.outbox);
         })
     }
@@ -130,22 +155,22 @@ impl SentinelHost {
     }
 
     /// The section of INFO.
-    pub fn info(&self, server: &Server) -> Vec<u8> {
-        self.seat.lock().machine.info(now(server))
+    pub fn info(&self, cx: Context<'_>) -> Vec<u8> {
+        self.seat.lock().machine.info(cx.now())
     }
 
     /// The machine's answer to a command, or the error that it is.
     fn answer(
         &self,
-        server: &Server,
+        cx: Context<'_>,
         reply: &mut Reply,
         ask: impl FnOnce(&mut Seat, Now, &mut Reply),
     ) -> Result<(), Error> {
         let mark = reply.mark();
         let mut seat = self.seat.lock();
         seat.unsaved = false;
-        ask(&mut seat, now(server), reply);
-        self.work_off(server, &mut seat);
+        ask(&mut seat, cx.now(), reply);
+        self.work_off(cx, &mut seat);
         let unsaved = seat.unsaved;
         drop(seat);
         self.driver.wake();
@@ -159,22 +184,21 @@ impl SentinelHost {
     }
 
     /// Does what is in the outbox, and what that leads to.
-    fn work_off(&self, server: &Server, seat: &mut Seat) {
+    fn work_off(&self, cx: Context<'_>, seat: &mut Seat) {
         let mut actions: VecDeque<Action> = seat.outbox.drain().collect();
         while let Some(action) = actions.pop_front() {
             match action {
                 Action::Save { generation, lines } => {
-                    let result = self.save(server, &seat.config, lines);
+                    let result = self.save(cx, &seat.config, lines);
                     seat.unsaved |= result.is_err();
-                    seat.machine.handle(now(server), Event::Saved { generation, result }, &mut seat.outbox);
+                    seat.machine.handle(cx.now(), Event::Saved { generation, result }, &mut seat.outbox);
                     actions.extend(seat.outbox.drain());
                 }
                 Action::Publish { channel, text } => {
-                    let by = server.stats.counters.last().expect("a server has executors");
-                    hooks::publish(server, by, &channel, &text, 0);
+                    cx.owed.publish(cx.pubsub, &channel, &text, 0);
                 }
                 Action::Log { level, text } => {
-                    server.host.log(level, &String::from_utf8_lossy(&text));
+                    cx.host.log(level, &String::from_utf8_lossy(&text));
                 }
                 Action::SetLogLevel { level } => {
                     seat.config.general.loglevel = level;
@@ -186,19 +210,13 @@ impl SentinelHost {
         }
     }
 
-    fn save(&self, server: &Server, config: &Config, lines: Vec<Generated>) -> Result<(), String> {
-        let users = config_lines(&server.control.load().users, config, &server.registry);
+    fn save(&self, cx: Context<'_>, config: &Config, lines: Vec<Generated>) -> Result<(), String> {
+        let users = config_lines(&cx.control.load().users, config, cx.registry);
         let generated: Vec<Generated> = std::iter::once(users).chain(lines).collect();
-        let file = server.host.process().config_file.as_deref().ok_or(log_text::start::SENTINEL_WITHOUT_FILE)?;
+        let file = cx.host.process().config_file.as_deref().ok_or(log_text::start::SENTINEL_WITHOUT_FILE)?;
         let new = |old: &[u8]| config::rewrite(old, config, &generated, Mode::Sentinel, false);
-        Ok(state_file::save(&*server.disk, file, &new)?)
+        Ok(state_file::save(cx.disk, file, &new)?)
     }
-}
-
-/// The time as the machine wants it.
-pub fn now(server: &Server) -> Now {
-    let clock = server.engine.clock();
-    Now { mono_ms: clock.nanos() / 1_000_000, unix_ms: clock.unix_millis() }
 }
 
 /// What the machine must know of the process.

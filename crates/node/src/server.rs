@@ -1,43 +1,41 @@
 //! What a server consists of.
 
+mod clients;
 pub mod memory;
 mod replicas;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use command::registry::{Mode, Registry, RowId};
+use command::registry::{Mode, Registry};
 use config::Config;
 use engine::Engine;
 use engine::control::Published;
 use journal::{History, Journal, ReplOffset};
-use keyspace::{ShardMap, WaitState};
+use keyspace::ShardMap;
 use log_text::Complaint;
 use persistence::Persistence;
 use pubsub::PubSub;
 use replication::Replication;
-use resp::error::Error;
 use script::{Product, Scripts};
-use session::{ClientCard, Flag, Letter};
+use session::Letter;
 
 use self::replicas::NoLog;
+use crate::busy::Busy;
 use crate::clients::Clients;
-use crate::cluster::ClusterNode;
+use crate::cluster::{ClusterNode, Payer, SaveContext};
 use crate::control::Control;
-use crate::expiry::Missed;
+use crate::frozen::Frozen;
 use crate::functions::Functions;
 use crate::life::Life;
-use crate::migrate::Frozen;
-use crate::run::busy::Busy;
+use crate::maxmemory::Pressure;
+use crate::missed_expiry::Missed;
 use crate::run::call::Commands;
-use crate::run::eviction::Pressure;
 use crate::run::handlers::Handlers;
-use crate::sentinel::SentinelHost;
-use crate::stats::{CommandTotals, Stats, Totals};
+use crate::sentinel::{self, SentinelHost};
 use crate::watched::Watched;
 use platform::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
 use platform::{Disk, Host, Platform, replication_id};
+use stats::Stats;
 
 pub use platform::LogLevel;
 
@@ -48,8 +46,6 @@ pub struct Complaints {
     pub aof_write: Complaint,
     /// It cannot be synced.
     pub aof_sync: Complaint,
-    /// Clients take too much, and none may be closed.
-    pub client_memory: Complaint,
     /// The file of keys that were set aside cannot be written.
     pub aside: Complaint,
     /// A module command was called and logged.
@@ -148,17 +144,17 @@ impl Server {
         let config = control.config.clone();
         let server = Server {
             quiet: NoLog(journal.clone()),
-            persistence: Persistence::new(platform, journal.clone(), started),
+            persistence: Persistence::new(platform.clone(), journal.clone(), started),
             journal,
             handlers: Handlers::new(&registry, commands),
             registry,
-            clients: Clients::new(io_threads),
+            clients: Clients::new(io_threads, executors),
             pubsub: PubSub::default(),
-            stats: Stats::new(rows, io_threads, executors, host.used_memory()),
+            stats: Stats::new(rows, executors, host.used_memory()),
             replication: Replication::new(&control.role),
             watched: Watched::default(),
             control: Published::new(control),
-            functions: Functions::new(scripting.clone()),
+            functions: Functions::new(scripting.clone(), platform),
             scripts: Scripts::new(scripting),
             busy: Busy::default(),
             pressure: Pressure::default(),
@@ -174,7 +170,7 @@ impl Server {
             cluster: None,
         };
         server.clients.memory.configure(&config);
-        server.measure(&config);
+        server.stats.configure(&config);
         server
     }
 
@@ -197,56 +193,44 @@ impl Server {
         }
     }
 
+    /// Writes `nodes.conf`, if that is due.
+    pub fn pay_nodes(&self, payer: Payer) {
+        if let Some(node) = &self.cluster {
+            self.with_nodes_file(|cx| node.pay(cx, payer));
+        }
+    }
+
+    /// Calls `f` with the parts that writing `nodes.conf` uses.
+    pub(crate) fn with_nodes_file<R>(&self, f: impl FnOnce(&SaveContext<'_>) -> R) -> R {
+        f(&SaveContext { engine: &self.engine, control: &self.control, host: &*self.host, stop: &|| self.stop(1) })
+    }
+
+    /// The parts that a Sentinel uses.
+    pub fn for_sentinel(&self) -> sentinel::Context<'_> {
+        let Server { engine, control, registry, pubsub, host, disk, .. } = self;
+        // The last executor has no event loop, so its messages are delivered at once.
+        let owed = self.clients.owed(self.stats.counters.last().expect("a server has executors"));
+        sentinel::Context { engine, control, registry, pubsub, owed, host: &**host, disk: &**disk }
+    }
+
     /// Whether this server is a Sentinel.
     pub fn is_sentinel(&self) -> bool {
         self.registry.mode() == Mode::Sentinel
     }
 
-    /// Closes a client of any thread; from now on it executes nothing and nobody sees it. False when it was so already.
-    pub fn kill(&self, card: &ClientCard) -> bool {
-        if !card.claim(Flag::CloseAsap) {
-            return false;
-        }
-        if let Some(wait) = &*card.wait.lock() {
-            wait.end(WaitState::Killed);
-        }
-        self.clients.cards.remove(card.id);
-        if card.is(Flag::Primary) {
-            self.replication.close_link();
-            return true;
-        }
-        card.line.with_socket(|socket| self.host.hang_up(socket));
-        self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id, after_reply: false });
-        true
-    }
-
-    /// Ends the wait of a client for keys or for replicas, as after its timeout or with an error. False when it does not
-    /// wait, or another has ended the wait.
-    pub fn unblock(&self, card: &ClientCard, error: Option<Error>) -> bool {
-        let ended = match &*card.wait.lock() {
-            Some(wait) => wait.end(WaitState::Unblocked),
-            None => card.is(Flag::Blocked) && !card.is(Flag::Paused),
-        };
-        if ended {
-            self.clients.mailboxes[card.thread].post(Letter::Unblock { client: card.id, error });
-        }
-        ended
-    }
-
     /// Whether the server is to end.
     pub fn is_over(&self) -> bool {
-        self.life.over.load(Ordering::Acquire)
+        self.life.is_over()
     }
 
     /// Whether nothing may be told any more.
     pub fn is_mute(&self) -> bool {
-        self.life.mute.load(Ordering::Acquire)
+        self.life.is_mute()
     }
 
     /// Ends the server: every thread finishes its turn.
     pub fn stop(&self, exit_code: i32) {
-        self.life.exit_code.store(exit_code, Ordering::Relaxed);
-        self.life.over.store(true, Ordering::Release);
+        self.life.stop(exit_code);
         self.recheck();
         self.replication.wake_link();
         self.persistence.jobs.wake();
@@ -258,42 +242,10 @@ impl Server {
         self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::Recheck));
     }
 
-    /// The sum of the threads' counters since the last reset.
-    pub fn totals(&self) -> Totals {
-        Totals::sum(&self.stats.counters, &self.stats.baseline.lock().totals)
-    }
-
-    /// The sums of the threads' counters of one command since the last reset.
-    pub fn command_totals(&self, id: RowId) -> CommandTotals {
-        CommandTotals::sum(&self.stats.counters, id.index()).since(&self.stats.baseline.lock().commands[id.index()])
-    }
-
-    /// Error replies by code since the last reset.
-    pub fn error_codes(&self) -> BTreeMap<Box<[u8]>, u64> {
-        let mut sums = BTreeMap::new();
-        for counters in &self.stats.counters {
-            for (code, count) in &*counters.error_codes.lock() {
-                *sums.entry(code.clone()).or_insert(0) += count;
-            }
-        }
-        sums
-    }
-
-    /// CONFIG RESETSTAT.
+    /// `CONFIG RESETSTAT`.
     pub fn reset_stats(&self) {
-        let mut baseline = self.stats.baseline.lock();
-        baseline.totals = Totals::sum(&self.stats.counters, &Totals::default());
-        for (index, command) in baseline.commands.iter_mut().enumerate() {
-            *command = CommandTotals::sum(&self.stats.counters, index);
-        }
-        baseline.times = self.all_times();
-        for counters in &self.stats.counters {
-            counters.error_codes.lock().clear();
-            counters.peaks.commands.store(0, Ordering::Relaxed);
-            counters.peaks.turn_nanos.store(0, Ordering::Relaxed);
-        }
-        baseline.evicted_scripts = self.scripts.evicted();
-        self.stats.exceeded.reset();
+        self.stats.reset(self.scripts.evicted());
+        self.pressure.reset_stats();
         if let Some(node) = &self.cluster {
             node.stats.reset();
             node.with(|machine, _| machine.reset_stats());

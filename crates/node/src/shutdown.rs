@@ -25,7 +25,6 @@
 //! that is alone, and no write follows: what it has acknowledged is in the stream before the command. Redis sends the
 //! command and ends at once, whether it has left or not.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ::cluster::NodeId;
@@ -120,7 +119,7 @@ pub fn request(server: &Server, mut wish: Wish, waiter: Option<(u64, usize)>, de
 
 /// A signal is looked at by periodic work, which tests stop.
 fn rests(server: &Server, asked_by_client: bool) -> bool {
-    !asked_by_client && server.life.switches.cron_paused.load(Ordering::Relaxed)
+    !asked_by_client && server.life.switches.cron_paused.is_on()
 }
 
 fn needs_no_replicas(server: &Server, control: &Control, wish: Wish) -> bool {

@@ -328,7 +328,7 @@ impl<'s> Node<'s> {
 
     /// A connection to a worker, from an address.
     pub fn connect_to(&mut self, thread: usize, from: &str) -> Peer {
-        let id = self.server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.server.clients.next_id();
         let token = self.tokens;
         self.tokens += 1;
         let mut card = ClientCard::new(id, thread, 8 + token as i32, self.server.engine.now().0);

@@ -7,61 +7,13 @@
 //! It runs on a thread of its own, takes no shard and does not enter the gate.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use command::registry::RowId;
 use engine::id::{ExecutorId, ShardId};
 
 use crate::run::EXECUTOR_TICKETS;
 use crate::server::Server;
-
-/// The value of [`Activity::work`] between two pieces of work.
-const IDLE: u64 = u64::MAX;
-
-/// What one executor does. Only its own thread writes it.
-#[repr(align(128))]
-pub struct Activity {
-    /// How many pieces of work have begun or ended.
-    steps: AtomicU64,
-    /// The client that is being served, 0 for other work, or [`IDLE`].
-    work: AtomicU64,
-}
-
-impl Default for Activity {
-    fn default() -> Self {
-        Activity { steps: AtomicU64::new(0), work: AtomicU64::new(IDLE) }
-    }
-}
-
-impl Activity {
-    /// Marks the thread as busy until the result is dropped: for a client, or with 0 for the server's own work.
-    #[inline]
-    pub fn begin(&self, client: u64) -> Working<'_> {
-        let outer = self.work.load(Ordering::Relaxed);
-        self.step(client);
-        Working { activity: self, outer }
-    }
-
-    #[inline]
-    fn step(&self, work: u64) {
-        self.work.store(work, Ordering::Relaxed);
-        self.steps.store(self.steps.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
-    }
-}
-
-/// A piece of work in progress.
-#[must_use]
-pub struct Working<'a> {
-    activity: &'a Activity,
-    outer: u64,
-}
-
-impl Drop for Working<'_> {
-    #[inline]
-    fn drop(&mut self) {
-        self.activity.step(self.outer);
-    }
-}
 
 /// What can stall.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -116,11 +68,11 @@ impl Watchdog {
         let mut lines = Vec::new();
         for (index, activity) in server.life.activity.iter().enumerate() {
             let is_entered = gate.entered.contains(&ExecutorId(index as u16));
-            let state = match activity.work.load(Ordering::Relaxed) {
-                IDLE if is_entered => "running".to_owned(),
-                IDLE => "idle".to_owned(),
-                0 => format!("in one task for {} ms", age(Subject::Executor(index))),
-                client => format!("serving {} for {} ms", owner(server, client), age(Subject::Executor(index))),
+            let state = match activity.work() {
+                None if is_entered => "running".to_owned(),
+                None => "idle".to_owned(),
+                Some(0) => format!("in one task for {} ms", age(Subject::Executor(index))),
+                Some(client) => format!("serving {} for {} ms", owner(server, client), age(Subject::Executor(index))),
             };
             let locks = if is_entered { ", blocking the global lock" } else { "" };
             lines.push(format!("{}: {state}{locks}", executor_name(server, index)));
@@ -157,8 +109,8 @@ impl Watchdog {
 fn counters(server: &Server) -> Vec<(Subject, u64)> {
     let mut counters = Vec::new();
     for (index, activity) in server.life.activity.iter().enumerate() {
-        if activity.work.load(Ordering::Relaxed) != IDLE {
-            counters.push((Subject::Executor(index), activity.steps.load(Ordering::Relaxed)));
+        if activity.work().is_some() {
+            counters.push((Subject::Executor(index), activity.steps()));
         }
     }
     let gate = server.engine.gate.state();

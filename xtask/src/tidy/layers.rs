@@ -20,6 +20,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "pubsub",
             "session",
             "platform",
+            "stats",
             "persistence",
             "replication",
             "cluster",

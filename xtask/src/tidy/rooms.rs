@@ -13,7 +13,11 @@ const FLOORS: &[&[&str]] = &[
     // One server: its state, and what works on it.
     &[
         "server",
-        "stats",
+        "busy",
+        "frozen",
+        "maxmemory",
+        "missed_expiry",
+        "users",
         "expiry",
         "functions",
         "cluster_bus",

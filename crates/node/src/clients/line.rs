@@ -6,12 +6,11 @@
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use command::registry::Registry;
 use session::{ClientCard, Flag};
 
 use crate::clients::memory;
-use crate::run::Executor;
-use crate::run::limits::STATIC_OUTPUT;
-use crate::server::Server;
+use crate::clients::memory::STATIC_OUTPUT;
 
 /// The letters of CLIENT LIST's flags, in their order. A monitor's `O` stands for both of its facts.
 const LETTERS: [(Flag, char); 17] = [
@@ -54,21 +53,8 @@ pub fn capa(card: &ClientCard) -> &'static str {
     if card.is(Flag::CapaRedirect) { "r" } else { "" }
 }
 
-/// The line, without its end.
-pub fn line(executor: &Executor<'_>, card: &ClientCard, hide_user_data: bool) -> String {
-    line_of(executor.server, card, hide_user_data)
-}
-
-/// The same for whoever is no executor.
-pub fn line_of(server: &Server, card: &ClientCard, hide_user_data: bool) -> String {
-    let mut line = String::with_capacity(512);
-    add_line(&mut line, server, card, hide_user_data);
-    line
-}
-
-/// Adds the line to a text.
-pub fn add_line(to: &mut String, server: &Server, card: &ClientCard, hide_user_data: bool) {
-    let now = server.engine.now().0;
+/// Appends a client's line, without its end. `now` is in milliseconds.
+pub fn add_line(to: &mut String, registry: &Registry, now: i64, card: &ClientCard, hide_user_data: bool) {
     let n = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let texts = card.texts.lock();
     let text = String::from_utf8_lossy;
@@ -79,8 +65,8 @@ pub fn add_line(to: &mut String, server: &Server, card: &ClientCard, hide_user_d
     let seconds = |since: i64| (now - since).max(0) / 1000;
     let sub = |kind: usize| card.subscriptions[kind].load(Ordering::Relaxed);
     let last = card.last_command.load(Ordering::Relaxed) as usize;
-    let command = match last < server.registry.id_count() {
-        true => server.registry.row(command::registry::RowId(last as u16)).fullname,
+    let command = match last < registry.id_count() {
+        true => registry.row(command::registry::RowId(last as u16)).fullname,
         false => "NULL",
     };
     // The output buffer is one piece; it is told as the peers' fixed part and what goes beyond it.
@@ -146,10 +132,4 @@ impl Line<'_> {
     fn number(&mut self, name: &str, value: impl itoa::Integer) {
         self.text(name, itoa::Buffer::new().format(value));
     }
-}
-
-/// The line as log lines show it: without what users have named where the configuration says so.
-pub fn describe(executor: &mut Executor<'_>, card: &ClientCard) -> String {
-    let hide = executor.control().config.general.hide_user_data_from_log;
-    line(executor, card, hide)
 }

@@ -12,13 +12,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use config::Config;
-use session::{Client, ClientCard, ClientKind, Flag};
+use log_text::Complaint;
+use session::{Cards, Client, ClientCard, ClientKind, Flag};
+use stats::{Counters, Stats, add};
 
-use crate::clients::line;
-use crate::run::Executor;
-use crate::run::limits;
-use crate::server::{LogLevel, Server};
-use crate::stats::{Counters, add};
+/// Output up to this counts for no limit.
+pub const STATIC_OUTPUT: usize = 16 * 1024;
+
+/// An input buffer that is larger than this is cut when its client has come to send less.
+pub const LARGE_INPUT: usize = 32 * 1024;
 
 /// A smaller limit is taken for this one, so that somebody can still connect and mend it.
 const LEAST: u64 = 128 * 1024;
@@ -37,6 +39,8 @@ pub struct ClientMemory {
     rests_until: AtomicI64,
     /// What closed clients take until their threads have noticed.
     leaving: AtomicI64,
+    /// Limits how often it is logged that no client can be evicted.
+    pub(crate) complaint: Complaint,
 }
 
 impl ClientMemory {
@@ -47,7 +51,7 @@ impl ClientMemory {
     }
 
     /// Bytes of closed clients that are about to be freed.
-    pub fn leaving(&self) -> u64 {
+    pub(super) fn leaving(&self) -> u64 {
         self.leaving.load(Ordering::Relaxed).max(0) as u64
     }
 
@@ -69,11 +73,16 @@ pub fn of(card: &ClientCard) -> u64 {
     let query = match bytes(&card.query_free) {
         _ if query == 0 => 0,
         free if bytes(&card.args_bytes) == 0 => query + free,
-        free => query + free.saturating_sub(limits::spare_input(free) as u64),
+        free => query + free.saturating_sub(spare_input(free) as u64),
     };
     let parts = [&card.output, &card.args_bytes, &card.multi_bytes, &card.registered];
     let itself = size_of::<Client>() + size_of::<ClientCard>();
     parts.into_iter().map(bytes).sum::<u64>() + query + itself as u64
+}
+
+/// How much of the free room in an input buffer is more than any client has, in bytes: what a long request has left behind.
+pub fn spare_input(free: u64) -> i64 {
+    free.saturating_sub(LARGE_INPUT as u64) as i64
 }
 
 /// Whether a client counts for the limit. What is closed already does not.
@@ -81,76 +90,54 @@ fn counts(card: &ClientCard) -> bool {
     matches!(card.kind(), ClientKind::Normal | ClientKind::PubSub) && !card.is(Flag::CloseAsap)
 }
 
-/// What a client takes may have changed. Closes the largest ones if all together take too much.
-pub(crate) fn weigh(server: &Server, by: &Counters, client: &mut Client) {
-    let limit = server.clients.memory.limit.load(Ordering::Relaxed);
-    if limit == 0 {
-        return;
+impl ClientMemory {
+    /// Counts what a client takes now. Returns whether clients may have to be evicted.
+    pub(crate) fn weigh(&self, stats: &Stats, by: &Counters, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
+        let weight = if counts(&client.card) { of(&client.card) } else { 0 };
+        add(&by.client_memory, weight.wrapping_sub(client.weighed));
+        client.weighed = weight;
+        let is_new = self.is_new.load(Ordering::Relaxed) && self.is_new.swap(false, Ordering::Relaxed);
+        let is_over = stats.sum(|counters| &counters.client_memory) > self.limit.load(Ordering::Relaxed);
+        is_new || is_over && now() >= self.rests_until.load(Ordering::Relaxed)
     }
-    let weight = if counts(&client.card) { of(&client.card) } else { 0 };
-    add(&by.client_memory, weight.wrapping_sub(client.weighed));
-    client.weighed = weight;
-    let sum =
-        server.stats.counters.iter().fold(0u64, |sum, one| sum.wrapping_add(one.client_memory.load(Ordering::Relaxed)));
-    let ClientMemory { is_new, rests_until, .. } = &server.clients.memory;
-    let is_new = is_new.load(Ordering::Relaxed) && is_new.swap(false, Ordering::Relaxed);
-    if is_new || sum > limit && server.engine.now().0 >= rests_until.load(Ordering::Relaxed) {
-        make_room(server, by);
-    }
-}
 
-/// A client is gone.
-pub(crate) fn forget(server: &Server, by: &Counters, client: &mut Client) {
-    let leaving = client.card.leaving.swap(-1, Ordering::Relaxed);
-    server.clients.memory.leaving.fetch_sub(leaving.max(0), Ordering::Relaxed);
-    add(&by.client_memory, 0u64.wrapping_sub(std::mem::take(&mut client.weighed)));
-}
+    /// A client has disconnected.
+    pub(crate) fn forget(&self, by: &Counters, client: &mut Client) {
+        let leaving = client.card.leaving.swap(-1, Ordering::Relaxed);
+        self.leaving.fetch_sub(leaving.max(0), Ordering::Relaxed);
+        add(&by.client_memory, 0u64.wrapping_sub(std::mem::take(&mut client.weighed)));
+    }
 
-/// Closes clients, the largest first, until the others take no more than they may.
-pub(crate) fn make_room(server: &Server, by: &Counters) {
-    let limit = server.clients.memory.limit.load(Ordering::Relaxed);
-    if limit == 0 {
-        return;
-    }
-    let all = server.clients.cards.all().into_iter().filter(|card| counts(card)).map(|card| (of(&card), card));
-    let mut all: Vec<(u64, Arc<ClientCard>)> = all.collect();
-    let mut total: u64 = all.iter().map(|(bytes, _)| bytes).sum();
-    if total <= limit {
-        return;
-    }
-    all.retain(|(_, card)| !card.is(Flag::NoEvict));
-    all.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
-    let hide = server.control.load().config.general.hide_user_data_from_log;
-    for (bytes, card) in all {
+    /// Evicts clients, the largest first, until the others are within the limit. `close` returns whether it has closed one.
+    /// Returns false if the limit is still exceeded.
+    pub(crate) fn make_room(&self, cards: &Cards, now: i64, mut close: impl FnMut(&ClientCard) -> bool) -> bool {
+        let limit = self.limit.load(Ordering::Relaxed);
+        if limit == 0 {
+            return true;
+        }
+        let all = cards.all().into_iter().filter(|card| counts(card)).map(|card| (of(&card), card));
+        let mut all: Vec<(u64, Arc<ClientCard>)> = all.collect();
+        let mut total: u64 = all.iter().map(|(bytes, _)| bytes).sum();
         if total <= limit {
-            return;
+            return true;
         }
-        let who = line::line_of(server, &card, hide);
-        let leaves = bytes as i64;
-        if card.leaving.compare_exchange(0, leaves, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
-            server.clients.memory.leaving.fetch_add(leaves, Ordering::Relaxed);
+        all.retain(|(_, card)| !card.is(Flag::NoEvict));
+        all.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        for (bytes, card) in all {
+            if card.leaving.compare_exchange(0, bytes as i64, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
+                self.leaving.fetch_add(bytes as i64, Ordering::Relaxed);
+            }
+            if close(&card) {
+                total -= bytes;
+            }
+            if total <= limit {
+                return true;
+            }
         }
-        if server.kill(&card) {
-            server.host.log(LogLevel::Notice, &log_text::client::evicted(&who));
-            add(&by.evicted_clients, 1);
-            total -= bytes;
-        }
-    }
-    if total > limit {
-        server.clients.memory.rests_until.store(server.engine.now().0 + PATIENCE_MS, Ordering::Relaxed);
-        server.complain(&server.complaints.client_memory, log_text::client::NOBODY_TO_EVICT);
-    }
-}
-
-impl Executor<'_> {
-    /// Looks at all clients by the clock: some may be closed now that could not be before.
-    pub(crate) fn limit_clients(&self) {
-        if !self.server.life.switches.cron_paused.load(Ordering::Relaxed) {
-            make_room(self.server, self.counters);
-        }
+        self.rests_until.store(now + PATIENCE_MS, Ordering::Relaxed);
+        false
     }
 }
-
 #[cfg(test)]
 mod tests {
     use crate::testing::Node;

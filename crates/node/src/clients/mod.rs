@@ -17,8 +17,9 @@ use parking_lot::Mutex;
 use session::{Cards, Client, Mailbox};
 
 use self::memory::ClientMemory;
+use self::owed::Owed;
 use self::tracking::Tracking;
-use crate::server::Server;
+use stats::Counters;
 
 /// The clients of a server, of all its threads.
 pub struct Clients {
@@ -29,23 +30,29 @@ pub struct Clients {
     /// What they may take together.
     pub memory: ClientMemory,
     /// Bytes that long requests have left free in their query buffers.
-    pub spare_input: AtomicI64,
+    spare_input: AtomicI64,
     /// Those that keep copies of keys.
     pub tracking: Tracking,
+    /// What each executor has for other clients.
+    owed: Box<[Owed]>,
     /// The id of the newest.
-    pub last_id: AtomicU64,
+    last_id: AtomicU64,
     /// What was denied them of late.
-    pub denied: Mutex<AclLog>,
+    denied: Mutex<AclLog>,
     /// How many have held replies. Each worker adds its own.
-    pub(crate) held: AtomicUsize,
+    held: AtomicUsize,
 }
 
 impl Clients {
     /// None yet, on so many threads.
-    pub fn new(io_threads: usize) -> Self {
+    pub fn new(io_threads: usize, executors: usize) -> Self {
+        let mailboxes: Box<[_]> = (0..io_threads).map(|_| Arc::new(Mailbox::default())).collect();
         Clients {
+            owed: (0..executors)
+                .map(|executor| Owed::new((executor >= io_threads).then(|| mailboxes.clone())))
+                .collect(),
             cards: Cards::default(),
-            mailboxes: (0..io_threads).map(|_| Arc::new(Mailbox::default())).collect(),
+            mailboxes,
             memory: ClientMemory::default(),
             spare_input: AtomicI64::new(0),
             tracking: Tracking::default(),
@@ -60,14 +67,52 @@ impl Clients {
         self.held.load(Ordering::Relaxed)
     }
 
+    /// A worker's count of such clients has changed from `before` to `now`.
+    pub(crate) fn count_held(&self, before: usize, now: usize) {
+        self.held.fetch_add(now.wrapping_sub(before), Ordering::Relaxed);
+    }
+
     /// A replica or the AOF has acknowledged an offset. Wakes only the threads that have a client in `WAIT` or `WAITAOF`.
     pub fn acknowledged(&self) {
         self.mailboxes.iter().for_each(|mailbox| mailbox.acknowledged());
     }
+
+    /// The id for a new client.
+    pub fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// The deliveries of the executor that has these counters.
+    #[inline]
+    pub fn owed(&self, by: &Counters) -> &Owed {
+        &self.owed[by.executor]
+    }
+
+    /// Authenticates a client as another user.
+    pub(crate) fn become_user(&self, client: &mut Client, user: UserId, name: &[u8]) {
+        client.user = user;
+        self.cards.become_user(&client.card, name);
+    }
+
+    /// Reads or changes the `ACL LOG`.
+    pub(crate) fn with_acl_log<R>(&self, f: impl FnOnce(&mut AclLog) -> R) -> R {
+        f(&mut self.denied.lock())
+    }
+
+    /// The spare room in query buffers has changed by so many bytes.
+    pub(crate) fn add_spare_input(&self, bytes: i64) {
+        self.spare_input.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// The bytes that are about to be freed without eviction: spare room in query buffers, unsent invalidations, and the buffers of
+    /// evicted clients.
+    pub(crate) fn transient_bytes(&self) -> u64 {
+        self.spare_input.load(Ordering::Relaxed).max(0) as u64 + self.tracking.unsent_bytes() + self.memory.leaving()
+    }
 }
 
-/// Makes a client another user.
-pub(crate) fn become_user(server: &Server, client: &mut Client, user: UserId, name: &[u8]) {
-    client.user = user;
-    server.clients.cards.become_user(&client.card, name);
+/// Adds to a counter in a client's card. Only the client's own thread writes those.
+#[inline]
+pub(crate) fn count(counter: &AtomicU64, by: u64) {
+    counter.store(counter.load(Ordering::Relaxed).wrapping_add(by), Ordering::Relaxed);
 }

@@ -3,27 +3,12 @@
 use bytes::Bytes;
 use command::row::Row;
 use keyspace::DbIndex;
-use pubsub::What;
+use pubsub::{Subscriber, What};
 use resp::args::Args;
 use resp::inline::quote;
-use session::{Client, Flag};
 
+use super::owed::Owed;
 use super::redact;
-use crate::control::{Change, Control};
-use crate::run::Executor;
-use crate::server::Server;
-use crate::stats::Counters;
-
-/// Ends MONITOR for a client (RESET, a closed connection). The lines under way still come, and are dropped.
-pub(crate) fn leave(executor: &mut Executor<'_>, client: &mut Client) {
-    if client.card.is(Flag::Monitor) {
-        client.card.set(Flag::Monitor, false);
-        let id = client.id();
-        executor.later(Change::new(move |control| {
-            control.monitors = control.monitors.iter().filter(|monitor| monitor.client != id).cloned().collect();
-        }));
-    }
-}
 
 /// Lines that are going to be sent to all monitors as one block. They get their time when they are sent.
 #[derive(Default)]
@@ -44,9 +29,8 @@ impl Lines {
         self.0.extend_from_slice(b"\r\n");
     }
 
-    /// Sends all lines.
-    pub(crate) fn send(&mut self, server: &Server, by: &Counters, control: &Control) {
-        let now = server.engine.now_micros();
+    /// Sends all lines, with the time `now` in microseconds.
+    pub(crate) fn send(&mut self, now: i64, owed: &Owed, monitors: &[Subscriber]) {
         let time = format!("+{}.{:06}", now / 1_000_000, now % 1_000_000);
         let lines = std::mem::take(&mut self.0);
         let mut block = Vec::with_capacity(time.len() + lines.len());
@@ -56,9 +40,9 @@ impl Lines {
             block.extend_from_slice(line);
         }
         let block = Bytes::from(block);
-        for monitor in control.monitors.iter() {
+        for monitor in monitors {
             monitor.line.put(What::Monitored(block.clone()), 0);
-            by.owed.add(server, monitor);
+            owed.add(monitor);
         }
     }
 }

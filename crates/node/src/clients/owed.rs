@@ -11,16 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use pubsub::Subscriber;
-use session::Letter;
+use pubsub::{PubSub, Subscriber, What};
+use session::{Letter, Mailbox};
 
-use crate::server::Server;
-
-/// See the head of this file.
+/// The clients that one executor has posted to, and the keys whose changes it has not broadcast yet.
 #[derive(Default)]
+#[repr(align(128))]
 pub struct Owed {
-    /// Its executor has connections, and so an end of a turn.
-    ends_turns: bool,
+    /// The mailboxes of the I/O threads, if the executor has no event loop and so wakes them at once.
+    direct: Option<Box<[Arc<Mailbox>]>>,
     any: AtomicBool,
     to: Mutex<Vec<Subscriber>>,
     changed: Mutex<Changed>,
@@ -37,20 +36,28 @@ pub struct Changed {
 
 impl Owed {
     /// Nothing is owed yet.
-    pub fn new(ends_turns: bool) -> Self {
-        Owed { ends_turns, ..Owed::default() }
+    pub(super) fn new(direct: Option<Box<[Arc<Mailbox>]>>) -> Self {
+        Owed { direct, ..Owed::default() }
     }
 
     /// Something was put into a client's line.
-    pub fn add(&self, server: &Server, who: &Subscriber) {
-        if !self.ends_turns {
-            return server.clients.mailboxes[who.thread].post(Letter::Post { client: who.client });
+    pub fn add(&self, who: &Subscriber) {
+        if let Some(mailboxes) = &self.direct {
+            return mailboxes[who.thread].post(Letter::Post { client: who.client });
         }
         let mut to = self.to.lock();
         if to.last() != Some(who) {
             to.push(who.clone());
         }
         self.any.store(true, Ordering::Relaxed);
+    }
+
+    /// Publishes a message to a channel and to the patterns that match it. Returns how many clients it has reached.
+    pub fn publish(&self, pubsub: &PubSub, channel: &[u8], message: &[u8], offset: u64) -> usize {
+        pubsub.publish(channel, message, &mut |who, message| {
+            who.line.put(What::Message(message.clone()), offset);
+            self.add(who);
+        })
     }
 
     /// Whether something has been put into lines in this turn.
@@ -65,7 +72,7 @@ impl Owed {
         changed.keys.extend(keys);
         changed.offset = changed.offset.max(offset);
         self.any.store(true, Ordering::Relaxed);
-        !self.ends_turns
+        self.direct.is_some()
     }
 
     /// Takes what was noted.

@@ -29,7 +29,6 @@ use command::row::Row;
 use keyspace::{Db, DbIndex, Expiry, UnixMillis};
 use parking_lot::Mutex;
 use persistence::records::{Accesses, Records};
-use persistence::save::Job;
 use rdb::Version;
 use rdb::decode::{Decoder, Options};
 use rdb::encode::{Checksum, Form};
@@ -38,12 +37,12 @@ use resp::encode;
 use structures::number;
 
 use crate::control::Control;
-use crate::run::Executor;
-use crate::server::{LogLevel, Server};
+use engine::Engine;
 use persistence::staging::Staging;
 use platform::disk;
 use platform::product::COMPATIBLE_VERSION;
 use platform::sockets::{Order, Sent};
+use platform::{Disk, Host, LogLevel};
 
 /// The field of the file that says whose the slots are.
 const FIELD: &[u8] = b"cluster-set-aside";
@@ -169,18 +168,18 @@ impl Aside {
     }
 
     /// Drops slots for good; answers how many keys that were.
-    pub fn drop_slots(&self, server: &Server, wanted: impl Fn(Slot) -> bool) -> usize {
+    pub fn drop_slots(&self, host: &dyn Host, wanted: impl Fn(Slot) -> bool) -> usize {
         let gone: Vec<Db> = self.take(wanted).into_iter().map(|(_, _, keys)| keys).collect();
         let keys = gone.iter().map(Db::len).sum();
-        server.host.free_dbs(gone);
+        host.free_dbs(gone);
         keys
     }
 
     /// Drops what FLUSHALL or FLUSHDB, which has run in `db`, deletes: it would otherwise come back some day.
-    pub(crate) fn follow_flush(&self, server: &Server, row: &Row, db: DbIndex) {
+    pub(crate) fn follow_flush(&self, host: &dyn Host, row: &Row, db: DbIndex) {
         match row.fullname {
             "flushall" => {
-                self.drop_slots(server, |_| true);
+                self.drop_slots(host, |_| true);
             }
             "flushdb" => {
                 let mut table = self.table.lock();
@@ -188,7 +187,7 @@ impl Aside {
                 table.slots.retain(|_, held| !held.dbs.is_empty());
                 table.is_stale |= !gone.is_empty();
                 drop(table);
-                server.host.free_dbs(gone);
+                host.free_dbs(gone);
             }
             _ => {}
         }
@@ -197,7 +196,7 @@ impl Aside {
     /// Writes the file if it does not say what is here. To be called before a snapshot takes its place, with how often keys had
     /// been put back when it was cut, and at other times only to forget what is no longer here. A snapshot that lacks what is
     /// back must not take its place.
-    pub fn write(&self, server: &Server, control: &Control, with_snapshot: Option<u64>) -> Result<(), String> {
+    pub fn write(&self, disk: &dyn Disk, control: &Control, with_snapshot: Option<u64>) -> Result<(), String> {
         let slots: Vec<u16> = {
             let mut table = self.table.lock();
             match with_snapshot {
@@ -215,7 +214,7 @@ impl Aside {
         };
         let form = Form { version: Version::REDIS_8_8, compress: control.config.snapshot.rdbcompression };
         let mut written = Ok(());
-        let result = disk::write_file(&*server.disk, disk::path(&file_name(control)), &mut |out| {
+        let result = disk::write_file(disk, disk::path(&file_name(control)), &mut |out| {
             let mut sum = Checksum::new(control.config.snapshot.rdbchecksum);
             let mut put = |bytes: &[u8]| {
                 sum.update(bytes);
@@ -390,80 +389,77 @@ fn parse_field(text: &[u8]) -> BTreeMap<u16, (UnixMillis, Option<NodeId>)> {
     text.split(|byte| *byte == b',').filter_map(one).collect()
 }
 
-/// Reads what was set aside in an earlier life. The data are loaded, and the lease has the world.
-pub(crate) fn load(executor: &mut Executor<'_>) {
-    let server = executor.server;
-    let control = executor.control();
-    let Some(node) = &server.cluster else { return };
-    let file = server.disk.open(disk::path(&file_name(&control)));
-    let file = file.and_then(|file| file.map(|mut file| disk::read_whole(&mut *file)).transpose());
-    let read = file.map_err(String::from).and_then(|file| match file {
-        Some(file) => node.aside.read(&control, server.engine.map, server.engine.now(), &file),
-        None => Ok(()),
-    });
-    if let Err(why) = read {
-        server.host.log(LogLevel::Warning, &log_text::cluster_node::aside_unreadable(&why));
+impl Aside {
+    /// Reads what was set aside in an earlier life. The data are loaded, and the lease has the world.
+    pub(crate) fn load(&self, control: &Control, engine: &Engine, disk: &dyn Disk, host: &dyn Host) {
+        let file = disk.open(disk::path(&file_name(control)));
+        let file = file.and_then(|file| file.map(|mut file| disk::read_whole(&mut *file)).transpose());
+        let read = file.map_err(String::from).and_then(|file| match file {
+            Some(file) => self.read(control, engine.map, engine.now(), &file),
+            None => Ok(()),
+        });
+        if let Err(why) = read {
+            host.log(LogLevel::Warning, &log_text::cluster_node::aside_unreadable(&why));
+        }
+        let (slots, keys) = (self.slots(), self.keys());
+        if keys > 0 {
+            host.log(LogLevel::Notice, &log_text::cluster_node::still_aside(slots, keys));
+        }
     }
-    let (slots, keys) = (node.aside.slots(), node.aside.keys());
-    if keys > 0 {
-        server.host.log(LogLevel::Notice, &log_text::cluster_node::still_aside(slots, keys));
-    }
-}
 
-/// What is due by the clock: the end of those whose time is over, what owners have answered, the file. On the control thread.
-pub fn tick(executor: &mut Executor<'_>) {
-    let server = executor.server;
-    let Some(node) = &server.cluster else { return };
-    let (slots, is_stale, put_back) = {
-        let table = node.aside.table.lock();
-        (table.slots.len(), table.is_stale, table.put_back)
-    };
-    if slots == 0 && !is_stale {
-        return;
-    }
-    let control = executor.control();
-    let now = server.engine.now();
-    let ttl = i64::try_from(control.config.cluster.set_aside_ttl).unwrap_or(i64::MAX).saturating_mul(1000);
-    if ttl > 0 {
-        let old: BTreeSet<u16> = {
-            let table = node.aside.table.lock();
-            table.slots.iter().filter(|(_, held)| now.0 - held.since.0 >= ttl).map(|(slot, _)| *slot).collect()
+    /// What is due by the clock: the end of those whose time is over, what owners have answered, the file. On the control thread.
+    /// `durable` is the offset up to which the AOF is on disk. Returns whether the file is to be written.
+    pub(crate) fn tick(
+        &self,
+        control: &Control,
+        now: UnixMillis,
+        host: &dyn Host,
+        durable: impl FnOnce() -> Option<u64>,
+    ) -> bool {
+        let (slots, is_stale, put_back) = {
+            let table = self.table.lock();
+            (table.slots.len(), table.is_stale, table.put_back)
         };
-        note_dropped(server, node.aside.drop_slots(server, |slot| old.contains(&slot.number())), old.len(), "time");
-    }
-    let answer = node.aside.answers.lock().take();
-    if let Some(known) = answer {
-        node.aside.table.lock().asking = false;
-        let keys = node.aside.drop_slots(server, |slot| known.contains(&slot.number()));
-        note_dropped(server, keys, known.len(), "owner");
-    }
-    if let Some(view) = control.cluster.as_ref().filter(|view| view.is_ok())
-        && let Some(question) = node.aside.question(now, view, control.config.tls.cluster)
-    {
-        ask(server, &control, &node.aside, question);
-    }
-    let durable =
-        || put_back.is_some_and(|offset| server.persistence.aof.durable_offset().is_some_and(|end| end >= offset));
-    if put_back.is_some() && durable() {
-        let mut table = node.aside.table.lock();
-        // Others may have been put back since.
-        table.put_back = table.put_back.filter(|offset| Some(*offset) != put_back);
-    }
-    let may_write = { node.aside.table.lock().put_back.is_none() };
-    if is_stale && may_write {
-        server.persistence.jobs.submit(Job::SetAside);
+        if slots == 0 && !is_stale {
+            return false;
+        }
+        let ttl = i64::try_from(control.config.cluster.set_aside_ttl).unwrap_or(i64::MAX).saturating_mul(1000);
+        if ttl > 0 {
+            let old: BTreeSet<u16> = {
+                let table = self.table.lock();
+                table.slots.iter().filter(|(_, held)| now.0 - held.since.0 >= ttl).map(|(slot, _)| *slot).collect()
+            };
+            note_dropped(host, self.drop_slots(host, |slot| old.contains(&slot.number())), old.len(), "time");
+        }
+        let answer = self.answers.lock().take();
+        if let Some(known) = answer {
+            self.table.lock().asking = false;
+            let keys = self.drop_slots(host, |slot| known.contains(&slot.number()));
+            note_dropped(host, keys, known.len(), "owner");
+        }
+        if let Some(view) = control.cluster.as_ref().filter(|view| view.is_ok())
+            && let Some(question) = self.question(now, view, control.config.tls.cluster)
+        {
+            ask(host, control, self, question);
+        }
+        if put_back.is_some_and(|offset| durable().is_some_and(|end| end >= offset)) {
+            let mut table = self.table.lock();
+            // Others may have been put back since.
+            table.put_back = table.put_back.filter(|offset| Some(*offset) != put_back);
+        }
+        is_stale && self.table.lock().put_back.is_none()
     }
 }
 
-fn note_dropped(server: &Server, keys: usize, slots: usize, why: &str) {
+fn note_dropped(host: &dyn Host, keys: usize, slots: usize, why: &str) {
     if keys > 0 {
-        server.host.log(LogLevel::Notice, &log_text::cluster_node::aside_dropped(slots, keys, why == "owner"));
+        host.log(LogLevel::Notice, &log_text::cluster_node::aside_dropped(slots, keys, why == "owner"));
     }
 }
 
 /// Asks an owner whether it has the keys of some slots.
-fn ask(server: &Server, control: &Control, aside: &Aside, question: Question) {
-    let Question { host, port, db, slots, names, .. } = question;
+fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
+    let Question { host: owner, port, db, slots, names, .. } = question;
     let mut requests = Vec::new();
     names.iter().for_each(|name| encode::command(&mut requests, &[b"EXISTS", &name[..]]));
     let replication = &control.config.replication;
@@ -474,7 +470,7 @@ fn ask(server: &Server, control: &Control, aside: &Aside, question: Question) {
         _ => {}
     }
     let order = Order {
-        host,
+        host: owner,
         port: port.to_string().into_bytes(),
         source: control.config.network.bind_source_addr.clone(),
         timeout: PATIENCE,
@@ -493,7 +489,7 @@ fn ask(server: &Server, control: &Control, aside: &Aside, question: Question) {
         });
         *answers.lock() = Some(known.map(|(slot, _)| *slot).collect());
     };
-    server.host.migrate_later(order, Box::new(done));
+    host.migrate_later(order, Box::new(done));
 }
 
 #[cfg(test)]

@@ -9,18 +9,20 @@
 //! ```
 //!
 //! A sync takes milliseconds, and moving a slot changes the file about ten times on several nodes. What is not promised yet is
-//! only noted as a debt. It is paid by whoever lets something leave that rests on it: [`Executor::flush_turn`], the bus before it sends, or the
+//! only noted as a debt. It is paid by whoever lets something leave that rests on it: the end of an event loop iteration, the bus before it sends, or the
 //! clock.
 
 use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 
 use ::cluster::{Cluster, Due};
 use config::directives::cluster::ConfigSaveBehavior;
+use engine::Engine;
+use engine::control::Published;
 use keyspace::UnixMillis;
+use platform::{Host, LogLevel};
 
 use super::ClusterNode;
-use crate::run::Executor;
-use crate::server::{LogLevel, Server};
+use crate::control::Control;
 
 /// For how long what nobody rests on may be without a sync.
 const LATEST_MS: i64 = 1000;
@@ -40,7 +42,7 @@ enum Owed {
 
 /// See the head of this file.
 #[derive(Default, Debug)]
-pub(crate) struct Debt {
+pub(super) struct Debt {
     owed: AtomicU8,
     /// Since when, in ms.
     since: AtomicI64,
@@ -59,7 +61,7 @@ impl Debt {
     }
 
     /// The file is out of date. Said by who carries actions out.
-    pub(crate) fn add(&self, now: UnixMillis, by: Due) {
+    fn add(&self, now: UnixMillis, by: Due) {
         let owed = match by {
             Due::Soon => Owed::Soon,
             Due::Answer => Owed::Answer,
@@ -82,7 +84,33 @@ pub enum Payer {
     Clock,
 }
 
+/// What writing the node's file needs of the server.
+pub struct SaveContext<'s> {
+    pub(crate) engine: &'s Engine,
+    pub(crate) control: &'s Published<Control>,
+    pub(crate) host: &'s dyn Host,
+    /// Stops the server after a failed write.
+    pub(crate) stop: &'s dyn Fn(),
+}
+
 impl ClusterNode {
+    /// The file is out of date, and is to be written `by` then.
+    pub(crate) fn config_changed(&self, now: UnixMillis, by: Due) {
+        self.debt.add(now, by);
+    }
+
+    /// Writes the file, if that is due.
+    pub(crate) fn pay(&self, cx: &SaveContext<'_>, payer: Payer) {
+        if !self.debt.is(Owed::Soon) || self.is_due(payer, cx.engine.now()).is_none() {
+            return;
+        }
+        // No other thread can write an older version after this one.
+        let _hand = self.hand.lock();
+        if let Some(fsync) = self.is_due(payer, cx.engine.now()) {
+            self.write(cx, &self.ask(Cluster::saved_config), fsync, payer == Payer::Clock);
+        }
+    }
+
     /// Whether there is something to be done, and whether with a sync.
     fn is_due(&self, payer: Payer, now: UnixMillis) -> Option<bool> {
         let promised = self.debt.is(Owed::Promise);
@@ -99,47 +127,29 @@ impl ClusterNode {
     }
 
     /// Writes and syncs. False when that fails, and the server must not go on without.
-    pub(crate) fn save_surely(&self, server: &Server, bytes: &[u8]) -> bool {
-        self.write(server, bytes, true, false)
+    pub(crate) fn save_surely(&self, cx: &SaveContext<'_>, bytes: &[u8]) -> bool {
+        self.write(cx, bytes, true, false)
     }
 
     /// `again`: only because the last attempt failed, maybe, which happens every second while the disk is full.
-    fn write(&self, server: &Server, bytes: &[u8], fsync: bool, again: bool) -> bool {
-        let now = server.engine.now();
+    fn write(&self, cx: &SaveContext<'_>, bytes: &[u8], fsync: bool, again: bool) -> bool {
+        let now = cx.engine.now();
         let result = self.save(bytes, fsync);
         // What could not be written is tried again by the clock.
         self.debt.set(now, if fsync && result.is_ok() { Owed::Nothing } else { Owed::Soon });
         let Err(why) = result else { return true };
         self.debt.since.store(now.0, Ordering::Relaxed);
-        let ends = server.control.load().config.cluster.config_save_behavior == ConfigSaveBehavior::Sync;
+        let ends = cx.control.load().config.cluster.config_save_behavior == ConfigSaveBehavior::Sync;
         let complains = self.may_complain(now);
         if !again || ends || complains {
-            server.host.log(LogLevel::Warning, &why);
+            cx.host.log(LogLevel::Warning, &why);
         }
         if ends {
-            server.host.log(LogLevel::Warning, log_text::cluster_node::CANNOT_SAVE);
-            server.stop(1);
+            cx.host.log(LogLevel::Warning, log_text::cluster_node::CANNOT_SAVE);
+            (cx.stop)();
         } else if complains {
-            server.host.log(LogLevel::Warning, log_text::cluster_node::SAVE_IGNORED);
+            cx.host.log(LogLevel::Warning, log_text::cluster_node::SAVE_IGNORED);
         }
         !ends
-    }
-}
-
-impl Executor<'_> {
-    /// Writes the node's file, if it is time.
-    pub fn pay_nodes(&mut self, payer: Payer) {
-        let server = self.server;
-        let Some(node) = &server.cluster else { return };
-        if !node.debt.is(Owed::Soon) || node.is_due(payer, server.engine.now()).is_none() {
-            return;
-        }
-        // Nobody writes an older one behind it.
-        let hand = node.hand.lock();
-        if let Some(fsync) = node.is_due(payer, server.engine.now()) {
-            let bytes = node.ask(Cluster::saved_config);
-            node.write(server, &bytes, fsync, payer == Payer::Clock);
-        }
-        drop(hand);
     }
 }

@@ -30,7 +30,6 @@ pub(crate) mod notes;
 mod open;
 pub(crate) mod route;
 mod settings;
-pub mod stats;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -41,23 +40,24 @@ use config::Config;
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
 
-pub use debt::Payer;
+pub use debt::{Payer, SaveContext};
 pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
 
 use platform::{LogLevel, Platform};
+use stats::slots::SlotStats;
 
 /// It is told no more often.
 const COMPLAINT_MS: i64 = 30_000;
 
 /// See the head of this file.
 pub struct ClusterNode {
-    pub(crate) state: Mutex<State>,
+    state: Mutex<State>,
     /// Held by who carries actions out.
-    pub(crate) hand: Mutex<()>,
+    hand: Mutex<()>,
     /// Links and packets on their way to the bus.
-    pub(crate) wire: Mutex<VecDeque<Action>>,
+    wire: Mutex<VecDeque<Action>>,
     /// When the machine was last told anything, in ms; the time comes ten times a second.
     heard: AtomicI64,
     /// For how long that may be ago.
@@ -67,10 +67,10 @@ pub struct ClusterNode {
     /// Data were loaded, and the machine does not know.
     arrival: AtomicBool,
     /// What slots have cost.
-    pub stats: stats::SlotStats,
+    pub stats: SlotStats,
     /// Keys of slots that went to another node by gossip alone.
     pub aside: aside::Aside,
-    pub(crate) debt: debt::Debt,
+    debt: debt::Debt,
     /// Where it keeps what it knows.
     pub file: NodesFile,
     /// Whether the newest copy of the file is on the disk for good; `None` before this life has written one.
@@ -79,10 +79,10 @@ pub struct ClusterNode {
     complained: AtomicI64,
 }
 
-pub(crate) struct State {
+struct State {
     machine: Cluster,
     outbox: Outbox,
-    pub(crate) pending: VecDeque<Action>,
+    pending: VecDeque<Action>,
 }
 
 impl State {
@@ -143,7 +143,7 @@ impl ClusterNode {
             hand: Mutex::default(),
             wire: Mutex::default(),
             arrival: AtomicBool::new(false),
-            stats: stats::SlotStats::default(),
+            stats: SlotStats::default(),
             aside: aside::Aside::default(),
             debt: debt::Debt::default(),
             file,
@@ -173,12 +173,51 @@ impl ClusterNode {
     }
 
     /// Hands the lease to the data plane. It is not extended while commands are still routed by an older view.
-    pub(crate) fn publish_lease(&self, state: &State) {
+    fn publish_lease(&self, state: &State) {
         let until = state.machine.lease_until().0;
         let extends = until > self.lease_until.load(Ordering::Relaxed);
         if !extends || !state.pending.iter().any(|action| matches!(action, Action::ViewChanged(_))) {
             self.lease_until.store(until, Ordering::Relaxed);
         }
+    }
+
+    /// Commands are routed by the newest view from now on, so the lease may be extended.
+    pub(crate) fn view_installed(&self) {
+        self.publish_lease(&self.state.lock());
+    }
+
+    /// Performs the queued actions in order, up to the first that needs the global lock unless the caller has it. Links and
+    /// packets are queued for the bus, and `wake_bus` is called. `perform` returns false if nothing may follow its action.
+    /// Returns whether the queue is empty.
+    pub(crate) fn drain(
+        &self,
+        has_global_lock: bool,
+        mut perform: impl FnMut(Action) -> bool,
+        wake_bus: impl FnOnce(),
+    ) -> bool {
+        let hand = self.hand.lock();
+        let mut for_bus = false;
+        let done = loop {
+            let next = {
+                let mut state = self.state.lock();
+                if state.pending.front().is_some_and(|action| needs(action) == Needs::World && !has_global_lock) {
+                    break false;
+                }
+                state.pending.pop_front()
+            };
+            let Some(action) = next else { break true };
+            if needs(&action) == Needs::Wire {
+                self.wire.lock().push_back(action);
+                for_bus = true;
+            } else if !perform(action) {
+                break false;
+            }
+        };
+        drop(hand);
+        if for_bus {
+            wake_bus();
+        }
+        done
     }
 
     /// Asks the machine.
@@ -236,6 +275,35 @@ impl ClusterNode {
     /// Takes what is for the bus.
     pub fn take_wire(&self, into: &mut VecDeque<Action>) {
         into.append(&mut self.wire.lock());
+    }
+}
+
+/// What stands between an action and its being carried out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Needs {
+    Nothing,
+    World,
+    /// Whoever owns the sockets.
+    Wire,
+}
+
+fn needs(action: &Action) -> Needs {
+    match action {
+        Action::SaveConfig { .. }
+        | Action::ConfigChanged { .. }
+        | Action::RefreshConfig
+        | Action::DeliverPublish { .. }
+        | Action::Log { .. } => Needs::Nothing,
+        Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
+        Action::ViewChanged(_)
+        | Action::Follow { .. }
+        | Action::Lead
+        | Action::PauseWrites { .. }
+        | Action::Unpause
+        | Action::DropSlotKeys { .. }
+        | Action::SetAside { .. }
+        | Action::FlushAll
+        | Action::DropShardChannels { .. } => Needs::World,
     }
 }
 

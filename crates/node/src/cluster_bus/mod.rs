@@ -13,13 +13,12 @@ pub(crate) mod sync_checks;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::Ordering;
 
 use ::cluster::{Action, Event, LinkId};
 use bytes::Bytes;
 use engine::lease::{Attempt, Taken};
 
-pub use self::actions::standing;
+pub use self::actions::{carry_out, standing};
 use crate::cluster::{ClusterNode, Payer};
 use crate::run::Executor;
 use crate::server::Server;
@@ -134,10 +133,10 @@ impl Bus {
             self.connect(server, link, addresses, wire);
         }
         if any {
-            executor.pay_nodes(Payer::Bus);
+            executor.server.pay_nodes(Payer::Bus);
         }
         // It may be ending because its file could not be written, and nothing may leave that rests on the file.
-        if server.life.exit_code.load(Ordering::Relaxed) != 0 {
+        if server.life.exit_code() != 0 {
             self.wire.clear();
         }
         while let Some(action) = self.wire.pop_front() {
@@ -171,13 +170,13 @@ impl Bus {
         let Some(node) = &server.cluster else { return };
         loop {
             // A place in the queue is to be redeemed even when others have done what it was for: nobody passes it.
-            if attempt.is_queued() || node.data_arrived() || !executor.carry_out() {
+            if attempt.is_queued() || node.data_arrived() || !carry_out(executor) {
                 match executor.lease.take_world(attempt) {
                     Taken::Yes => {
                         if node.take_arrival() {
-                            executor.data_loaded();
+                            actions::data_loaded(executor);
                         }
-                        executor.carry_out();
+                        carry_out(executor);
                         executor.lease.release();
                         attempt.reset();
                     }
@@ -213,6 +212,16 @@ pub fn note_time(server: &Server) {
         && node.deadline().is_some_and(|at| at <= server.engine.now())
     {
         tell(server, Event::Timer);
+    }
+}
+
+/// The periodic work for keys that were set aside.
+pub(crate) fn tick_aside(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let Some(node) = &server.cluster else { return };
+    let durable = || server.persistence.aof.durable_offset();
+    if node.aside.tick(&executor.control(), server.engine.now(), &*server.host, durable) {
+        server.persistence.jobs.submit(persistence::save::Job::SetAside);
     }
 }
 

@@ -1,10 +1,10 @@
-//! COMMANDLOG and SLOWLOG: what `run/commandlog.rs` has noted. SLOWLOG is the older name of the first kind.
+//! COMMANDLOG and SLOWLOG: what `stats::commandlog` has noted. SLOWLOG is the older name of the first kind.
 
 use resp::error::{self, Error};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::stats::commandlog::Kind;
+use stats::commandlog::Kind;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("commandlog|get", |call| get(call, Some(3))),
@@ -31,31 +31,32 @@ fn get(call: &mut Call<'_, '_>, index: Option<usize>) -> Done {
             _ => return Err(error::server::COMMANDLOG_COUNT),
         },
     };
-    let log = call.executor.server.stats.command_logs.of(kind(call, index)?).lock();
-    let count = count.min(log.entries.len());
+    let kind = kind(call, index)?;
     let out = &mut call.client.out;
-    out.array(count);
-    for entry in log.entries.iter().take(count) {
-        out.array(6);
-        out.integer(entry.id as i64);
-        out.integer(entry.at / 1000);
-        out.integer(entry.value as i64);
-        out.array(entry.args.len());
-        entry.args.iter().for_each(|arg| out.bulk(arg));
-        out.bulk(entry.peer.as_bytes());
-        out.bulk(&entry.name);
-    }
+    call.executor.server.stats.command_logs.read(kind, |entries| {
+        out.array(count.min(entries.len()));
+        for entry in entries.iter().take(count) {
+            out.array(6);
+            out.integer(entry.id as i64);
+            out.integer(entry.at / 1000);
+            out.integer(entry.value as i64);
+            out.array(entry.args.len());
+            entry.args.iter().for_each(|arg| out.bulk(arg));
+            out.bulk(entry.peer.as_bytes());
+            out.bulk(&entry.name);
+        }
+    });
     Ok(())
 }
 
 fn len(call: &mut Call<'_, '_>, index: Option<usize>) -> Done {
-    let n = call.executor.server.stats.command_logs.of(kind(call, index)?).lock().entries.len();
+    let n = call.executor.server.stats.command_logs.read(kind(call, index)?, |entries| entries.len());
     call.client.out.integer(n as i64);
     Ok(())
 }
 
 fn reset(call: &mut Call<'_, '_>, index: Option<usize>) -> Done {
-    call.executor.server.stats.command_logs.of(kind(call, index)?).lock().entries.clear();
+    call.executor.server.stats.command_logs.clear(kind(call, index)?);
     call.client.out.ok();
     Ok(())
 }

@@ -10,10 +10,10 @@ use config::{Config, Effect, Origin, Refusal, SetError};
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::persistence::users::config_lines;
 use crate::persistence::{moves, saving};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
+use crate::users::config_lines;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
@@ -43,7 +43,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
     let origin = Origin { local: call.client.card.is_local(), loading: control.loading || control.async_loading };
     let mut update = config::set(&control.config, &pairs, origin).map_err(|e| match e {
-        SetError::Loading => error::common::loading(crate::run::admission::PRODUCT),
+        SetError::Loading => error::common::loading(crate::control::PRODUCT),
         SetError::Refused(refusal) => refusal.error(),
     })?;
     let server = call.executor.server;
@@ -78,9 +78,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     if let Some(node) = &server.cluster {
         let now = server.engine.now();
         node.with(|machine, out| machine.configure(now, crate::cluster::settings(&config), out));
-        call.executor.carry_out();
+        crate::cluster_bus::carry_out(call.executor);
     }
-    server.measure(&config);
+    server.stats.configure(&config);
     server.clients.memory.configure(&config);
     let most_tracked = config.clients.tracking_table_max_keys;
     if most_tracked > 0 && server.engine.tracked().keys() as u64 > most_tracked {
@@ -262,9 +262,9 @@ mod tests {
         let mut node = Node::start("");
         let a = node.connect();
         node.say(a, "GET");
-        assert_eq!(node.server.totals().errors, 1);
+        assert_eq!(node.server.stats.totals().errors, 1);
         node.say(a, "CONFIG RESETSTAT");
-        assert_eq!(node.server.totals().errors, 0);
-        assert!(node.server.error_codes().is_empty());
+        assert_eq!(node.server.stats.totals().errors, 0);
+        assert!(node.server.stats.error_codes().is_empty());
     }
 }

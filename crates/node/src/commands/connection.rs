@@ -10,7 +10,6 @@ use session::{Client, Flag, ReplyMode};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::clients::{become_user, monitor};
 use crate::run::Executor;
 use crate::run::transaction;
 use crate::run::{denials, limits, subscriptions};
@@ -73,7 +72,7 @@ fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], p
         Some(id) => {
             client.authenticated = true;
             client.known = true;
-            become_user(executor.server, client, id, user);
+            executor.server.clients.become_user(client, id, user);
             Ok(())
         }
         None => {
@@ -186,8 +185,8 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     transaction::discard(executor, client);
     subscriptions::hear_last(executor, client);
     subscriptions::unsubscribe_all(executor, client);
-    monitor::leave(executor, client);
-    crate::clients::tracking::end(executor.server, client);
+    crate::run::subscriptions::leave_monitor(executor, client);
+    executor.server.tracker(executor.counters).end(client);
     set_db(client, DbIndex(0));
     client.out.proto = Proto::Resp2;
     client.card.resp.store(2, Ordering::Relaxed);
@@ -197,7 +196,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
         client.card.set(flag, false);
     }
     client.card.texts.lock().name.clear();
-    become_user(executor.server, client, UserId::DEFAULT, acl::DEFAULT_USER);
+    executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
     client.authenticated = executor.control().users.open();
     client.out.status("RESET");
     Ok(())

@@ -1,7 +1,6 @@
-//! HOTKEYS: begins, ends and shows what `run/hotkeys.rs` counts.
+//! HOTKEYS: begins, ends and shows what `stats::hotkeys` counts.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 use cluster::Slot;
 use resp::args::Args;
@@ -10,14 +9,14 @@ use structures::number;
 
 use super::{Call, ControlBinding, Done, free};
 use crate::server::Server;
-use crate::stats::hotkeys::{Cost, Session, Top, finish};
+use stats::hotkeys::{Cost, Session, Top};
 
 pub(super) const TABLE: &[ControlBinding] = &[
-    free("hotkeys|get", get),
+    free("hotkeys|get", |call| with_session(call, get)),
     free("hotkeys|help", super::help::help),
-    free("hotkeys|reset", reset),
-    free("hotkeys|start", start),
-    free("hotkeys|stop", stop),
+    free("hotkeys|reset", |call| with_session(call, reset)),
+    free("hotkeys|start", |call| with_session(call, start)),
+    free("hotkeys|stop", |call| with_session(call, stop)),
 ];
 
 /// Keys that are shown, if COUNT says nothing, and the most that it may say.
@@ -79,11 +78,15 @@ fn own_slots(server: &Server) -> BTreeSet<u16> {
     Slot::all().filter(|slot| view.as_ref().is_none_or(|view| view.is_my_shards(*slot))).map(Slot::number).collect()
 }
 
-fn start(call: &mut Call<'_, '_>) -> Done {
+fn with_session(call: &mut Call<'_, '_>, handler: fn(&mut Call<'_, '_>, &mut Option<Session>) -> Done) -> Done {
+    let server = call.executor.server;
+    server.stats.hot_keys.with(&*server.host, server.engine.now().0, |current| handler(call, current))
+}
+
+fn start(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
     let (args, server) = (call.args, call.executor.server);
     let (now, cpu) = (server.engine.now().0, server.host.cpu());
-    let mut current = server.stats.hot_keys.session.lock();
-    if current.as_ref().is_some_and(|session| !session.is_over(now)) {
+    if current.as_ref().is_some_and(Session::runs) {
         return Err(text::RUNS);
     }
     let (time, bytes, mut at) = metrics(args)?;
@@ -124,33 +127,27 @@ fn start(call: &mut Call<'_, '_>) -> Done {
         }
         at += 2;
     }
-    let top = || Top { most: LEAST_COUNTED.max(COUNTED * session.shown), ..Top::default() };
+    let top = || Top::new(LEAST_COUNTED.max(COUNTED * session.shown));
     (session.by_time, session.by_bytes) = (time.then(top), bytes.then(top));
     *current = Some(session);
-    server.stats.hot_keys.runs.store(true, Ordering::Relaxed);
     call.client.out.ok();
     Ok(())
 }
 
-fn stop(call: &mut Call<'_, '_>) -> Done {
+fn stop(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
     let server = call.executor.server;
     let now = server.engine.now().0;
-    let mut current = server.stats.hot_keys.session.lock();
-    let Some(session) = current.as_mut().filter(|session| !session.is_over(now)) else {
+    let Some(session) = current.as_mut().filter(|session| session.runs()) else {
         call.client.out.null();
         return Ok(());
     };
-    finish(call.executor, session, now);
-    server.stats.hot_keys.runs.store(false, Ordering::Relaxed);
+    session.stop(&*server.host, now);
     call.client.out.ok();
     Ok(())
 }
 
-fn reset(call: &mut Call<'_, '_>) -> Done {
-    let server = call.executor.server;
-    let now = server.engine.now().0;
-    let mut current = server.stats.hot_keys.session.lock();
-    if current.as_ref().is_some_and(|session| !session.is_over(now)) {
+fn reset(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
+    if current.as_ref().is_some_and(Session::runs) {
         return Err(text::STOP_FIRST);
     }
     *current = None;
@@ -158,25 +155,14 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-fn get(call: &mut Call<'_, '_>) -> Done {
+fn get(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
     let server = call.executor.server;
     let now = server.engine.now().0;
-    let mut current = server.stats.hot_keys.session.lock();
     let Some(session) = current.as_mut() else {
         call.client.out.null();
         return Ok(());
     };
-    if session.is_over(now) {
-        finish(call.executor, session, now);
-        server.stats.hot_keys.runs.store(false, Ordering::Relaxed);
-    }
-    let (user, system) = match session.stopped {
-        Some(_) => session.cpu,
-        None => {
-            let cpu = server.host.cpu();
-            (cpu.user.saturating_sub(session.cpu.0), cpu.system.saturating_sub(session.cpu.1))
-        }
-    };
+    let (user, system) = session.cpu_used(&*server.host);
     let Cost { nanos, bytes } = session.all;
     let mut numbers = vec![("tracking-active", u64::from(session.stopped.is_none())), ("sample-ratio", session.sample)];
     let has_slots = !session.slots.is_empty();

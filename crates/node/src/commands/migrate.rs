@@ -78,12 +78,12 @@ fn migrate(call: &mut Call<'_, '_>) -> Done {
         return Ok(());
     };
     if call.executor.in_exec() {
-        call.executor.migrate_now(call.client.db, &prepared)?;
+        crate::migrate::migrate_now(call.executor, call.client.db, &prepared)?;
         call.client.out.ok();
         return Ok(());
     }
     call.client.waiting = Waiting::Action;
-    call.executor.begin_migration(call.client.id(), call.client.db, prepared);
+    crate::migrate::begin_migration(call.executor, call.client.id(), call.client.db, prepared);
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use resp::error;
 use session::{Flag, Waiting};
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::clients::line;
 use crate::persistence::saving;
 use crate::server::LogLevel;
 use crate::shutdown;
@@ -138,7 +137,7 @@ fn end(call: &mut Call<'_, '_>) -> Done {
         call.client.waiting = Waiting::Action;
         return Ok(());
     }
-    let who = line::describe(call.executor, &call.client.card);
+    let who = call.executor.server.describe(&call.client.card);
     call.client.waiting = Waiting::Action;
     call.client.card.set(Flag::Blocked, true);
     shutdown::request(server, wish, Some((call.client.id(), call.executor.me)), Some(&who));

@@ -74,7 +74,7 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
 fn publish(call: &mut Call<'_, '_>) -> Done {
     let (channel, message) = (call.args.at(1), call.args.at(2));
     if let Some(watch) = call.executor.server.sentinel.get() {
-        return watch.publish(call.executor.server, channel, message, &mut call.client.out);
+        return watch.publish(call.executor.server.for_sentinel(), channel, message, &mut call.client.out);
     }
     send(call, b"PUBLISH", Publication { channel, message, is_sharded: false });
     Ok(())

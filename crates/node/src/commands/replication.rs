@@ -11,13 +11,12 @@ use session::{Flag, Letter, Mailbox, Waiting};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::clients::line;
 use crate::control::Role;
 use crate::replication::role::change_role;
 use crate::replication::{Feed, failover, primary, wait, watched};
 use crate::server::{LogLevel, Server};
-use crate::stats::add;
 use platform::replication_id;
+use stats::add;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("wait", wait),
@@ -195,7 +194,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         return Ok(());
     }
     change_role(call.executor, Role::Primary);
-    let who = line::describe(call.executor, &call.client.card);
+    let who = call.executor.server.describe(&call.client.card);
     server.host.log(LogLevel::Notice, &log_text::failover::promoted(&who));
     Ok(())
 }
@@ -299,7 +298,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::REPLICAOF_FAILING_OVER);
     }
-    let who = line::describe(call.executor, &call.client.card);
+    let who = call.executor.server.describe(&call.client.card);
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
         if control.is_replica() {
             change_role(call.executor, Role::Primary);

@@ -11,8 +11,8 @@ use crate::cluster::ClusterNode;
 use crate::commands;
 use crate::control::{Control, Role};
 use crate::persistence::recover;
-use crate::persistence::users;
 use crate::server::Server;
+use crate::users;
 use platform::Platform;
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.

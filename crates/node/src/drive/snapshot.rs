@@ -1,7 +1,6 @@
 //! Connects the snapshot thread of the `persistence` crate to a server.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use config::Config;
 use engine::background::Background;
@@ -41,13 +40,13 @@ impl Owner for ServerOwner<'_> {
     }
 
     fn activity(&self) -> u64 {
-        self.0.stats.counters.iter().map(|counters| counters.turns.load(Ordering::Relaxed)).sum()
+        self.0.stats.sum(|counters| &counters.turns)
     }
 
     fn write_set_aside(&self, times_put_back: Option<u64>) -> Result<(), SaveError> {
         let server = self.0;
         let Some(node) = &server.cluster else { return Ok(()) };
-        node.aside.write(server, &server.control.load(), times_put_back).map_err(|reason| {
+        node.aside.write(&*server.disk, &server.control.load(), times_put_back).map_err(|reason| {
             if times_put_back.is_none() {
                 server.complain(&server.complaints.aside, &reason);
             }

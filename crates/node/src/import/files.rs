@@ -55,7 +55,7 @@ impl Context for Loading<'_> {
     }
 
     fn load_function(&self, code: &[u8], replace: bool) -> Result<(), Error> {
-        self.0.functions.adopt(self.0, code, replace)
+        self.0.functions.adopt(code, replace)
     }
 
     fn check_function(&self, code: &[u8]) -> Result<(), Error> {
@@ -116,7 +116,7 @@ impl Importer for Files<'_, '_> {
             Lock::Held(meanwhile) => self.replay.execute_beside(self.executor, args, *meanwhile),
             Lock::PerPiece(..) => self.replay.execute(self.executor, args),
         };
-        result.inspect_err(|_| crate::stats::add(&self.executor.counters.unexpected_errors, 1))?;
+        result.inspect_err(|_| stats::add(&self.executor.counters.unexpected_errors, 1))?;
         Ok(self.replay.commands > before)
     }
 

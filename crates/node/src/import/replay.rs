@@ -50,7 +50,7 @@ impl Replay {
             Event::Refused(_, refusal) => result = Err(refusal),
         });
         if let (Some(id), Some(node)) = (result?, &server.cluster) {
-            node.aside.follow_flush(server, server.registry.row(id), self.client.db);
+            node.aside.follow_flush(&*server.host, server.registry.row(id), self.client.db);
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ impl Staged {
         self.staging.install(&mut executor.lease.space(DbIndex(0)));
         server.functions.flush();
         for code in &self.told.functions {
-            if let Err(e) = server.functions.adopt(server, code, true) {
+            if let Err(e) = server.functions.adopt(code, true) {
                 server.host.log(LogLevel::Warning, &log_text::snapshot::function(&String::from_utf8_lossy(e.text())));
             }
         }
@@ -109,7 +109,7 @@ pub(crate) fn flush(executor: &mut Executor<'_>) {
     }
     let gone = std::mem::take(&mut space.detached);
     drop(space);
-    crate::clients::tracking::tell_all(server, executor.counters, 0);
+    server.tracker(executor.counters).tell_all(0);
     match control.config.replication.replica_lazy_flush {
         true => server.host.free_dbs(gone),
         false => drop(gone),

@@ -31,7 +31,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("cluster_connections", links);
     let maxclients = page.control.config.clients.maxclients;
     page.field("maxclients", maxclients);
-    let recent = server.stats.rates.lock().buffers();
+    let recent = server.stats.recent_buffers();
     page.field("client_recent_max_input_buffer", recent.input.max(max(|card| card.query_used.load(Ordering::Relaxed))));
     page.field("client_recent_max_output_buffer", recent.output.max(max(|card| card.output.load(Ordering::Relaxed))));
     page.field("blocked_clients", count(Flag::Blocked));

@@ -1,12 +1,12 @@
 //! `# Commandstats`: calls and time of each command that was called or refused.
 
 use super::Page;
-use crate::stats::CommandTotals;
+use stats::CommandTotals;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
     for (id, row) in server.registry.iter().filter(|(id, _)| server.handlers.has(*id)) {
-        let totals = server.command_totals(id);
+        let totals = server.stats.command_totals(id);
         if totals == CommandTotals::default() {
             continue;
         }

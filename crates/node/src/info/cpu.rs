@@ -1,8 +1,6 @@
 //! `# CPU`: processor time of all threads. No thread is the main one, so its fields tell the sum too; a thread is
 //! active while it does not wait.
 
-use std::sync::atomic::Ordering;
-
 use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
@@ -16,7 +14,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("used_cpu_user_main_thread", seconds(cpu.user));
     let server = page.server;
     for (number, counters) in server.stats.counters.iter().take(server.clients.mailboxes.len()).enumerate() {
-        let active = seconds(counters.loop_nanos.load(Ordering::Relaxed) / 1000);
+        let active = seconds(counters.loop_nanos.get() / 1000);
         match number {
             0 => page.field("used_active_time_main_thread", active),
             _ => page.field(&format!("used_active_time_io_thread_{number}"), active),

@@ -9,7 +9,7 @@ use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    for (code, count) in page.server.error_codes() {
+    for (code, count) in page.server.stats.error_codes() {
         *counts.entry(field_name(&code)).or_default() += count;
     }
     for (name, count) in counts {

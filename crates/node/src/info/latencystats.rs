@@ -6,7 +6,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
     let percentiles = page.control.config.latency.tracking_info_percentiles.clone();
     for (id, row) in server.registry.iter().filter(|(id, _)| server.handlers.has(*id)) {
-        let times = server.command_times(id);
+        let times = server.stats.command_times(id);
         if times.calls() == 0 {
             continue;
         }

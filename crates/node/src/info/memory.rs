@@ -2,8 +2,6 @@
 //!
 //! `used_memory` is what the allocator has given out; what its parts are, [`Figures`] says.
 
-use std::sync::atomic::Ordering;
-
 use super::{Page, human};
 use crate::server::memory::{Figures, percent};
 
@@ -36,7 +34,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let cached = scripts.bytes() as u64;
     let code: u64 = functions.codes().iter().map(|code| code.len() as u64).sum();
     // What scripts have used last stays with their thread, for the next one.
-    let eval = server.stats.counters.iter().map(|counters| counters.script_memory.load(Ordering::Relaxed)).sum::<u64>();
+    let eval = server.stats.sum(|counters| &counters.script_memory);
     let vm = eval + functions.libraries.memory() as u64;
     page.field("used_memory_vm_eval", eval);
     page.bytes("used_memory_lua", eval);
@@ -72,7 +70,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("mem_allocator", &facts.allocator);
     page.absent(&["mem_overhead_db_hashtable_rehashing", "active_defrag_running"]);
     page.field("lazyfree_pending_objects", server.host.pending_garbage());
-    page.field("lazyfreed_objects", server.totals().lazy_freed);
+    page.field("lazyfreed_objects", server.stats.totals().lazy_freed);
     // The figures stand: the rest of the page may have its memory at once.
     page.text.reserve(REST);
 }

@@ -8,7 +8,6 @@ use std::fmt::Write;
 
 use log_text::process;
 
-use crate::clients::line;
 use crate::info;
 use crate::server::Server;
 
@@ -18,7 +17,7 @@ pub fn write(server: &Server, out: &mut dyn Write) {
     let _ = write!(out, "{}{}", process::INFO_OUTPUT, info::everything(server));
     let _ = out.write_str(process::CLIENT_LIST_OUTPUT);
     for card in server.clients.cards.all() {
-        let _ = writeln!(out, "{}", line::line_of(server, &card, hide));
+        let _ = writeln!(out, "{}", server.client_line(&card, hide));
     }
 }
 

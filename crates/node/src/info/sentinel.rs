@@ -4,7 +4,7 @@ use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let Some(watch) = page.server.sentinel.get() else { return };
-    let text = watch.info(page.server);
+    let text = watch.info(page.server.for_sentinel());
     let lines = text.strip_prefix(b"# Sentinel\r\n").unwrap_or(&text);
     page.text.push_str(&String::from_utf8_lossy(lines));
 }

@@ -6,8 +6,8 @@ use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
-    let totals = server.totals();
-    let rates = server.stats.rates.lock().rates();
+    let totals = server.stats.totals();
+    let rates = server.stats.rates();
     let kbps = |bytes: u64| format!("{:.2}", bytes as f64 / 1024.0);
     page.field("total_connections_received", totals.connections);
     page.field("total_commands_processed", totals.processed);
@@ -35,11 +35,11 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("expire_cycle_cpu_milliseconds", totals.expiry_nanos / 1_000_000);
     page.field("evicted_keys", totals.evicted);
     page.field("evicted_clients", totals.evicted_clients);
-    page.field("evicted_scripts", server.scripts.evicted() - server.stats.baseline.lock().evicted_scripts);
+    page.field("evicted_scripts", server.stats.evicted_scripts(server.scripts.evicted()));
     page.field("scripts_out_of_memory", totals.scripts_out_of_memory);
     page.field("scripts_too_deep", totals.scripts_too_deep);
     page.field("scripts_out_of_time", totals.scripts_out_of_time);
-    let (total, current) = server.stats.exceeded.millis(server.engine.now().0);
+    let (total, current) = server.pressure.exceeded_millis(server.engine.now().0);
     page.field("total_eviction_exceeded_time", total);
     page.field("current_eviction_exceeded_time", current);
     page.field("keyspace_hits", totals.hits);

@@ -1,16 +1,17 @@
 //! The course of a server's life: how it comes back, hands over its place, stands still, and ends.
 
+pub mod activity;
 pub mod debug_sleep;
 pub mod switches;
 
-use std::sync::atomic::{AtomicBool, AtomicI32};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
 use parking_lot::Mutex;
 
+use self::activity::Activity;
 use self::debug_sleep::DebugSleep;
 use self::switches::Switches;
 use crate::shutdown::Shutdown;
-use crate::watchdog::Activity;
 
 /// Where a server is in the course of its life.
 pub struct Life {
@@ -27,11 +28,11 @@ pub struct Life {
     /// The end, when it is under way.
     pub shutdown: Mutex<Option<Shutdown>>,
     /// Set when the server is to end, with the process' exit status.
-    pub over: AtomicBool,
+    over: AtomicBool,
     /// Nothing is answered any more: what the answers would tell is not on the disk, as was promised.
-    pub mute: AtomicBool,
+    mute: AtomicBool,
     /// The exit status.
-    pub exit_code: AtomicI32,
+    exit_code: AtomicI32,
 }
 
 impl Life {
@@ -48,5 +49,31 @@ impl Life {
             mute: AtomicBool::new(false),
             exit_code: AtomicI32::new(0),
         }
+    }
+
+    /// Marks the server as stopping. The caller wakes its threads.
+    pub(crate) fn stop(&self, exit_code: i32) {
+        self.exit_code.store(exit_code, Ordering::Relaxed);
+        self.over.store(true, Ordering::Release);
+    }
+
+    #[inline]
+    pub(crate) fn is_over(&self) -> bool {
+        self.over.load(Ordering::Acquire)
+    }
+
+    /// The exit status of the process; 0 unless it stops because of a failure.
+    pub fn exit_code(&self) -> i32 {
+        self.exit_code.load(Ordering::Relaxed)
+    }
+
+    /// No reply is sent from now on, because what it would acknowledge is not on disk.
+    pub(crate) fn mute(&self) {
+        self.mute.store(true, Ordering::Release);
+    }
+
+    #[inline]
+    pub(crate) fn is_mute(&self) -> bool {
+        self.mute.load(Ordering::Acquire)
     }
 }

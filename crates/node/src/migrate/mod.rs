@@ -27,64 +27,22 @@
 
 pub mod conversation;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use command::row::{Flags, Row};
-use command::traits::Traits;
 use engine::lease::Taken;
 use engine::unit::Call as UnitCall;
 use keyspace::DbIndex;
-use parking_lot::Mutex;
-use resp::args::{Args, OwnedArgs};
+use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::Letter;
 
 use crate::control::Pause;
+use crate::frozen::Migration;
 use crate::run::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 
 pub use platform::sockets::{Order, Sent};
-
-/// The keys on their way.
-#[derive(Debug, Default)]
-pub struct Frozen {
-    count: AtomicUsize,
-    keys: Mutex<Vec<(DbIndex, Box<[u8]>)>>,
-}
-
-impl Frozen {
-    /// Whether there is none; one load.
-    pub fn is_empty(&self) -> bool {
-        self.count.load(Ordering::Acquire) == 0
-    }
-
-    fn freeze(&self, db: DbIndex, names: &[Box<[u8]>]) {
-        let mut keys = self.keys.lock();
-        keys.extend(names.iter().map(|name| (db, name.clone())));
-        self.count.store(keys.len(), Ordering::Release);
-    }
-
-    fn thaw(&self, db: DbIndex, names: &[Box<[u8]>]) {
-        let mut keys = self.keys.lock();
-        keys.retain(|(of, name)| *of != db || !names.contains(name));
-        self.count.store(keys.len(), Ordering::Release);
-    }
-
-    fn holds(&self, db: DbIndex, name: &[u8]) -> bool {
-        self.keys.lock().iter().any(|(of, key)| *of == db && **key == *name)
-    }
-}
-
-/// A migration under way.
-pub(crate) struct Migration {
-    client: u64,
-    db: DbIndex,
-    names: Vec<Box<[u8]>>,
-    copies: bool,
-    sent: OnceLock<Sent>,
-}
 
 /// A migration that can begin: the values are encoded.
 pub(crate) struct Prepared {
@@ -96,154 +54,112 @@ pub(crate) struct Prepared {
     pub(crate) copies: bool,
 }
 
-impl Executor<'_> {
-    /// Whether a unit has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
-    /// unit has its shards.
-    pub(crate) fn meets_frozen(&mut self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
-        let server = self.server;
-        if server.frozen.is_empty() || self.obeys() {
-            return false;
-        }
-        let may_write = |row: &Row| row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT);
-        if self.lease.world().is_some() && commands.iter().any(|(row, _)| may_write(row)) {
-            return true;
-        }
-        let map = server.engine.map;
-        let databases = self.databases(db, commands);
-        for (row, args) in commands {
-            for at in row.keys_of(args).into_iter().flatten() {
-                let name = args.at(at.index as usize);
-                if databases.iter().any(|db| server.frozen.holds(*db, name)) {
+/// Begins a migration for a client, who waits. The unit has the shards of the keys.
+pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIndex, prepared: Prepared) {
+    let Prepared { order, names, copies } = prepared;
+    if !copies {
+        executor.server.frozen.freeze(db, &names);
+    }
+    let migration = Arc::new(Migration { client, db, names, copies, sent: OnceLock::new() });
+    executor.pending.migrations.push(migration.clone());
+    let mailbox = executor.server.clients.mailboxes[executor.me].clone();
+    executor.server.host.migrate_later(
+        order,
+        Box::new(move |sent| {
+            let _ = migration.sent.set(sent);
+            // Any letter makes the thread turn, and look at its migrations at the end.
+            mailbox.post(Letter::Progress);
+        }),
+    );
+}
+
+/// Ends the migrations whose target has answered.
+pub(crate) fn end_migrations(executor: &mut Executor<'_>) {
+    if executor.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
+        return;
+    }
+    let mut attempt = std::mem::take(&mut executor.pending.migrate_attempt);
+    let mut migrations = std::mem::take(&mut executor.pending.migrations);
+    let (mut thawed, mut parked) = (false, false);
+    migrations.retain(|migration| {
+        let Some(sent) = migration.sent.get().filter(|_| !parked) else { return true };
+        let mut shards: Shards = migration.names.iter().map(|name| executor.server.engine.map.of_key(name)).collect();
+        shards.sort_unstable();
+        shards.dedup();
+        loop {
+            let taken = match executor.lease.enter(&mut attempt) {
+                Taken::Yes => executor.lease.take(&shards, &mut attempt),
+                other => other,
+            };
+            match taken {
+                Taken::Yes => break,
+                Taken::Again => {}
+                Taken::Parked => {
+                    parked = true;
                     return true;
                 }
             }
         }
-        let mut keys = self.written(db, commands);
-        let mut next = 0;
-        while let Some((db, name)) = keys.get(next).cloned() {
-            next += 1;
-            let Some(shard) = self.lease.shard_mut(map.of_key(&name)) else { continue };
-            for waiter in shard.waiting.of(db, &name) {
-                for touched in &waiter.touches {
-                    if server.frozen.holds(waiter.db, touched) {
-                        return true;
-                    }
-                    if !keys.iter().any(|(d, k)| *d == waiter.db && k == touched) {
-                        keys.push((waiter.db, touched.clone()));
-                    }
-                }
-            }
-        }
-        false
-    }
-
-    /// Begins a migration for a client, who waits. The unit has the shards of the keys.
-    pub(crate) fn begin_migration(&mut self, client: u64, db: DbIndex, prepared: Prepared) {
-        let Prepared { order, names, copies } = prepared;
-        if !copies {
-            self.server.frozen.freeze(db, &names);
-        }
-        let migration = Arc::new(Migration { client, db, names, copies, sent: OnceLock::new() });
-        self.pending.migrations.push(migration.clone());
-        let mailbox = self.server.clients.mailboxes[self.me].clone();
-        self.server.host.migrate_later(
-            order,
-            Box::new(move |sent| {
-                let _ = migration.sent.set(sent);
-                // Any letter makes the thread turn, and look at its migrations at the end.
-                mailbox.post(Letter::Progress);
-            }),
-        );
-    }
-
-    /// Ends the migrations whose target has answered.
-    pub(crate) fn end_migrations(&mut self) {
-        if self.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
-            return;
-        }
-        let mut attempt = std::mem::take(&mut self.pending.migrate_attempt);
-        let mut migrations = std::mem::take(&mut self.pending.migrations);
-        let (mut thawed, mut parked) = (false, false);
-        migrations.retain(|migration| {
-            let Some(sent) = migration.sent.get().filter(|_| !parked) else { return true };
-            let mut shards: Shards = migration.names.iter().map(|name| self.server.engine.map.of_key(name)).collect();
-            shards.sort_unstable();
-            shards.dedup();
-            loop {
-                let taken = match self.lease.enter(&mut attempt) {
-                    Taken::Yes => self.lease.take(&shards, &mut attempt),
-                    other => other,
-                };
-                match taken {
-                    Taken::Yes => break,
-                    Taken::Again => {}
-                    Taken::Parked => {
-                        parked = true;
-                        return true;
-                    }
-                }
-            }
-            if self.control().pause != Pause::None && !migration.copies {
-                attempt.reset();
-                return true;
-            }
-            self.end_migration(migration, sent);
+        if executor.control().pause != Pause::None && !migration.copies {
             attempt.reset();
-            thawed |= !migration.copies;
-            false
-        });
-        self.lease.release();
-        self.pending.migrations.append(&mut migrations);
-        self.pending.migrate_attempt = attempt;
-        if thawed {
-            self.server.recheck();
+            return true;
         }
+        end_migration(executor, migration, sent);
+        attempt.reset();
+        thawed |= !migration.copies;
+        false
+    });
+    executor.lease.release();
+    executor.pending.migrations.append(&mut migrations);
+    executor.pending.migrate_attempt = attempt;
+    if thawed {
+        executor.server.recheck();
     }
+}
 
-    fn end_migration(&mut self, migration: &Migration, sent: &Sent) {
-        let control = self.control();
-        let mut result = sent.result.clone();
-        let mut offset = 0;
-        if !migration.copies {
-            if control.is_replica() {
-                result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
-            } else {
-                self.begin(Purpose::Client);
-                self.delete(migration.db, &acknowledged(&migration.names, sent));
-                let committed = self.commit(migration.db);
-                self.flush_up_to(committed.hold);
-                offset = committed.end.unwrap_or(0);
-            }
-            self.server.frozen.thaw(migration.db, &migration.names);
+fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent) {
+    let control = executor.control();
+    let mut result = sent.result.clone();
+    let mut offset = 0;
+    if !migration.copies {
+        if control.is_replica() {
+            result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
+        } else {
+            executor.begin(Purpose::Client);
+            delete(executor, migration.db, &acknowledged(&migration.names, sent));
+            let committed = executor.commit(migration.db);
+            executor.flush_up_to(committed.hold);
+            offset = committed.end.unwrap_or(0);
         }
-        let letter = Letter::Answered { client: migration.client, error: result.err(), offset };
-        self.server.clients.mailboxes[self.me].post(letter);
+        executor.server.frozen.thaw(migration.db, &migration.names);
     }
+    let letter = Letter::Answered { client: migration.client, error: result.err(), offset };
+    executor.server.clients.mailboxes[executor.me].post(letter);
+}
 
-    /// Sends keys and waits for the target: a transaction has nothing else to do meanwhile.
-    pub(crate) fn migrate_now(&mut self, db: DbIndex, prepared: &Prepared) -> Result<(), Error> {
-        let sent = self.server.host.migrate(prepared.order.clone());
-        if !prepared.copies {
-            self.delete(db, &acknowledged(&prepared.names, &sent));
-        }
-        sent.result
+/// Sends keys and waits for the target: a transaction has nothing else to do meanwhile.
+pub(crate) fn migrate_now(executor: &mut Executor<'_>, db: DbIndex, prepared: &Prepared) -> Result<(), Error> {
+    let sent = executor.server.host.migrate(prepared.order.clone());
+    if !prepared.copies {
+        delete(executor, db, &acknowledged(&prepared.names, &sent));
     }
+    sent.result
+}
 
-    /// Deletes keys as DEL does, as part of the unit in progress.
-    fn delete(&mut self, db: DbIndex, names: &[&[u8]]) {
-        let server = self.server;
-        let Some(id) = server.registry.by_fullname(b"del") else { return };
-        let Bound::Data(handler, _) = server.handlers.bound[id.index()] else { return };
-        if names.is_empty() {
-            return;
-        }
-        let control = self.control();
-        let words: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(names.iter().copied()).collect();
-        let args = OwnedArgs::from_slices(&words);
-        let call = UnitCall { row: server.registry.row(id), handler, args: args.as_args(), env: &control.env_no_block };
-        let blocked = self.within(&control, db, |unit| unit.call(&call, &mut Reply::new(Proto::Resp2)));
-        debug_assert!(blocked.is_ok(), "DEL waits for nothing");
+/// Deletes keys as DEL does, as part of the unit in progress.
+fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[&[u8]]) {
+    let server = executor.server;
+    let Some(id) = server.registry.by_fullname(b"del") else { return };
+    let Bound::Data(handler, _) = server.handlers.bound[id.index()] else { return };
+    if names.is_empty() {
+        return;
     }
+    let control = executor.control();
+    let words: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(names.iter().copied()).collect();
+    let args = OwnedArgs::from_slices(&words);
+    let call = UnitCall { row: server.registry.row(id), handler, args: args.as_args(), env: &control.env_no_block };
+    let blocked = executor.within(&control, db, |unit| unit.call(&call, &mut Reply::new(Proto::Resp2)));
+    debug_assert!(blocked.is_ok(), "DEL waits for nothing");
 }
 
 fn acknowledged<'n>(names: &'n [Box<[u8]>], sent: &Sent) -> Vec<&'n [u8]> {

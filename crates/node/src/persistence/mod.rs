@@ -10,4 +10,3 @@
 pub mod moves;
 pub mod recover;
 pub mod saving;
-pub mod users;

@@ -114,7 +114,7 @@ impl Applier<'_> {
         if let (Some(node), Some(text)) = (&server.cluster, &told.open_slots) {
             let open = crate::cluster::parse_open_slots(text);
             node.with(|machine, out| machine.open_slots(server.engine.now(), &open, out));
-            self.executor.carry_out();
+            crate::cluster_bus::carry_out(&mut self.executor);
         }
         Staged::wake_blocked_clients(&mut self.executor, db);
         self.executor.lease.release();
@@ -136,7 +136,7 @@ impl Applier<'_> {
         let base = received.as_ref().and_then(|(received, _)| {
             // What was set aside may be in the old files only.
             let aside = server.cluster.as_ref().map(|node| &node.aside);
-            let kept = aside.map_or(Ok(()), |aside| aside.write(server, &control, Some(aside.times_put_back())));
+            let kept = aside.map_or(Ok(()), |aside| aside.write(&*server.disk, &control, Some(aside.times_put_back())));
             for_base(server, kept)?;
             for_base(server, server.persistence.aof.take_as_base(received, &control.config))
         });

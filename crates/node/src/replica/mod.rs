@@ -31,7 +31,7 @@ use crate::control::{Control, Role};
 use crate::replication::failover;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
-use crate::stats::add;
+use stats::add;
 
 /// A disk error is logged at most this often, in ms.
 const COMPLAINT_MS: i64 = 10_000;
@@ -206,7 +206,7 @@ impl Local for Applier<'_> {
         let now = self.server.engine.now().0;
         self.server.replication.with(|state| state.link_received(now));
         self.client.card.last_seen.store(now, Ordering::Relaxed);
-        add(&self.client.card.bytes_in, bytes as u64);
+        crate::clients::count(&self.client.card.bytes_in, bytes as u64);
         add(&self.executor.counters.repl_bytes_in, bytes as u64);
     }
 

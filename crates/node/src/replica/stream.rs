@@ -17,7 +17,7 @@ use crate::import::{self, Event, Operation, Refused, Renamed, Source};
 use crate::run::Executor;
 use crate::run::busy::Nobody;
 use crate::server::LogLevel;
-use crate::stats::add;
+use stats::add;
 
 impl Applier<'_> {
     pub(super) fn apply_unit(&mut self, unit: &Unit) -> Result<Applied, LinkError> {

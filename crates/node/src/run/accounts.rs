@@ -14,11 +14,15 @@ use resp::args::Args;
 use resp::error::{self, Error};
 use session::{Client, Waiting};
 
+use crate::clients::redact;
 use crate::cluster::route;
 use crate::control::Control;
+use crate::run::script::withheld::SMALL_REPORT;
 use crate::run::{Executor, Purpose, Ready};
 use crate::server::LogLevel;
-use crate::stats::{Counters, Peaks, add};
+use crate::server::Server;
+use stats::commandlog;
+use stats::{Counters, add};
 
 /// After a command that ran for so long the next one reads the time.
 const LONG_NANOS: u64 = 1_000_000;
@@ -140,7 +144,7 @@ impl Executor<'_> {
         add(&self.counters.clock_nanos, nanos);
         add(&self.counters.expiry_nanos, expiry_nanos);
         add(&self.counters.expiry_cut_short, u64::from(cut_short));
-        Peaks::raise(&self.counters.peaks.turn_nanos, nanos);
+        self.counters.peaks.turn_nanos.raise(nanos);
         self.server.stats.latency.note("expire-cycle", expiry_nanos, self.server.engine.now());
     }
 
@@ -180,10 +184,10 @@ impl Executor<'_> {
         add(&self.counters.turns, 1);
         add(&self.counters.loop_nanos, nanos);
         let peaks = &self.counters.peaks;
-        Peaks::raise(&peaks.turn_nanos, nanos);
-        Peaks::raise(&peaks.commands, turn.commands);
-        Peaks::raise(&peaks.input, turn.input);
-        Peaks::raise(&peaks.output, turn.output);
+        peaks.turn_nanos.raise(nanos);
+        peaks.commands.raise(turn.commands);
+        peaks.input.raise(turn.input);
+        peaks.output.raise(turn.output);
     }
 
     /// Begins a run of commands that follow each other without anything between.
@@ -214,7 +218,7 @@ impl Executor<'_> {
             self.scripts.withheld.count(id, tally);
         } else {
             tally.add_to(self.counters, id);
-            add(&client.card.commands, 1);
+            crate::clients::count(&client.card.commands, 1);
         }
         let reply = client.out.len().saturating_sub(from);
         if !self.in_exec() {
@@ -223,29 +227,60 @@ impl Executor<'_> {
         if self.server.stats.hot_keys.runs() {
             self.count_hot_keys(id, nanos, reply, args);
         }
-        crate::stats::commandlog::consider(self, id, nanos, reply, client, args);
+        self.log_if_large(id, nanos, reply, client, args);
+    }
+
+    /// Adds a command to the command logs whose threshold it reaches.
+    #[inline(always)]
+    fn log_if_large(&mut self, id: RowId, nanos: u64, reply: usize, client: &Client, args: &Args<'_>) {
+        if commandlog::reaches_any(&self.present().config.commandlog, nanos, reply, args) {
+            self.log_large(id, nanos, reply, client, *args);
+        }
+    }
+
+    #[cold]
+    fn log_large(&mut self, id: RowId, nanos: u64, reply: usize, client: &Client, args: Args<'_>) {
+        let (control, row) = (self.control(), self.server.registry.row(id));
+        if row.has(Flags::SKIP_COMMANDLOG) {
+            return;
+        }
+        let config = &control.config.commandlog;
+        for (kind, value, max) in commandlog::reached(config, nanos, reply, &args) {
+            let entry = commandlog::Entry {
+                id: 0,
+                at: self.server.engine.now().0,
+                value,
+                args: commandlog::trimmed(redact::shown(row, &args), args.len(), config),
+                peer: client.card.address(),
+                name: client.card.texts.lock().name.clone(),
+            };
+            let bytes = entry.args.iter().map(Vec::len).sum::<usize>() + SMALL_REPORT;
+            self.report(bytes, move |executor| executor.server.stats.command_logs.add(kind, entry, max));
+        }
     }
 
     #[cold]
     fn count_hot_keys(&mut self, id: RowId, nanos: u64, reply: usize, args: &Args<'_>) {
+        let count = move |server: &Server, args: &Args<'_>| {
+            let (row, now) = (server.registry.row(id), server.engine.now().0);
+            server.stats.hot_keys.count(&*server.host, now, row, args, nanos, reply);
+        };
         if !self.scripts.withheld.is_on {
-            return crate::stats::hotkeys::consider(self, id, nanos, reply, args);
+            return count(self.server, args);
         }
         let args = args.to_owned_args();
-        self.report(args.heap_bytes(), move |executor| {
-            crate::stats::hotkeys::consider(executor, id, nanos, reply, &args.as_args())
-        });
+        self.report(args.heap_bytes(), move |executor| count(executor.server, &args.as_args()));
     }
 
     /// A client that waited for a key has its reply. How long that took was part of the unit that served it.
     pub(crate) fn note_served(&mut self, client: &Client, args: Args<'_>, reply: usize) {
         let id = RowId(client.card.last_command.load(Ordering::Relaxed) as u16);
-        crate::stats::commandlog::consider(self, id, 0, reply, client, &args);
+        self.log_if_large(id, 0, reply, client, &args);
     }
 
     /// What a client sent is no request: the log shows a piece of it, unless it is to show nothing of users.
     pub(crate) fn tell_protocol_error(&mut self, client: &Client, e: &Error, input: &[u8]) {
-        let who = crate::clients::line::describe(self, &client.card);
+        let who = self.server.describe(&client.card);
         let shown = match self.control().config.general.hide_user_data_from_log {
             true => None,
             false => Some(input),
@@ -272,7 +307,7 @@ impl Executor<'_> {
             };
             self.scripts.withheld.monitored.push(client.db, &from, row, args);
             if !self.scripts.withheld.is_on {
-                self.scripts.withheld.monitored.send(self.server, self.counters, control);
+                self.send_lines(control);
             }
         }
     }
@@ -281,8 +316,13 @@ impl Executor<'_> {
     pub(crate) fn send_monitored(&mut self) {
         if self.scripts.withheld.monitored.bytes() > 0 {
             let control = self.control();
-            self.scripts.withheld.monitored.send(self.server, self.counters, &control);
+            self.send_lines(&control);
         }
+    }
+
+    fn send_lines(&mut self, control: &Control) {
+        let (now, owed) = (self.server.engine.now_micros(), self.server.clients.owed(self.counters));
+        self.scripts.withheld.monitored.send(now, owed, &control.monitors);
     }
 }
 

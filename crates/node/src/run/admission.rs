@@ -14,12 +14,10 @@ use session::{Client, Flag};
 
 use super::write_check::{Refusal, check_disk, check_write};
 use crate::cluster::route;
+use crate::control::PRODUCT;
 use crate::control::{Control, Guard, Pause, PauseReason, Role};
 use crate::server::Server;
 use crate::watched;
-
-/// The name that clients look for in LOADING and MISCONF texts.
-pub(crate) const PRODUCT: &str = "Redis";
 
 /// What becomes of a command.
 #[derive(Debug)]

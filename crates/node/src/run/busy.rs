@@ -24,20 +24,17 @@
 //! Redis allows WATCH as well, which needs its key's shard: it is answered with BUSY here if the unit has that.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use command::binding::Class;
 use command::row::Flags;
-use engine::lease::Attempt;
-use parking_lot::Mutex;
 use resp::args::Args;
-use resp::error::{self, Error};
+use resp::error;
 use session::Client;
 
-use crate::run::admission::{Admission, Circumstances, PRODUCT, judge};
+use crate::busy::{About, LongUnit};
+use crate::run::admission::{Admission, Circumstances, judge};
 use crate::run::call::Call;
 use crate::run::handlers::Bound;
-use crate::run::script::keeping::Keepers;
 use crate::run::{Executor, Pending};
 use crate::server::{LogLevel, Server};
 
@@ -46,113 +43,6 @@ const STEP_NANOS: u64 = 500_000;
 
 /// The shortest: a turn in which nobody wants anything takes a few microseconds.
 const SPELL_NANOS: u64 = 100_000;
-
-/// Units of all threads that run for longer than `busy-reply-threshold`.
-#[derive(Default)]
-pub struct Busy {
-    units: Mutex<Vec<Arc<LongUnit>>>,
-    /// How many they are.
-    count: AtomicUsize,
-    /// Scripts that let others run, long before that.
-    pub(crate) keepers: Keepers,
-}
-
-/// What a unit that runs for long does, for those who ask.
-#[derive(Clone, Debug, Default)]
-pub struct About {
-    /// What is called: a function's name, or a script's SHA1.
-    pub name: Vec<u8>,
-    /// The command as it was sent.
-    pub command: Vec<Vec<u8>>,
-    /// It is a function, which FUNCTION KILL ends, and not a script.
-    pub is_function: bool,
-    /// Our primary has sent it: it is not for our clients to end.
-    pub is_obeyed: bool,
-    /// It stands in an append-only file that is being loaded.
-    pub is_loaded: bool,
-    /// It has changed data, and that cannot be taken back.
-    pub is_final: bool,
-}
-
-/// One of them.
-pub struct LongUnit {
-    /// What it does.
-    pub about: About,
-    /// When it began, on the engine's clock in ns.
-    pub began: u64,
-    /// The client that has called it.
-    client: u64,
-    /// It lets others run who do not need what it keeps.
-    makes_way: bool,
-    fate: AtomicU8,
-}
-
-/// A unit may be killed until it is final, or become final until it is killed: whichever is first.
-const OPEN: u8 = 0;
-const FINAL: u8 = 1;
-const KILLED: u8 = 2;
-
-impl LongUnit {
-    fn decide(&self, fate: u8) -> bool {
-        let now = self.fate.compare_exchange(OPEN, fate, Ordering::AcqRel, Ordering::Acquire);
-        now.is_ok() || now == Err(fate)
-    }
-}
-
-impl Busy {
-    /// Whether there is any.
-    pub fn is_busy(&self) -> bool {
-        self.count.load(Ordering::Acquire) > 0
-    }
-
-    /// Whether a parked unit waits for one of them.
-    pub fn holds_up(&self, attempt: &Attempt) -> bool {
-        self.is_busy()
-            && self.units.lock().iter().any(|unit| match attempt.keeper() {
-                0 if unit.makes_way => attempt.waits_for_all(),
-                0 => attempt.is_queued(),
-                keeper => keeper == unit.client,
-            })
-    }
-
-    /// The one that has run for longest.
-    pub fn first(&self) -> Option<Arc<LongUnit>> {
-        self.units.lock().first().cloned()
-    }
-
-    /// SCRIPT KILL, or FUNCTION KILL: tells them to end.
-    pub fn kill(&self, functions: bool) -> Result<(), Error> {
-        let units = self.units.lock();
-        let first = units.first().ok_or(error::script::NOTBUSY)?;
-        if first.about.is_obeyed {
-            return Err(error::script::UNKILLABLE_PRIMARY);
-        }
-        if first.fate.load(Ordering::Acquire) == FINAL {
-            return Err(error::script::UNKILLABLE_WROTE);
-        }
-        if first.about.is_function != functions {
-            return Err(first.refusal());
-        }
-        let mut any = false;
-        units.iter().filter(|unit| unit.about.is_function == functions).for_each(|unit| any |= unit.decide(KILLED));
-        if any { Ok(()) } else { Err(error::script::UNKILLABLE_WROTE) }
-    }
-
-    /// What everybody else is told meanwhile.
-    pub fn refusal(&self) -> Error {
-        self.first().map_or_else(|| error::common::busy_script(PRODUCT), |unit| unit.refusal())
-    }
-}
-
-impl LongUnit {
-    fn refusal(&self) -> Error {
-        match self.about.is_function {
-            _ if self.about.is_loaded => error::common::loading(PRODUCT),
-            true => error::common::busy_function(PRODUCT),
-            false => error::common::busy_script(PRODUCT),
-        }
-    }
-}
 
 /// What a running unit may let happen for others.
 pub trait Meanwhile {
@@ -245,12 +135,7 @@ impl<'s> Stopwatch<'s> {
                 server
                     .host
                     .log(LogLevel::Warning, &log_text::process::slow_script(millis, about.is_function, &about.name));
-                let fate = AtomicU8::new(if about.is_final { FINAL } else { OPEN });
-                let (client, makes_way) = (executor.op.actor, self.makes_way);
-                let unit = Arc::new(LongUnit { about, began: self.began, client, makes_way, fate });
-                server.busy.units.lock().push(unit.clone());
-                server.busy.count.fetch_add(1, Ordering::AcqRel);
-                self.unit = Some(unit);
+                self.unit = Some(server.busy.add(about, self.began, executor.op.actor, self.makes_way));
                 server.recheck();
                 executor.start_flush(0);
             }
@@ -278,19 +163,18 @@ impl<'s> Stopwatch<'s> {
 
     /// What the unit does cannot be taken back from now on, so it cannot be killed. False: it was killed before.
     pub fn settles(&self) -> bool {
-        self.unit.as_ref().is_none_or(|unit| unit.decide(FINAL))
+        self.unit.as_ref().is_none_or(|unit| unit.settle())
     }
 
     /// The unit runs no more, and nobody finds it to kill from now on. False: it was killed before.
     pub fn withdraw(&mut self) -> bool {
         let Some(unit) = self.unit.take() else { return true };
-        self.server.busy.units.lock().retain(|other| !Arc::ptr_eq(other, &unit));
-        self.server.busy.count.fetch_sub(1, Ordering::AcqRel);
-        unit.fate.load(Ordering::Acquire) != KILLED
+        self.server.busy.remove(&unit);
+        !unit.is_killed()
     }
 
     fn is_killed(&self) -> bool {
-        self.unit.as_ref().is_some_and(|unit| unit.fate.load(Ordering::Acquire) == KILLED)
+        self.unit.as_ref().is_some_and(|unit| unit.is_killed())
     }
 }
 

@@ -26,7 +26,7 @@ use crate::run::eviction;
 use crate::run::handlers::Bound;
 use crate::run::{denials, limits};
 use crate::server::LogLevel;
-use crate::stats::add;
+use stats::add;
 
 impl Executor<'_> {
     /// Executes one request of a client; `row` is the command that it names, if that was looked up already. The reply is in
@@ -88,7 +88,7 @@ impl Executor<'_> {
         client.out.bytes.cut(start);
         client.close_asap = true;
         client.card.set(Flag::CloseAsap, true);
-        let who = crate::clients::line::describe(self, &client.card);
+        let who = self.server.describe(&client.card);
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
@@ -216,7 +216,7 @@ impl Executor<'_> {
             flags: row.is(Traits::RUNS_SCRIPT).then(|| self.flags_of(row, &args)),
         };
         self.op.lacks_memory = how.out_of_memory;
-        if client.tracks.is_some() && self.counters.owed.has_any() {
+        if client.tracks.is_some() && self.server.clients.owed(self.counters).has_any() {
             // That a key was evicted is told before the reply to whatever comes for it now.
             crate::run::subscriptions::hear_last(self, client);
         }

@@ -31,7 +31,7 @@ impl Executor<'_> {
         let server = self.server;
         if let Some(node) = &server.cluster {
             node.aside
-                .write(server, &self.control(), Some(node.aside.times_put_back()))
+                .write(&*server.disk, &self.control(), Some(node.aside.times_put_back()))
                 .map_err(SaveError::SetAside)?;
         }
         server.persistence.save_now(&mut self.dataset())
@@ -42,7 +42,7 @@ impl Executor<'_> {
     pub(super) fn follow_flush(&mut self, control: &Control, row: &Row, db: DbIndex, alone: bool) {
         let server = self.server;
         if let Some(node) = &server.cluster {
-            node.aside.follow_flush(server, row, db);
+            node.aside.follow_flush(&*server.host, row, db);
         }
         if row.fullname != "flushall" {
             return;

@@ -1,16 +1,13 @@
 //! What becomes of a command that its user may not run: it is counted, and told to who asks by `ACL LOG`.
 
-use std::sync::atomic::AtomicU64;
-
 use acl::{Denied, Entry, Place, Reason};
 use command::row::Row;
 use resp::args::Args;
 use resp::error::Error;
 use session::{Client, Flag};
 
-use crate::clients::line;
 use crate::run::{Executor, Purpose};
-use crate::stats::{Counters, add};
+use stats::{Counter, Counters, add};
 
 /// Takes note that a command was denied; the error is that of a command which is not executed.
 pub(crate) fn note(executor: &mut Executor<'_>, client: &Client, row: &Row, args: &Args<'_>, denied: Denied) -> Error {
@@ -31,7 +28,7 @@ pub(crate) fn note_unknown_certificate(executor: &mut Executor<'_>, client: &Cli
     enter(executor, client, "tls-cert", |counters| &counters.acl_denied_certificate, Vec::new(), name.to_vec());
 }
 
-fn counter(reason: Reason) -> fn(&Counters) -> &AtomicU64 {
+fn counter(reason: Reason) -> fn(&Counters) -> &Counter {
     match reason {
         Reason::Command => |counters| &counters.acl_denied_cmd,
         Reason::Key => |counters| &counters.acl_denied_key,
@@ -44,7 +41,7 @@ fn enter(
     executor: &mut Executor<'_>,
     client: &Client,
     reason: &'static str,
-    counter: fn(&Counters) -> &AtomicU64,
+    counter: fn(&Counters) -> &Counter,
     object: Vec<u8>,
     user: Vec<u8>,
 ) {
@@ -62,13 +59,13 @@ fn enter(
         place,
         object,
         user,
-        client: line::line(executor, &client.card, false).into_bytes(),
+        client: executor.server.client_line(&client.card, false).into_bytes(),
         id: 0,
         created: now,
         updated: now,
     };
     executor.report(entry.object.len() + entry.client.len(), move |executor| {
         add(counter(executor.counters), 1);
-        executor.server.clients.denied.lock().note(entry, max);
+        executor.server.clients.with_acl_log(|log| log.note(entry, max));
     });
 }

@@ -5,7 +5,6 @@
 //! thread writes the AOF itself if that cannot block behind an fsync. Otherwise it leaves the work to the flush thread.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use config::Config;
 use config::directives::aof::AppendFsync;
@@ -85,7 +84,7 @@ impl Executor<'_> {
         let server = self.server;
         if server.cluster.is_some() {
             let rests = std::mem::take(&mut self.pending.rests_on_nodes);
-            self.pay_nodes(Payer::Turn { rests });
+            self.server.pay_nodes(Payer::Turn { rests });
         }
         let offset = std::mem::take(&mut self.pending.turn_hold);
         if offset == 0 || !server.persistence.aof.is_on() || server.is_mute() {
@@ -125,7 +124,7 @@ pub(crate) fn report_flush(
         server.complain(&server.complaints.aof_write, &log_text::aof::write_failed(&error.to_string()));
         if always {
             server.host.log(LogLevel::Warning, log_text::aof::CANNOT_RECOVER);
-            server.life.mute.store(true, Ordering::Release);
+            server.life.mute();
             server.stop(1);
         }
     }

@@ -23,8 +23,6 @@
 //! when the policy allows no key to go and no memory is about to be freed. A locked shard, a key that a script has locked and a
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use config::directives::memory::MaxmemoryPolicy;
@@ -40,7 +38,7 @@ use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
 use crate::server::memory::counted;
 use crate::server::{LogLevel, Server};
-use crate::stats::add;
+use stats::add;
 
 /// How many candidates each thread keeps.
 const KEPT: usize = 16;
@@ -88,42 +86,9 @@ impl Room {
     }
 }
 
-/// What the threads share to enforce `maxmemory`.
-#[derive(Debug)]
-pub struct Pressure {
-    /// Writes wait while memory use is above this. It is `maxmemory` plus the backlog, and only falls until the backlog is gone.
-    ceiling: AtomicU64,
-    /// Estimated bytes of evicted values that were handed to the background since it was last seen idle.
-    freeing: AtomicU64,
-}
-
-impl Default for Pressure {
-    fn default() -> Self {
-        Pressure { ceiling: AtomicU64::new(u64::MAX), freeing: AtomicU64::new(0) }
-    }
-}
-
-impl Pressure {
-    fn set_ceiling(&self, bytes: u64) {
-        if self.ceiling.load(Ordering::Relaxed) != bytes {
-            self.ceiling.store(bytes, Ordering::Relaxed);
-        }
-    }
-}
-
-/// The bytes of evicted values that count as freed already.
-fn freeing(server: &Server) -> u64 {
-    let bytes = server.pressure.freeing.load(Ordering::Relaxed);
-    if bytes == 0 || server.host.pending_garbage() > 0 {
-        return bytes;
-    }
-    let _ = server.pressure.freeing.compare_exchange(bytes, 0, Ordering::Relaxed, Ordering::Relaxed);
-    0
-}
-
 /// The memory use that eviction brings down to `maxmemory`.
 fn level(server: &Server) -> u64 {
-    let freeing = freeing(server);
+    let freeing = server.pressure.freeing(&*server.host);
     counted(server).saturating_sub(freeing)
 }
 
@@ -172,51 +137,9 @@ impl Candidates {
     }
 }
 
-/// For how long the data have taken more than `maxmemory`, although what could go had its time to go.
-#[derive(Default, Debug)]
-pub struct Exceeded {
-    /// Since when, in milliseconds; 0 while they do not.
-    since: AtomicI64,
-    /// Milliseconds before.
-    total: AtomicI64,
-    /// When the log last said that commands are refused.
-    told: AtomicI64,
-}
-
-impl Exceeded {
-    /// Milliseconds in all, and of the present time.
-    pub fn millis(&self, now: i64) -> (i64, i64) {
-        let since = self.since.load(Ordering::Relaxed);
-        let current = if since == 0 { 0 } else { (now - since).max(0) };
-        (self.total.load(Ordering::Relaxed) + current, current)
-    }
-
-    /// Forgets what was (CONFIG RESETSTAT).
-    pub fn reset(&self) {
-        self.total.store(0, Ordering::Relaxed);
-    }
-
-    fn note(&self, exceeds: bool, now: impl FnOnce() -> i64) {
-        let since = self.since.load(Ordering::Relaxed);
-        if exceeds == (since != 0) {
-            return;
-        }
-        let now = now();
-        let new = if exceeds { now } else { 0 };
-        if self.since.compare_exchange(since, new, Ordering::Relaxed, Ordering::Relaxed).is_ok() && !exceeds {
-            self.total.fetch_add((now - since).max(0), Ordering::Relaxed);
-        }
-    }
-}
-
-/// While commands are refused the log says so once in this time.
-const TOLD_EACH_MS: i64 = 60_000;
-
 /// A command was refused because the data have reached their limit: the log says why, and what helps.
 pub(crate) fn tell_refusal(server: &Server, control: &Control) {
-    let (now, told) = (server.engine.now().0, &server.stats.exceeded.told);
-    let last = told.load(Ordering::Relaxed);
-    if now - last >= TOLD_EACH_MS && told.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
+    if server.pressure.may_log_refusal(server.engine.now().0) {
         let memory = &control.config.memory;
         let used = server.host.used_memory() as u64;
         let evicts = memory.maxmemory_policy != MaxmemoryPolicy::Noeviction;
@@ -239,7 +162,7 @@ impl Executor<'_> {
         let server = self.server;
         let (memory, pressure) = (&control.config.memory, &server.pressure);
         let limit = memory.maxmemory;
-        let note = |exceeds| server.stats.exceeded.note(exceeds, || server.engine.now().0);
+        let note = |exceeds| server.pressure.note_exceeded(exceeds, || server.engine.now().0);
         if limit == 0 || control.loading || control.is_replica() && control.config.replication.replica_ignore_maxmemory
         {
             pressure.set_ceiling(u64::MAX);
@@ -274,9 +197,7 @@ impl Executor<'_> {
                 pressure.set_ceiling(u64::MAX);
                 Room::None
             }
-            _ if level > pressure.ceiling.fetch_min(level, Ordering::Relaxed) => {
-                Room::Later(i64::from(last == Attempt::Busy))
-            }
+            _ if level > pressure.lower_ceiling(level) => Room::Later(i64::from(last == Attempt::Busy)),
             Attempt::Gone => {
                 server.host.wake_control();
                 Room::Enough
@@ -290,7 +211,7 @@ impl Executor<'_> {
         let limit = self.control().config.memory.maxmemory;
         if limit == 0 || level(self.server) <= limit {
             self.server.pressure.set_ceiling(if limit == 0 { u64::MAX } else { limit });
-            self.server.stats.exceeded.note(false, || self.server.engine.now().0);
+            self.server.pressure.note_exceeded(false, || self.server.engine.now().0);
             return;
         }
         let mut attempt = self.new_attempt(OwnTask::InPassing);
@@ -387,10 +308,10 @@ impl Executor<'_> {
     /// Frees large values in the background, or here if the background has fallen behind.
     fn free_evicted(&mut self, control: &Control, garbage: Vec<Value>) {
         let bytes: u64 = garbage.iter().map(|value| value.memory(SAMPLES_OF_GARBAGE) as u64).sum();
-        let pending = freeing(self.server);
+        let pending = self.server.pressure.freeing(&*self.server.host);
         if pending == 0 || pending + bytes <= control.config.memory.maxmemory / FREEING_SHARE {
             NodeHooks { server: self.server, control, counters: self.counters, actor: 0 }.free(garbage);
-            self.server.pressure.freeing.fetch_add(bytes, Ordering::Relaxed);
+            self.server.pressure.add_freeing(bytes);
         } else {
             if self.lease.world().is_none() {
                 self.lease.drop_shards();

@@ -29,7 +29,7 @@ use super::script::ScriptState;
 use crate::control::{Change, Control};
 use crate::run::eviction::Candidates;
 use crate::server::Server;
-use crate::stats::Counters;
+use stats::Counters;
 
 /// Runs commands on one thread.
 pub struct Executor<'s> {

@@ -15,12 +15,11 @@ use resp::reply::Reply;
 use session::{ClientCard, Flag, Letter};
 use value::Value;
 
-use crate::clients::tracking;
 use crate::control::{Control, Pause};
 use crate::run::handlers::Bound;
 use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
-use crate::stats::{Counters, add};
+use stats::{Counters, add};
 
 /// The hooks of one unit.
 pub struct NodeHooks<'h> {
@@ -101,13 +100,13 @@ impl Hooks for NodeHooks<'_> {
     }
 
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64) {
-        let failed = reply.error_at(0).map(|text| self.counters.note_error(crate::stats::code_of(text))).is_some();
+        let failed = reply.error_at(0).map(|text| self.counters.note_error(stats::code_of(text))).is_some();
         let Some(card) = self.server.clients.cards.get(waiter.client) else { return };
         // It may ask others about itself as soon as it has its reply.
         card.set(Flag::Blocked, false);
         let reply = Bytes::from(reply.bytes.into_vec());
         card.line.put(What::Served { len: reply.len(), reply, failed }, offset);
-        self.counters.owed.add(self.server, &card.listener());
+        self.server.clients.owed(self.counters).add(&card.listener());
     }
 
     fn has_read(&mut self, waiter: &WaitEntry, space: &mut Space<'_>) {
@@ -117,13 +116,13 @@ impl Hooks for NodeHooks<'_> {
         let max = self.control.config.clients.tracking_table_max_keys;
         for name in &waiter.keys {
             if let Some(shard) = space.shard_mut(self.server.engine.map.of_key(name)) {
-                tracking::remember_served(self.server, self.counters, &card, name, shard, max);
+                self.server.tracker(self.counters).remember_served(&card, name, shard, max);
             }
         }
     }
 
     fn changed(&mut self, changes: Changes, offset: u64, by: Option<&WaitEntry>) {
-        tracking::tell(self.server, self.counters, changes, offset, by.map_or(self.actor, |waiter| waiter.client));
+        self.server.tracker(self.counters).tell(changes, offset, by.map_or(self.actor, |waiter| waiter.client));
     }
 
     fn free(&mut self, garbage: Vec<Value>) {
@@ -163,8 +162,5 @@ impl NodeHooks<'_> {
 
 /// Publishes a message to channel and patterns; returns how many clients were reached.
 pub fn publish(server: &Server, by: &Counters, channel: &[u8], message: &[u8], offset: u64) -> usize {
-    server.pubsub.publish(channel, message, &mut |who, message| {
-        who.line.put(What::Message(message.clone()), offset);
-        by.owed.add(server, who);
-    })
+    server.clients.owed(by).publish(&server.pubsub, channel, message, offset)
 }

@@ -24,14 +24,11 @@ use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use session::{Client, ClientCard, ClientKind, Flag};
 
-use crate::clients::line;
+use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
-use crate::stats::add;
-
-/// Output up to this counts for no limit.
-pub const STATIC_OUTPUT: usize = 16 * 1024;
+use stats::add;
 
 /// With so much output no further request is begun.
 pub const ENOUGH_OUTPUT: usize = 256 * 1024;
@@ -48,9 +45,6 @@ pub const PATIENCE_MS: i64 = 50;
 /// How much input, and how much unread output, a client may cause before it has authenticated.
 const UNAUTHENTICATED_INPUT: u64 = 1 << 20;
 const UNAUTHENTICATED_OUTPUT: usize = 1024;
-
-/// An input buffer that is larger than this is cut when its client has come to send less.
-const LARGE_INPUT: usize = 32 * 1024;
 
 /// After so long without a request a client's input buffer is given back.
 const IDLE_INPUT_MS: i64 = 2000;
@@ -123,7 +117,7 @@ pub fn counted_output(client: &Client) -> usize {
 
 /// Closes a client whose output has grown beyond its limit.
 pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
-    let large = executor.server.life.switches.large_replies.load(Ordering::Relaxed);
+    let large = executor.server.life.switches.large_replies.is_on();
     if client.out.len() <= STATIC_OUTPUT && client.soft_limit_since.is_none() && !large && !client.out.is_cut {
         return;
     }
@@ -140,7 +134,7 @@ pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
         client.close_asap = true;
         client.card.set(Flag::CloseAsap, true);
         add(&executor.counters.output_limit_disconnections, 1);
-        let who = line::describe(executor, &client.card);
+        let who = executor.server.describe(&client.card);
         executor.server.host.log(LogLevel::Warning, &log_text::client::output_limit(&who));
     }
 }
@@ -151,7 +145,7 @@ pub fn may_have_too_much(server: &Server, client: &Client) -> bool {
     let (len, limit) = (client.out.len(), client.out.limit);
     client.out.is_cut
         || len > STATIC_OUTPUT && (limit > 0 && len >= limit || !client.known)
-        || server.life.switches.large_replies.load(Ordering::Relaxed)
+        || server.life.switches.large_replies.is_on()
 }
 
 /// The limit of a client's output, if there is one.
@@ -186,11 +180,6 @@ fn exceeds(control: &Control, client: &mut Client, used: u64, now: UnixMillis) -
     now.0 / 1000 - since.0 / 1000 > limit.soft_seconds as i64
 }
 
-/// How much of the free room in an input buffer is more than any client has, in bytes: what a long request has left behind.
-pub fn spare_input(free: u64) -> i64 {
-    free.saturating_sub(LARGE_INPUT as u64) as i64
-}
-
 /// Closes a client whose request has grown beyond the limit.
 pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut Client) {
     let queued = client.multi.as_ref().map_or(0, |multi| multi.bytes);
@@ -203,7 +192,7 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
     client.close_asap = true;
     client.card.set(Flag::CloseAsap, true);
     add(&executor.counters.query_limit_disconnections, 1);
-    let who = line::describe(executor, &client.card);
+    let who = executor.server.describe(&client.card);
     executor.server.host.log(LogLevel::Warning, &log_text::client::query_limit(&who));
 }
 

@@ -7,7 +7,7 @@
 use command::binding::Class;
 use command::keyspec::KeyFlags;
 use command::registry::RowId;
-use command::row::Row;
+use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::lease::Taken;
 use keyspace::{DbIndex, ShardId, ShardMap};
@@ -137,6 +137,46 @@ impl Executor<'_> {
         taken
     }
 
+    /// Whether a unit has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
+    /// unit has its shards.
+    fn meets_frozen(&mut self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
+        let server = self.server;
+        if server.frozen.is_empty() || self.obeys() {
+            return false;
+        }
+        let may_write = |row: &Row| row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT);
+        if self.lease.world().is_some() && commands.iter().any(|(row, _)| may_write(row)) {
+            return true;
+        }
+        let map = server.engine.map;
+        let databases = self.databases(db, commands);
+        for (row, args) in commands {
+            for at in row.keys_of(args).into_iter().flatten() {
+                let name = args.at(at.index as usize);
+                if databases.iter().any(|db| server.frozen.holds(*db, name)) {
+                    return true;
+                }
+            }
+        }
+        let mut keys = self.written(db, commands);
+        let mut next = 0;
+        while let Some((db, name)) = keys.get(next).cloned() {
+            next += 1;
+            let Some(shard) = self.lease.shard_mut(map.of_key(&name)) else { continue };
+            for waiter in shard.waiting.of(db, &name) {
+                for touched in &waiter.touches {
+                    if server.frozen.holds(waiter.db, touched) {
+                        return true;
+                    }
+                    if !keys.iter().any(|(d, k)| *d == waiter.db && k == touched) {
+                        keys.push((waiter.db, touched.clone()));
+                    }
+                }
+            }
+        }
+        false
+    }
+
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let mut widened = 0;
         while self.widen(client.db, shards, commands) {
@@ -156,7 +196,7 @@ impl Executor<'_> {
 
     /// The databases in which commands may touch their keys: the selected one, and all that MOVE, COPY, or SELECT inside a
     /// transaction name. Which of them a key is touched in is not found out.
-    pub(crate) fn databases(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> SmallVec<[DbIndex; 2]> {
+    fn databases(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> SmallVec<[DbIndex; 2]> {
         let count = u32::from(self.seen.latest().env.databases);
         let mut all = SmallVec::from_slice(&[db]);
         for (row, args) in commands {
@@ -168,7 +208,7 @@ impl Executor<'_> {
     }
 
     /// The keys that commands may write.
-    pub(crate) fn written(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> Vec<Name> {
+    fn written(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> Vec<Name> {
         let databases = self.databases(db, commands);
         let mut keys = Vec::new();
         for (row, args) in commands {

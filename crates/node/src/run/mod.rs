@@ -69,6 +69,7 @@ pub(crate) mod script;
 pub(crate) mod slot_keys;
 mod streak;
 pub(crate) mod subscriptions;
+mod tracking;
 pub mod transaction;
 mod unpack;
 mod write_check;
@@ -369,7 +370,7 @@ impl<'s> Executor<'s> {
     pub(crate) fn note_failure(&mut self, client: &Client, start: usize) -> bool {
         let text = client.out.error_at(start);
         if let Some(text) = text {
-            self.report_error(crate::stats::code_of(text));
+            self.report_error(stats::code_of(text));
         }
         text.is_some()
     }

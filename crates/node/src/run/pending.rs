@@ -12,7 +12,7 @@ use session::WatchSet;
 
 use super::script::debug::Debugging;
 use crate::control::Change;
-use crate::migrate::Migration;
+use crate::frozen::Migration;
 use crate::replication::primary::Feeds;
 
 /// What a thread still has to do for the commands that it has run.

@@ -75,9 +75,7 @@ impl Publication<'_> {
         {
             let now = server.engine.now();
             node.with(|machine, out| machine.publish(now, self.channel, self.message, self.is_sharded, out));
-            if !executor.carry_out() {
-                server.host.wake_control();
-            }
+            server.host.wake_control();
         }
     }
 }

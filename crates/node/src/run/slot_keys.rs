@@ -108,7 +108,7 @@ impl Executor<'_> {
             }
         }
         self.server.host.free_dbs(garbage);
-        crate::clients::tracking::tell(self.server, self.counters, changes, 0, 0);
+        self.server.tracker(self.counters).tell(changes, 0, 0);
         if logs && count > 0 {
             self.commit_moves(scratch);
         }
@@ -123,7 +123,7 @@ impl Executor<'_> {
             }
             Note::PutBack(slot) => {
                 if let Some(node) = &self.server.cluster {
-                    node.aside.drop_slots(self.server, |other| other == slot);
+                    node.aside.drop_slots(&*self.server.host, |other| other == slot);
                 }
             }
         }
@@ -186,7 +186,7 @@ impl Executor<'_> {
     pub(crate) fn drop_aside(&mut self) {
         let Some(node) = &self.server.cluster else { return };
         let told = node.aside.told();
-        node.aside.drop_slots(self.server, |_| true);
+        node.aside.drop_slots(&*self.server.host, |_| true);
         if told.is_empty() || !self.server.journal.is_awake() {
             return;
         }
@@ -272,7 +272,7 @@ mod tests {
         let machine = node.server.cluster.as_ref().expect("it is a node");
         let now = node.server.engine.now();
         machine.with(|machine, out| machine.add_slots(now, &[slot], out)).expect("the slot is free");
-        assert!(executor.carry_out());
+        assert!(crate::cluster_bus::carry_out(&mut executor));
         assert!(executor.control().cluster.as_ref().is_some_and(|view| view.is_my_shards(slot)));
         assert_eq!(aside(&node), 1);
         executor.lease.release();

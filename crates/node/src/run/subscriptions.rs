@@ -10,10 +10,11 @@ use resp::reply::Proto;
 use session::{Client, Flag};
 use structures::trim::Trim;
 
-use crate::clients::tracking;
+use super::tracking;
+use crate::control::Change;
 use crate::run::Executor;
 use crate::server::Server;
-use crate::stats::Counters;
+use stats::Counters;
 
 /// The place of a kind in what a client has of each.
 pub(crate) fn index(kind: Kind) -> usize {
@@ -143,7 +144,7 @@ pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], mess
         // It is as long in either protocol.
         bytes += message.bytes(Proto::Resp2).len() as u64;
         who.line.put(What::Message(message.clone()), offset);
-        by.owed.add(server, who);
+        server.clients.owed(by).add(who);
     });
     if bytes > 0
         && let Some(node) = &server.cluster
@@ -152,4 +153,15 @@ pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], mess
         node.stats.of(Slot::of(channel)).add_out(bytes);
     }
     reached
+}
+
+/// Ends MONITOR for a client (RESET, a closed connection). The lines under way still come, and are dropped.
+pub(crate) fn leave_monitor(executor: &mut Executor<'_>, client: &mut Client) {
+    if client.card.is(Flag::Monitor) {
+        client.card.set(Flag::Monitor, false);
+        let id = client.id();
+        executor.later(Change::new(move |control| {
+            control.monitors = control.monitors.iter().filter(|monitor| monitor.client != id).cloned().collect();
+        }));
+    }
 }

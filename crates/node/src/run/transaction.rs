@@ -202,7 +202,7 @@ impl Executor<'_> {
         })
     }
 
-    /// Takes a watch set's registrations out of the shards held, and leaves the others to [`Executor::sweep`].
+    /// Takes a watch set's registrations out of the shards held, and leaves the others to `worker::waiting::sweep`.
     pub(crate) fn forget_watches(&mut self, mut set: WatchSet) {
         let map = self.server.engine.map;
         let (lease, flag) = (&mut self.lease, &set.flag);

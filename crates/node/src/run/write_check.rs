@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use resp::error::{self, Error};
 
-use super::admission::PRODUCT;
+use crate::control::PRODUCT;
 use crate::control::{Control, Guard};
 use crate::server::Server;
 

@@ -8,8 +8,6 @@
 //! `used` is what the allocator has given out. The parts of the overhead are estimates, from what clients' cards and the
 //! journal tell; what tables take only their shards know, so it is asked by a unit that has all of them.
 
-use std::sync::atomic::Ordering;
-
 use session::Flag;
 
 use crate::server::Server;
@@ -124,9 +122,6 @@ pub(crate) fn counted(server: &Server) -> u64 {
 /// clients that had to make room themselves and are about to go.
 pub(crate) fn not_counted(server: &Server) -> u64 {
     let stream = server.journal.backlog().map_or(0, |backlog| backlog.memory.saturating_sub(backlog.size));
-    let snapshot = server.persistence.exports.memory();
-    let queries = server.clients.spare_input.load(Ordering::Relaxed).max(0) as u64;
-    let unheard = server.clients.tracking.unheard.load(Ordering::Relaxed);
-    let leaving = server.clients.memory.leaving();
-    stream + unheard + leaving + server.persistence.transfers.memory() + snapshot + queries
+    let snapshots = server.persistence.exports.memory() + server.persistence.transfers.memory();
+    stream + snapshots + server.clients.transient_bytes()
 }

@@ -7,7 +7,6 @@ use config::directives::tls::AuthClientsUser;
 use resp::error;
 use session::Client;
 
-use crate::clients::become_user;
 use crate::run::Executor;
 use crate::run::{denials, limits};
 
@@ -31,7 +30,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
         Some((id, name)) => {
             client.authenticated = true;
             client.known = true;
-            become_user(executor.server, client, id, name);
+            executor.server.clients.become_user(client, id, name);
         }
         None => {
             if let Some(last) = names.last() {

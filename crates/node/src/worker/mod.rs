@@ -24,7 +24,8 @@ use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
 use crate::run::{Executor, OwnTask};
 use crate::run::{limits, subscriptions};
-use crate::{server::Server, stats::add};
+use crate::server::Server;
+use stats::add;
 
 /// How often clients are looked after, while there are some that need it: idle ones, large buffers, soft limits.
 const CARE_MS: i64 = 100;
@@ -152,7 +153,7 @@ impl<'s> Worker<'s> {
             worker.count_input(client);
             if client.owns_input && worker.executor.server.clients.memory.is_limited() {
                 worker.note_input(client, client.input.len(), client.input.capacity());
-                memory::weigh(worker.executor.server, worker.executor.counters, client);
+                worker.executor.server.weigh(worker.executor.counters, client);
             }
             if client.waits_long() {
                 let control = worker.executor.control();
@@ -183,7 +184,7 @@ impl<'s> Worker<'s> {
         let fresh = client.input.len().saturating_sub(client.counted) as u64;
         client.counted = client.input.len();
         client.input_peak = client.input_peak.max(client.input.len());
-        add(&client.card.bytes_in, fresh);
+        crate::clients::count(&client.card.bytes_in, fresh);
         add(&self.executor.counters.bytes_in, fresh);
         add(&self.executor.counters.reads, 1);
     }
@@ -195,7 +196,7 @@ impl<'s> Worker<'s> {
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         client.out.bytes.sent(n);
         client.replies.advance(n);
-        add(&client.card.bytes_out, n as u64);
+        crate::clients::count(&client.card.bytes_out, n as u64);
         client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
         if client.card.is(Flag::Replica) {
             add(&self.executor.counters.repl_bytes_out, n as u64);
@@ -203,7 +204,7 @@ impl<'s> Worker<'s> {
         client.is_heedless &= n == 0;
         client.is_deaf &= n == 0;
         if client.weighed > 0 {
-            memory::weigh(self.executor.server, self.executor.counters, client);
+            self.executor.server.weigh(self.executor.counters, client);
         }
         if n > 0
             && let Waiting::Reader(until) = &mut client.waiting
@@ -225,7 +226,7 @@ impl<'s> Worker<'s> {
             self.held.forget(token, &client);
             self.tokens.remove(&client.id());
             self.note_input(&client, 0, 0);
-            self.executor.forget(&mut client);
+            waiting::forget(&mut self.executor, &mut client);
         } else if self.at_work.contains(&token) {
             self.gone.push(token);
         }
@@ -330,14 +331,14 @@ impl<'s> Worker<'s> {
         crate::replication::primary::ask_for_acks(&mut self.executor);
         self.executor.account_turn();
         self.executor.lease.release();
-        self.executor.end_migrations();
+        crate::migrate::end_migrations(&mut self.executor);
         let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
         self.expiry.catch_up(&mut self.executor, &mut attempt);
         drop(attempt);
         self.flush_and_release();
         self.touch_replicas();
         self.executor.make_changes();
-        self.executor.sweep();
+        waiting::sweep(&mut self.executor);
         self.trim();
     }
 
@@ -570,8 +571,8 @@ impl<'s> Worker<'s> {
     fn note_input(&self, client: &Client, used: usize, capacity: usize) {
         let (former, free) = client.note_input(used, capacity);
         if former != free {
-            let more = limits::spare_input(free) - limits::spare_input(former);
-            self.executor.server.clients.spare_input.fetch_add(more, Ordering::Relaxed);
+            let more = memory::spare_input(free) - memory::spare_input(former);
+            self.executor.server.clients.add_spare_input(more);
         }
     }
 
@@ -589,11 +590,11 @@ impl<'s> Worker<'s> {
             let Some(client) = client else { continue };
             limits::check_idle(&self.executor, &control, client, now);
             limits::check_output(&mut self.executor, client);
-            if client.owns_input && !self.executor.server.life.switches.cron_paused.load(Ordering::Relaxed) {
+            if client.owns_input && !self.executor.server.life.switches.cron_paused.is_on() {
                 limits::shrink_input(client, now);
                 self.note_input(client, client.input.len(), client.input.capacity());
             }
-            memory::weigh(self.executor.server, self.executor.counters, client);
+            self.executor.server.weigh(self.executor.counters, client);
             again |= client.owns_input || client.soft_limit_since.is_some();
             if client.close_asap {
                 self.touched.push(token);
@@ -630,7 +631,7 @@ impl<'s> Worker<'s> {
                 self.held.forget(token, &client);
                 self.tokens.remove(&client.id());
                 self.note_input(&client, 0, 0);
-                self.executor.forget(&mut client);
+                waiting::forget(&mut self.executor, &mut client);
                 return;
             }
             limits::check_output(&mut self.executor, &mut client);
@@ -645,7 +646,7 @@ impl<'s> Worker<'s> {
             if client.is_ready() {
                 client.card.args_bytes.store(0, Ordering::Relaxed);
             }
-            memory::weigh(self.executor.server, self.executor.counters, &mut client);
+            self.executor.server.weigh(self.executor.counters, &mut client);
             self.held.note(token, &client);
             self.clients[token] = Some(client);
             self.touched.push(token);

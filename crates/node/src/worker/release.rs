@@ -3,7 +3,6 @@
 //! The work is proportional to the clients that wait. A thread registers once per level, for the lowest offset that it needs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 
 use journal::{Level, Progress, ReplOffset};
 use pubsub::Subscriber;
@@ -11,10 +10,9 @@ use session::{Client, Letter, Waiting};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
-use crate::clients::tracking;
 
 use crate::run::limits;
-use crate::stats::add;
+use stats::add;
 
 /// What waits for the journal on one thread.
 #[derive(Default)]
@@ -65,10 +63,10 @@ impl<'s> Worker<'s> {
     /// Starts the flush that this iteration needs, and releases what is durable.
     pub(super) fn flush_and_release(&mut self) {
         let (server, counters) = (self.executor.server, self.executor.counters);
-        if counters.owed.has_any() && server.engine.tells_all() {
-            tracking::broadcast(server, counters);
+        if server.clients.owed(counters).has_any() && server.engine.tells_all() {
+            server.tracker(counters).broadcast();
         }
-        let owed = counters.owed.take();
+        let owed = server.clients.owed(counters).take();
         owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
         if !self.held.is_idle() && (server.is_over() || server.persistence.aof.has_failed()) {
             // This thread flushes by itself then: for the last replies, or to refuse further writes.
@@ -110,7 +108,7 @@ impl<'s> Worker<'s> {
         let count = self.held.clients.len();
         let before = std::mem::replace(&mut self.held.counted, count);
         if count != before {
-            server.clients.held.fetch_add(count.wrapping_sub(before), Ordering::Relaxed);
+            server.clients.count_held(before, count);
         }
     }
 

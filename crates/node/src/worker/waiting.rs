@@ -10,7 +10,7 @@ use session::{Client, Flag, Waiting};
 use crate::run::subscriptions;
 use crate::run::subscriptions::Served;
 use crate::run::{Executor, OwnTask};
-use crate::stats::add;
+use stats::add;
 
 /// When a client's wait is over by itself.
 pub fn deadline(client: &Client) -> Option<UnixMillis> {
@@ -104,7 +104,7 @@ pub fn count(executor: &Executor<'_>, client: &Client) {
         executor.counters.times.note(last, 0);
     }
     add(&executor.counters.processed, 1);
-    add(&client.card.commands, 1);
+    crate::clients::count(&client.card.commands, 1);
 }
 
 /// Takes over what others have for a client, and the sending of it.
@@ -164,60 +164,58 @@ pub fn end_wait(executor: &mut Executor<'_>, client: &mut Client, who: WaitState
     true
 }
 
-impl Executor<'_> {
-    /// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
-    pub fn sweep(&mut self) {
-        if self.pending.tombstones.is_empty() && self.pending.stale_watches.is_empty() {
-            return;
-        }
-        let mut attempt = self.new_attempt(OwnTask::InPassing);
-        if self.server.engine.gate.world_wanted() {
-            return;
-        }
-        if self.lease.enter(&mut attempt) != Taken::Yes {
-            return;
-        }
-        let map = self.server.engine.map;
-        let engine = self.lease.engine();
-        let with = |name: &[u8], f: &mut dyn FnMut(&mut keyspace::Shard)| {
-            let id = map.of_key(name);
-            match engine.shards.try_acquire(&[id], None) {
-                Ok(mut held) => held.get_mut(id).map(f).is_some(),
-                Err(_) => false,
-            }
-        };
-        self.lease.drop_shards();
-        self.pending.tombstones.retain(|entry| {
-            let mut all = true;
-            for name in &entry.keys {
-                all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
-            }
-            !all
-        });
-        self.pending.stale_watches.retain_mut(|set| {
-            let flag = &set.flag;
-            set.keys.retain(|(db, name)| !with(name, &mut |shard| shard.watched.unwatch(*db, name, flag)));
-            !set.keys.is_empty()
-        });
-        self.lease.release();
+/// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
+pub fn sweep(executor: &mut Executor<'_>) {
+    if executor.pending.tombstones.is_empty() && executor.pending.stale_watches.is_empty() {
+        return;
     }
+    let mut attempt = executor.new_attempt(OwnTask::InPassing);
+    if executor.server.engine.gate.world_wanted() {
+        return;
+    }
+    if executor.lease.enter(&mut attempt) != Taken::Yes {
+        return;
+    }
+    let map = executor.server.engine.map;
+    let engine = executor.lease.engine();
+    let with = |name: &[u8], f: &mut dyn FnMut(&mut keyspace::Shard)| {
+        let id = map.of_key(name);
+        match engine.shards.try_acquire(&[id], None) {
+            Ok(mut held) => held.get_mut(id).map(f).is_some(),
+            Err(_) => false,
+        }
+    };
+    executor.lease.drop_shards();
+    executor.pending.tombstones.retain(|entry| {
+        let mut all = true;
+        for name in &entry.keys {
+            all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
+        }
+        !all
+    });
+    executor.pending.stale_watches.retain_mut(|set| {
+        let flag = &set.flag;
+        set.keys.retain(|(db, name)| !with(name, &mut |shard| shard.watched.unwatch(*db, name, flag)));
+        !set.keys.is_empty()
+    });
+    executor.lease.release();
+}
 
-    /// Takes a client out of everything that may still know it; it is about to be closed.
-    pub fn forget(&mut self, client: &mut Client) {
-        if let Waiting::Keys(entry) = &client.waiting {
-            entry.end(WaitState::Killed);
-            self.pending.tombstones.push(entry.clone());
-        }
-        leave(client);
-        client.attempt.reset();
-        crate::run::transaction::discard(self, client);
-        subscriptions::unsubscribe_all(self, client);
-        crate::clients::monitor::leave(self, client);
-        self.end_debugging(client);
-        crate::clients::tracking::end(self.server, client);
-        crate::clients::memory::forget(self.server, self.counters, client);
-        self.pending.feeds.remove(client.id());
-        crate::replication::gone(self.server, &client.card);
-        self.server.clients.cards.remove(client.id());
+/// Takes a client out of everything that may still know it; it is about to be closed.
+pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
+    if let Waiting::Keys(entry) = &client.waiting {
+        entry.end(WaitState::Killed);
+        executor.pending.tombstones.push(entry.clone());
     }
+    leave(client);
+    client.attempt.reset();
+    crate::run::transaction::discard(executor, client);
+    subscriptions::unsubscribe_all(executor, client);
+    subscriptions::leave_monitor(executor, client);
+    executor.end_debugging(client);
+    executor.server.tracker(executor.counters).end(client);
+    executor.server.clients.memory.forget(executor.counters, client);
+    executor.pending.feeds.remove(client.id());
+    crate::replication::gone(executor.server, &client.card);
+    executor.server.clients.cards.remove(client.id());
 }

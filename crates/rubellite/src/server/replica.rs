@@ -10,7 +10,6 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node::replica::{self, Follower};
@@ -73,7 +72,7 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
     server.replication.set_link_closer(Some(Box::new(move || {
         stream::hang_up(second.as_raw_fd());
     })));
-    let id = server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+    let id = server.clients.next_id();
     let mut card = ClientCard::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
     card.addr = stream.peer_addr().ok().flatten();
     card.laddr = stream.local_addr().ok().flatten();

@@ -174,7 +174,7 @@ impl SentinelThread<'_> {
             Event::ScriptEnded { id, .. } => Some(*id),
             _ => None,
         };
-        self.watch.handle(self.server, event);
+        self.watch.handle(self.server.for_sentinel(), event);
         self.work_off(io);
         ended.map(|id| self.scripts.remove(&id));
     }
@@ -361,7 +361,7 @@ impl Handler for SentinelThread<'_> {
     }
 
     fn deadline(&self) -> Option<i64> {
-        Some(clock::unix_ms() + self.watch.due_in_ms(self.server) as i64)
+        Some(clock::unix_ms() + self.watch.due_in_ms(self.server.for_sentinel()) as i64)
     }
 
     fn timeout(&mut self, _now: i64, io: &mut dyn Reenter) {

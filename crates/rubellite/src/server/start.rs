@@ -5,7 +5,6 @@ use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use acl::Declared;
@@ -16,9 +15,9 @@ use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Sur
 use node::drive::assemble::{self, Parts};
 use node::drive::{flush, snapshot};
 use node::info::report;
-use node::persistence::users;
 use node::sentinel::{SentinelHost, state_file};
 use node::server::Server;
+use node::users;
 use persistence::load::LoadError;
 use platform::Platform;
 use platform::disk::{Disk, NOT_THERE};
@@ -288,7 +287,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     if let Some(delay) = node::shutdown::again(server) {
         again::begin(delay);
     }
-    Ok(server.life.exit_code.load(Ordering::Relaxed) as u8)
+    Ok(server.life.exit_code() as u8)
 }
 
 /// Who supervises this process, if anybody is to.

@@ -3,7 +3,6 @@
 use std::borrow::BorrowMut;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node::server::Server;
@@ -123,7 +122,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
 
 impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
     fn accepted(&mut self, token: usize, info: ConnInfo) -> bool {
-        let id = self.server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.server.clients.next_id();
         let mut card = ClientCard::new(id, self.index, info.fd, self.server.engine.now().0);
         card.addr = info.peer;
         card.laddr = info.local;
@@ -154,7 +153,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
         if self.server.is_mute() {
             return true;
         }
-        if self.server.life.switches.tls_is_full.load(Ordering::Relaxed) && self.speaks_tls(token) {
+        if self.server.life.switches.tls_is_full.is_on() && self.speaks_tls(token) {
             self.worker().touch(token);
             return false;
         }

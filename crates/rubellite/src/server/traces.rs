@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use config::Config;
 use node::server::Server;
-use node::stats::commandlog::Kind;
 use runtime::dial::Dial;
 use runtime::{entropy, log};
 use serde_json::{Value, json};
+use stats::commandlog::Kind;
 
 /// How often is looked for new ones.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -96,22 +96,23 @@ pub fn begin(server: &'static Server, config: &Config) -> Result<(), String> {
 
 /// What the slow log has noted since the last look, the oldest first.
 fn fresh(server: &Server, next: &mut u64) -> Vec<Span> {
-    let log = server.stats.command_logs.of(Kind::Slow).lock();
-    let new = log.entries.iter().take_while(|entry| entry.id >= *next).take(MOST);
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let mut spans: Vec<Span> = new
-        .map(|entry| Span {
-            id: entropy::hex_id(),
-            command: text(entry.args.first().map_or(b"", Vec::as_slice)).to_uppercase(),
-            peer: entry.peer.clone(),
-            client: text(&entry.name),
-            at: entry.at,
-            micros: entry.value,
-        })
-        .collect();
-    *next = log.entries.front().map_or(*next, |newest| newest.id + 1);
-    spans.reverse();
-    spans
+    server.stats.command_logs.read(Kind::Slow, |entries| {
+        let new = entries.iter().take_while(|entry| entry.id >= *next).take(MOST);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let mut spans: Vec<Span> = new
+            .map(|entry| Span {
+                id: entropy::hex_id(),
+                command: text(entry.args.first().map_or(b"", Vec::as_slice)).to_uppercase(),
+                peer: entry.peer.clone(),
+                client: text(&entry.name),
+                at: entry.at,
+                micros: entry.value,
+            })
+            .collect();
+        *next = entries.front().map_or(*next, |newest| newest.id + 1);
+        spans.reverse();
+        spans
+    })
 }
 
 /// `ExportTraceServiceRequest`.

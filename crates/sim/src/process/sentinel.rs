@@ -15,9 +15,9 @@ use std::sync::Arc;
 use config::Mode;
 use engine::Clock as _;
 use node::drive::assemble::{Parts, assemble};
-use node::persistence::users;
 use node::sentinel::{Driver, SentinelHost, own, state_file};
 use node::server::Server;
+use node::users;
 use platform::disk::NOT_THERE;
 use resp::encode;
 use resp::value::Decoder;
@@ -117,7 +117,9 @@ impl<'s> Watcher<'s> {
         if !self.events.is_empty() {
             return 0;
         }
-        (self.clock.micros() / 1000).saturating_add(self.host.due_in_ms(self.server)).saturating_mul(1000)
+        (self.clock.micros() / 1000)
+            .saturating_add(self.host.due_in_ms(self.server.for_sentinel()))
+            .saturating_mul(1000)
     }
 
     /// It does.
@@ -173,7 +175,7 @@ impl<'s> Watcher<'s> {
                 return;
             }
             let event = self.events.remove(0);
-            self.host.handle(self.server, event);
+            self.host.handle(self.server.for_sentinel(), event);
         }
     }
 

@@ -25,9 +25,9 @@ use node::drive::assemble::{self, Parts, assemble};
 use node::drive::control::ServerCron;
 use node::drive::flush;
 use node::drive::snapshot;
-use node::persistence::users;
 use node::replica::{self, Follower};
 use node::server::Server;
+use node::users;
 use node::worker::NoTurn;
 use persistence::save::Job;
 use replication::follower::LinkError;
@@ -184,7 +184,7 @@ impl<'s> ServerProgram<'s> {
     }
 
     fn accept(&mut self, token: usize, from: Pid) {
-        let id = self.server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.server.clients.next_id();
         let mut card = ClientCard::new(id, self.threads.index(token), 8 + token as i32, self.server.engine.now().0);
         card.addr = Some(SocketAddr::new(address(from), 40_000));
         card.laddr = Some(SocketAddr::new(address(self.pid), PORT));
@@ -220,7 +220,7 @@ impl<'s> ServerProgram<'s> {
             && *mine == conn
         {
             let target = target.clone();
-            let id = self.server.clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+            let id = self.server.clients.next_id();
             let mut card = ClientCard::new(id, 0, 7, self.server.engine.now().0);
             card.addr = Some(SocketAddr::new(address(u.net.peer(conn, CALLER)), PORT));
             let desk = self.desk.clone();

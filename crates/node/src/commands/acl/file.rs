@@ -3,8 +3,8 @@
 use resp::error;
 
 use crate::commands::{Call, Done};
-use crate::persistence::users;
 use crate::server::LogLevel;
+use crate::users;
 use platform::disk;
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {

@@ -1,6 +1,7 @@
 //! ACL LOG: what was denied of late, newest first.
 
-use resp::error;
+use acl::AclLog;
+use resp::{Reply, error};
 use structures::number;
 
 use crate::commands::{Call, Done};
@@ -14,7 +15,7 @@ pub(super) fn log(call: &mut Call<'_, '_>) -> Done {
         None => {}
         Some(_) if call.args.len() > 3 => return Err(error::common::subcommand_syntax(b"ACL", call.args.at(1))),
         Some(word) if word.eq_ignore_ascii_case(b"reset") => {
-            call.executor.server.clients.denied.lock().clear();
+            call.executor.server.clients.with_acl_log(|log| log.clear());
             call.client.out.ok();
             return Ok(());
         }
@@ -24,8 +25,11 @@ pub(super) fn log(call: &mut Call<'_, '_>) -> Done {
         }
     }
     let now = call.executor.server.engine.now().0;
-    let log = call.executor.server.clients.denied.lock();
-    let out = &mut call.client.out;
+    call.executor.server.clients.with_acl_log(|log| show(&mut call.client.out, log, shown, now));
+    Ok(())
+}
+
+fn show(out: &mut Reply, log: &AclLog, shown: usize, now: i64) {
     out.array(log.entries().len().min(shown));
     for entry in log.entries().take(shown) {
         out.map(10);
@@ -50,5 +54,4 @@ pub(super) fn log(call: &mut Call<'_, '_>) -> Done {
         out.bulk(b"timestamp-last-updated");
         out.integer(entry.updated);
     }
-    Ok(())
 }

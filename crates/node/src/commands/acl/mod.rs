@@ -19,9 +19,9 @@ use session::ClientKind;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::persistence::users::vocabulary;
 use crate::run::Executor;
 use crate::run::admission;
+use crate::users::vocabulary;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("acl|cat", cat),
@@ -115,7 +115,7 @@ fn replace(call: &mut Call<'_, '_>, users: Users) {
         }
         if card.id == call.client.id() {
             if new.is_none() {
-                crate::clients::become_user(server, call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
+                server.clients.become_user(call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
                 call.client.authenticated = false;
             }
             call.client.close_after_reply = true;

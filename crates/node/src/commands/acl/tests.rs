@@ -20,7 +20,7 @@ fn who_may_not_is_told_so_and_noted() {
     }
     assert_eq!(node.say(a, "ACL LOG RESET"), "+OK\r\n");
     assert_eq!(node.say(a, "ACL LOG"), "*0\r\n");
-    let totals = node.server.totals();
+    let totals = node.server.stats.totals();
     assert_eq!((totals.acl_denied_auth, totals.acl_denied_key, totals.acl_denied_cmd), (1, 1, 1));
 }
 

@@ -78,7 +78,7 @@ fn setinfo(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn info(call: &mut Call<'_, '_>) -> Done {
-    let line = line::line(call.executor, &call.client.card, false) + "\n";
+    let line = call.executor.server.client_line(&call.client.card, false) + "\n";
     call.client.out.verbatim(b"txt", line.as_bytes());
     Ok(())
 }
@@ -89,10 +89,11 @@ fn list(call: &mut Call<'_, '_>) -> Done {
         3 => return Err(error::common::SYNTAX),
         _ => Filter::parse(call.executor, call.args, false)?,
     };
-    let (me, now) = (call.client.id(), call.executor.server.engine.now().0);
+    let server = call.executor.server;
+    let (me, now) = (call.client.id(), server.engine.now().0);
     let mut text = String::with_capacity(1024);
-    for card in call.executor.server.clients.cards.all().iter().filter(|card| filter.matches(card, me, now)) {
-        line::add_line(&mut text, call.executor.server, card, false);
+    for card in server.clients.cards.all().iter().filter(|card| filter.matches(card, me, now)) {
+        line::add_line(&mut text, &server.registry, now, card, false);
         text.push('\n');
     }
     call.client.out.verbatim(b"txt", text.as_bytes());

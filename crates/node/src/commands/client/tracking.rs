@@ -10,7 +10,6 @@ use session::{Choice, Client, Flag};
 use structures::number;
 
 use super::super::{Call, Done};
-use crate::clients::tracking;
 use crate::clients::tracking::Wish;
 use crate::server::Server;
 
@@ -49,9 +48,9 @@ pub(super) fn tracking(call: &mut Call<'_, '_>) -> Done {
                 _ => Choice::All,
             };
             may_begin(call.client, &wish, opt_in && opt_out)?;
-            tracking::begin(server, call.client, wish);
+            server.tracker(call.executor.counters).begin(call.client, wish);
         }
-        b"off" => tracking::end(server, call.client),
+        b"off" => server.tracker(call.executor.counters).end(call.client),
         _ => return Err(error::common::SYNTAX),
     }
     call.client.out.ok();

@@ -22,10 +22,10 @@ pub(super) fn aside(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let all = call.args.len() == 4 && call.args.at(3).eq_ignore_ascii_case(b"all");
     let dropped = if all {
-        node.aside.drop_slots(server, |_| true)
+        node.aside.drop_slots(&*server.host, |_| true)
     } else {
         let slots = (3..call.args.len()).map(|at| slot_at(call, at)).collect::<Result<BTreeSet<Slot>, _>>()?;
-        node.aside.drop_slots(server, |slot| slots.contains(&slot))
+        node.aside.drop_slots(&*server.host, |slot| slots.contains(&slot))
     };
     call.client.out.integer(dropped as i64);
     Ok(())

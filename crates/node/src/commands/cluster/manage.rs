@@ -6,12 +6,11 @@ use session::Flag;
 use structures::number;
 
 use super::{Call, Done, change, node, syntax};
-use crate::clients::line;
 use crate::server::LogLevel;
 
 /// Notes in the log what a user wants, and who.
 fn note(call: &mut Call<'_, '_>, what: impl FnOnce(&str) -> String) {
-    let who = line::describe(call.executor, &call.client.card);
+    let who = call.executor.server.describe(&call.client.card);
     call.executor.server.host.log(LogLevel::Notice, &what(&who));
 }
 

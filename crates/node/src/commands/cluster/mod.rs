@@ -85,12 +85,12 @@ fn change<R>(
     let node = node(call)?;
     let now = call.executor.server.engine.now();
     // What was asked for before may bear on what the machine finds.
-    call.executor.carry_out();
+    crate::cluster_bus::carry_out(call.executor);
     let result = {
         let keys = HeldKeys::of(call.executor);
         node.with(|machine, out| f(machine, now, &keys, out))
     };
-    call.executor.carry_out();
+    crate::cluster_bus::carry_out(call.executor);
     result
 }
 

@@ -68,7 +68,7 @@ fn clusterlink(call: &mut Call<'_, '_>) -> Done {
     let now = call.executor.server.engine.now();
     let name = call.args.at(4);
     node.with(|machine, out| machine.kill_links(now, direction, name, out))?;
-    call.executor.carry_out();
+    crate::cluster_bus::carry_out(call.executor);
     call.client.out.ok();
     Ok(())
 }

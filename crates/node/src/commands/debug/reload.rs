@@ -55,7 +55,7 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_RDB);
     }
-    crate::clients::tracking::tell_all(server, executor.counters, 0);
+    server.tracker(executor.counters).tell_all(0);
     server.host.log(LogLevel::Notice, log_text::snapshot::RELOADED);
     call.client.out.ok();
     Ok(())

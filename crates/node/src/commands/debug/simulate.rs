@@ -9,9 +9,9 @@ use session::{Flag, Waiting};
 use structures::number;
 
 use super::{MANY, Sub, sub};
-use crate::clients::line;
+use crate::busy::About;
 use crate::commands::{Call, Done, config};
-use crate::run::busy::{About, Stopwatch};
+use crate::run::busy::Stopwatch;
 use crate::server::LogLevel;
 use crate::shutdown;
 use crate::shutdown::Wish;
@@ -86,7 +86,7 @@ fn restart(call: &mut Call<'_, '_>) -> Done {
         Err(e) if e != error::config::NO_FILE => return Err(e),
         _ => {}
     }
-    let who = line::describe(call.executor, &call.client.card);
+    let who = call.executor.server.describe(&call.client.card);
     call.client.waiting = Waiting::Action;
     call.client.card.set(Flag::Blocked, true);
     shutdown::request(call.executor.server, wish, Some((call.client.id(), call.executor.me)), Some(&who));

@@ -3,13 +3,12 @@
 //! Some of the peers' switches are about parts that we do not have. They are taken, so that tests that set them go on, and
 //! do nothing.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use resp::error;
 use structures::number;
 
 use super::{Sub, sub};
 use crate::commands::{Call, Done};
+use crate::life::switches::Switch;
 use crate::server::Server;
 
 pub(super) const SUBS: &[Sub] = &[
@@ -84,8 +83,8 @@ fn is_on(call: &Call<'_, '_>) -> bool {
     number::parse_i64(call.args.at(2)).is_some_and(|n| n != 0)
 }
 
-fn switch(call: &mut Call<'_, '_>, of: fn(&Server) -> &AtomicBool) -> Done {
-    of(call.executor.server).store(is_on(call), Ordering::Relaxed);
+fn switch(call: &mut Call<'_, '_>, of: fn(&Server) -> &Switch) -> Done {
+    of(call.executor.server).set(is_on(call));
     call.client.out.ok();
     Ok(())
 }

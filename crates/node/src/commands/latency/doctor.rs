@@ -5,7 +5,7 @@ use std::fmt::Write;
 use config::Config;
 use config::directives::aof::AppendFsync;
 
-use crate::stats::spikes::{Monitor, Spikes};
+use stats::spikes::{Monitor, Spikes};
 
 const SLOW_COMMANDS: &str = "Use SLOWLOG GET to find slow commands. The usual cause is O(N) commands on large \
                         collections: read them incrementally (SCAN, HSCAN, ranges), and split very large ones into \

@@ -14,7 +14,7 @@
 
 use std::fmt::Write;
 
-use crate::stats::spikes::{Sample, Spikes};
+use stats::spikes::{Sample, Spikes};
 
 /// Columns of a line.
 const COLUMNS: usize = 80;

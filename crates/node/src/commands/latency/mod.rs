@@ -11,7 +11,7 @@ use resp::error;
 
 use super::{Call, ControlBinding, Done, free};
 use crate::server::Server;
-use crate::stats::times::Distribution;
+use stats::times::Distribution;
 
 mod doctor;
 mod graph;
@@ -86,7 +86,7 @@ fn histogram(call: &mut Call<'_, '_>) -> Done {
     } else {
         named(server, call.args.from(2))
     };
-    let known = asked.into_iter().map(|id| (server.registry.row(id).fullname, server.command_times(id)));
+    let known = asked.into_iter().map(|id| (server.registry.row(id).fullname, server.stats.command_times(id)));
     let known: Vec<(&str, Distribution)> = known.filter(|(_, times)| times.calls() > 0).collect();
     let out = &mut call.client.out;
     out.map(known.len());

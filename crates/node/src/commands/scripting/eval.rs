@@ -1,18 +1,16 @@
 //! EVAL, EVALSHA, FCALL and their forms that only read: a script is found, judged and run.
 
-use std::sync::atomic::Ordering;
-
 use ::script::{Ended, Flags, Function, Outcome, Script};
 use resp::args::Args;
 use resp::error::{self, Error, script as text};
 use structures::number;
 
+use crate::busy::About;
 use crate::cluster::route;
 use crate::commands::{Call, ControlBinding, Done, world};
-use crate::run::busy::About;
 use crate::run::script::rules::{arguments, rules};
 use crate::run::script::{Calls, End, debug};
-use crate::stats::add;
+use stats::add;
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
     world("eval", |call| monitored(call, eval)),
@@ -107,7 +105,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         };
         (outcome, calls.finish())
     };
-    call.executor.counters.script_memory.store(runner.bytes() as u64, Ordering::Relaxed);
+    call.executor.counters.script_memory.set(runner.bytes() as u64);
     call.executor.scripts.runner = Some(runner);
     match ended {
         Ok(()) => {

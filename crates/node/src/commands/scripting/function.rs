@@ -7,8 +7,8 @@ use resp::reply::Reply;
 use script::{Libraries, Present};
 use structures::glob;
 
+use crate::busy::LongUnit;
 use crate::commands::{Call, ControlBinding, Done, free, world};
-use crate::run::busy::LongUnit;
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
     world("function|delete", delete),
@@ -29,7 +29,7 @@ fn load(call: &mut Call<'_, '_>) -> Done {
         return Err(text::unknown_load_option(call.args.at(at)));
     }
     let (server, obeys) = (call.executor.server, call.executor.obeys());
-    let name = server.functions.load(server, call.args.at(code), !options.is_empty(), obeys)?;
+    let name = server.functions.load(call.args.at(code), !options.is_empty(), obeys)?;
     changed(call);
     call.client.out.bulk(&name);
     Ok(())
@@ -71,7 +71,7 @@ fn restore(call: &mut Call<'_, '_>) -> Done {
     let (server, obeys) = (call.executor.server, call.executor.obeys());
     let relaxed = call.executor.control().config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed;
     let acceptance = if relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
-    server.functions.restore(server, call.args.at(2), acceptance, present, obeys)?;
+    server.functions.restore(call.args.at(2), acceptance, present, obeys)?;
     changed(call);
     call.client.out.ok();
     Ok(())
@@ -79,7 +79,7 @@ fn restore(call: &mut Call<'_, '_>) -> Done {
 
 /// Files and replicas are to have the libraries, too.
 fn changed(call: &mut Call<'_, '_>) {
-    crate::stats::add(&call.executor.counters.changes, 1);
+    stats::add(&call.executor.counters.changes, 1);
     let words: Vec<&[u8]> = call.args.iter().collect();
     call.executor.log(call.client.db, &words, false);
 }

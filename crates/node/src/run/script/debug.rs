@@ -17,9 +17,9 @@ use session::Client;
 
 use super::rules::{arguments, rules};
 use super::{Calls, End};
+use crate::busy::About;
 use crate::control::{Change, Pause, PauseReason};
 use crate::run::Executor;
-use crate::run::busy::About;
 use crate::run::call::{Call, Done};
 
 /// A client that debugs its scripts.

@@ -1,7 +1,5 @@
 //! Whether a command may run in a script: the questions, in the order of the peers.
 
-use std::sync::atomic::Ordering;
-
 use command::registry::RowId;
 use command::row::{Flags, Row};
 use resp::args::Args;
@@ -20,7 +18,7 @@ impl Calls<'_, '_> {
         if !row.accepts(args.len()) {
             return Some(text::CALL_ARITY);
         }
-        if row.has(Flags::NOSCRIPT) && !self.executor.server.life.switches.scripts_run_all.load(Ordering::Relaxed) {
+        if row.has(Flags::NOSCRIPT) && !self.executor.server.life.switches.scripts_run_all.is_on() {
             return Some(text::CALL_NOT_ALLOWED);
         }
         let obeys = self.outer.obeys();

@@ -16,25 +16,21 @@
 //! Invariants
 //! 1. What a keeper has touched is kept, or its shard is held, until it ends (two-phase locking). It waits for shards, but holds
 //!    none meanwhile; at a key of another keeper it is taken back. So keepers never wait for each other in a circle.
-//! 2. Who is to wait for a keeper says so before it looks whether that still runs ([`Keepers::goes_on`]), or under the lock of a shard
+//! 2. Who is to wait for a keeper says so before it looks whether that still runs (`Keepers::goes_on`), or under the lock of a shard
 //!    that the keeper needs to end. A keeper looks whether anybody waits when it is no longer one. So nobody waits in vain.
 //!
 //! On a replica the primary's stream goes before everything and does not ask who keeps what: there a script goes on holding its shards.
 //!
 //! Costs: nothing for short scripts. One that turns out to be long loses its first five milliseconds; the next time it is expected.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-
 use command::row::Row;
 use command::traits::Traits;
 use keyspace::{ShardId, ShardMap};
-use parking_lot::Mutex;
 use resp::args::Args;
 use script::Ended;
 
 use super::{Calls, End};
 use crate::run::{Executor, Ready};
-use crate::server::Server;
 
 /// After so many looks, which are half a millisecond apart or more, a script runs for long.
 const LONG: u32 = 10;
@@ -42,44 +38,6 @@ const LONG: u32 = 10;
 const EXPECTED: u32 = 2;
 /// So many keys, some of them twice, are noted for one script: some hundred megabytes.
 const MOST_NOTED: usize = 4 << 20;
-
-/// Clients whose scripts run for long and let others run.
-#[derive(Debug, Default)]
-pub struct Keepers {
-    count: AtomicUsize,
-    clients: Mutex<Vec<u64>>,
-    /// Somebody waits for the end of one.
-    awaited: AtomicBool,
-}
-
-impl Keepers {
-    /// Whether there is none; one load.
-    pub fn is_empty(&self) -> bool {
-        self.count.load(Ordering::Acquire) == 0
-    }
-
-    /// Whether this client's script still runs. If so, whoever asks waits for its end, and is told by a recheck.
-    pub fn goes_on(&self, client: u64) -> bool {
-        self.awaited.store(true, Ordering::SeqCst);
-        self.clients.lock().contains(&client)
-    }
-
-    fn add(&self, client: u64) {
-        let mut clients = self.clients.lock();
-        clients.push(client);
-        self.count.store(clients.len(), Ordering::Release);
-    }
-
-    fn remove(&self, client: u64, server: &Server) {
-        let mut clients = self.clients.lock();
-        clients.retain(|other| *other != client);
-        self.count.store(clients.len(), Ordering::Release);
-        drop(clients);
-        if self.awaited.swap(false, Ordering::SeqCst) {
-            server.recheck();
-        }
-    }
-}
 
 /// What a script keeps, or is going to.
 #[derive(Debug, Default)]
@@ -90,7 +48,7 @@ pub(super) struct Keeping {
     fresh: Vec<u64>,
     /// How many there have been.
     noted: usize,
-    /// It is one of the [`Keepers`].
+    /// It is one of the `Keepers`.
     is_known: bool,
     /// It holds its shards all the time.
     holds: bool,
@@ -139,7 +97,7 @@ impl Executor<'_> {
     /// A key was found kept, under the lock that its keeper needs to end.
     fn await_keeper(&self, keeper: Option<u64>) -> Option<u64> {
         if keeper.is_some() {
-            self.server.busy.keepers.awaited.store(true, Ordering::SeqCst);
+            self.server.busy.keepers.note_waiter();
         }
         keeper
     }
@@ -256,7 +214,9 @@ impl Calls<'_, '_> {
             self.executor.lease.all_shards().for_each(|shard| shard.kept.release(me));
         }
         self.executor.lease.end_long();
-        server.busy.keepers.remove(me, server);
+        if server.busy.keepers.remove(me) {
+            server.recheck();
+        }
     }
 
     fn take_all(&mut self, shards: &[ShardId]) {

@@ -39,12 +39,13 @@ use self::keeping::Keeping;
 use self::recent::Recent;
 use self::withheld::Withheld;
 use super::admission::asked;
-use super::busy::{About, Meanwhile, Stopwatch};
+use super::busy::{Meanwhile, Stopwatch};
 use super::{Executor, Purpose};
+use crate::busy::About;
 use crate::run::handlers::Bound;
 use crate::run::publication::forward_unsent;
 use crate::server::LogLevel;
-use crate::stats::add;
+use stats::add;
 
 /// A script that has run for so many milliseconds writes its log lines at once, so that one which hangs can be diagnosed.
 const LOG_DELAY_MS: u64 = 1000;

@@ -31,8 +31,8 @@ impl Executor<'_> {
     /// What a script is given when it begins: the shards of its declared keys, or everything.
     pub(crate) fn class_of_script(&mut self, client: &Client, row: &Row, args: &Args<'_>) -> Class {
         let is_script = !row.fullname.starts_with("fcall");
-        let can_be_taken_back = self.control().config.scripting.lua_undo_limit > 0
-            && !self.server.life.switches.scripts_run_all.load(std::sync::atomic::Ordering::Relaxed);
+        let can_be_taken_back =
+            self.control().config.scripting.lua_undo_limit > 0 && !self.server.life.switches.scripts_run_all.is_on();
         let script = self.find_script(row, args);
         // One that names no keys and has never come to its end may do anything.
         let is_unknown = !script.as_ref().is_some_and(|script| script.has_ended()) && row.keys_of(args).is_err();

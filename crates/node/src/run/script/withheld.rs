@@ -19,7 +19,7 @@ use crate::clients::monitor::Lines;
 use crate::run::Executor;
 use crate::run::accounts::Tally;
 use crate::server::LogLevel;
-use crate::stats::{add, times};
+use stats::times;
 
 /// Tallies are merged when there are so many, or twice as many as after the last merge.
 const FIRST_MERGE: usize = 512;
@@ -115,7 +115,7 @@ impl Executor<'_> {
         }
         for (id, tally) in &self.scripts.withheld.calls {
             tally.add_to(self.counters, *id);
-            add(&card.commands, tally.calls);
+            crate::clients::count(&card.commands, tally.calls);
         }
         self.counters.count_lookups(self.scripts.withheld.lookups);
         for report in std::mem::take(&mut self.scripts.withheld.reports) {

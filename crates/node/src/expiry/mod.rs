@@ -5,14 +5,14 @@
 //! expires. It goes shard by shard and deletes a bounded number of keys per lock hold. Keys that a long script has locked
 //! are skipped, and stay due.
 //!
-//! The cycle runs on the control thread, which never queues for a shard. A shard that it cannot get is marked in [`Missed`]:
+//! The cycle runs on the control thread, which never queues for a shard. A shard that it cannot get is marked in [`Missed`](crate::missed_expiry::Missed):
 //! scripts that run back to back leave it free only for microseconds. The I/O threads then sweep the marked shards between two
 //! iterations of their event loops, for at most a quarter of their time ([`Sweep::catch_up`]).
 //!
 //! Fields of hashes end in the same way: the keyspace knows the hashes that have fields with a time, and when the first of each
 //! is due.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+pub mod ttl_sampling;
 
 use command::context::Random;
 use command::row::Row;
@@ -27,7 +27,7 @@ use smallvec::smallvec;
 use crate::run::Executor;
 use crate::run::hooks::NodeHooks;
 use crate::server::Server;
-use crate::stats::Counters;
+use stats::Counters;
 
 /// Buckets looked at in one lock hold: a fraction of a millisecond even if all of their keys are due.
 const PER_HOLD: usize = 16;
@@ -52,36 +52,6 @@ pub(crate) fn note_own(server: &Server, space: &Space<'_>, row: &Row, args: Args
         let name = args.at(at.index as usize);
         if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {
             server.replication.add_local_expiry(space.db, name);
-        }
-    }
-}
-
-/// The shards that the control thread could not get, and that no thread has swept since.
-pub struct Missed {
-    count: AtomicUsize,
-    shards: Box<[AtomicBool]>,
-}
-
-impl Missed {
-    /// None of so many shards is marked.
-    pub fn new(shards: usize) -> Self {
-        Missed { count: AtomicUsize::new(0), shards: (0..shards).map(|_| AtomicBool::new(false)).collect() }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.count.load(Ordering::Relaxed) == 0
-    }
-
-    fn has(&self, shard: usize) -> bool {
-        self.shards[shard].load(Ordering::Relaxed)
-    }
-
-    fn set(&self, shard: usize, missed: bool) {
-        if self.has(shard) != missed && self.shards[shard].swap(missed, Ordering::Relaxed) != missed {
-            match missed {
-                true => self.count.fetch_add(1, Ordering::Relaxed),
-                false => self.count.fetch_sub(1, Ordering::Relaxed),
-            };
         }
     }
 }
@@ -150,7 +120,7 @@ impl Sweep {
     /// Continues the pass until it ends or about `budget_nanos` are spent.
     fn run(&mut self, server: &Server, counters: &Counters, budget_nanos: u64, only_missed: bool, lock: Lock<'_>) {
         let (clock, missed) = (server.engine.clock(), &server.missed_expiry);
-        let is_on = server.life.switches.active_expire.load(Ordering::Relaxed);
+        let is_on = server.life.switches.active_expire.is_on();
         let began = clock.nanos();
         while self.at.shard < server.engine.map.shards() {
             let id = ShardId(self.at.shard as u16);
@@ -257,7 +227,7 @@ impl<'s> Expirer<'s> {
 
     /// Deletes what is due, up to about `budget_nanos` of work; what is left comes next time.
     pub fn cycle(&mut self, budget_nanos: u64) {
-        if !self.server.life.switches.active_expire.load(Ordering::Relaxed) {
+        if !self.server.life.switches.active_expire.is_on() {
             return;
         }
         self.naps = NAPS;

@@ -8,17 +8,12 @@
 
 use std::collections::VecDeque;
 
-use command::registry::RowId;
-use command::row::{Flags, Row};
 use config::directives::commandlog::Commandlog;
 use parking_lot::Mutex;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::Client;
 
-use crate::cluster::stats::request_bytes;
-use crate::run::Executor;
-use crate::run::script::withheld::SMALL_REPORT;
+use crate::slots::request_bytes;
 
 /// What an entry was noted for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,6 +40,7 @@ impl Kind {
     }
 
     /// From which value on a command is noted, and how many are kept.
+    #[inline]
     fn limits(self, config: &Commandlog) -> (i64, u64) {
         match self {
             Kind::Slow => (config.execution_slower_than, config.slow_execution_max_len),
@@ -54,6 +50,7 @@ impl Kind {
     }
 
     /// What a command that took so long, and answered so many bytes, is measured by.
+    #[inline]
     fn value(self, nanos: u64, reply: usize, args: &Args<'_>) -> u64 {
         match self {
             Kind::Slow => nanos / 1000,
@@ -82,9 +79,9 @@ pub struct Entry {
 
 /// The newest entries of one kind.
 #[derive(Default, Debug)]
-pub struct Log {
+struct Log {
     /// The newest first.
-    pub entries: VecDeque<Entry>,
+    entries: VecDeque<Entry>,
     next_id: u64,
 }
 
@@ -93,64 +90,50 @@ pub struct Log {
 pub struct CommandLogs([Mutex<Log>; 3]);
 
 impl CommandLogs {
-    /// The log of a kind.
-    pub fn of(&self, kind: Kind) -> &Mutex<Log> {
-        &self.0[kind as usize]
+    /// Reads the entries of a kind, the newest first.
+    pub fn read<R>(&self, kind: Kind, read: impl FnOnce(&VecDeque<Entry>) -> R) -> R {
+        read(&self.0[kind as usize].lock().entries)
+    }
+
+    /// Deletes the entries of a kind.
+    pub fn clear(&self, kind: Kind) {
+        self.0[kind as usize].lock().entries.clear();
+    }
+
+    /// Adds an entry under the next id, and keeps the newest `max`.
+    pub fn add(&self, kind: Kind, entry: Entry, max: u64) {
+        let log = &mut *self.0[kind as usize].lock();
+        log.entries.push_front(Entry { id: log.next_id, ..entry });
+        log.entries.truncate(max as usize);
+        log.next_id += 1;
     }
 }
 
-/// Notes a command that took so long, and answered so many bytes, wherever it exceeds a threshold.
+/// Whether a command that took so long, and replied with so many bytes, reaches any threshold.
 #[inline(always)]
-pub(crate) fn consider(
-    executor: &mut Executor<'_>,
-    id: RowId,
+pub fn reaches_any(config: &Commandlog, nanos: u64, reply: usize, args: &Args<'_>) -> bool {
+    // A threshold that is not set (-1) is the greatest of all.
+    Kind::ALL.iter().any(|kind| kind.value(nanos, reply, args) >= kind.limits(config).0 as u64)
+}
+
+/// The logs that such a command goes into: each with the measured value and the log's maximum length.
+pub fn reached(
+    config: &Commandlog,
     nanos: u64,
     reply: usize,
-    client: &Client,
     args: &Args<'_>,
-) {
-    let config = &executor.present().config.commandlog;
-    // A threshold that is not set (-1) is the greatest of all.
-    if Kind::ALL.iter().any(|kind| kind.value(nanos, reply, args) >= kind.limits(config).0 as u64) {
-        note(executor, id, nanos, reply, client, *args);
-    }
+) -> impl Iterator<Item = (Kind, u64, u64)> {
+    Kind::ALL.into_iter().filter_map(move |kind| {
+        let ((threshold, max), value) = (kind.limits(config), kind.value(nanos, reply, args));
+        (max > 0 && value >= threshold as u64).then_some((kind, value, max))
+    })
 }
 
-#[cold]
-fn note(executor: &mut Executor<'_>, id: RowId, nanos: u64, reply: usize, client: &Client, args: Args<'_>) {
-    let control = executor.control();
-    let config = &control.config.commandlog;
-    for kind in Kind::ALL {
-        let (threshold, max) = kind.limits(config);
-        if threshold < 0 || max == 0 {
-            continue;
-        }
-        let value = kind.value(nanos, reply, &args);
-        let row = executor.server.registry.row(id);
-        if value < threshold as u64 || row.has(Flags::SKIP_COMMANDLOG) {
-            continue;
-        }
-        let entry = Entry {
-            id: 0,
-            at: executor.server.engine.now().0,
-            value,
-            args: trimmed(row, args, config),
-            peer: client.card.address(),
-            name: client.card.texts.lock().name.clone(),
-        };
-        executor.report(entry.args.iter().map(Vec::len).sum::<usize>() + SMALL_REPORT, move |executor| {
-            let log = &mut *executor.server.stats.command_logs.of(kind).lock();
-            log.entries.push_front(Entry { id: log.next_id, ..entry });
-            log.entries.truncate(max as usize);
-            log.next_id += 1;
-        });
-    }
-}
-
-fn trimmed(row: &Row, args: Args<'_>, config: &Commandlog) -> Vec<Vec<u8>> {
+/// The arguments as an entry holds them, of a command that has `count`.
+pub fn trimmed<'a>(args: impl Iterator<Item = &'a [u8]>, count: usize, config: &Commandlog) -> Vec<Vec<u8>> {
     let (most, longest) = (config.entry_max_argc as usize, config.entry_max_string_len as usize);
-    let kept = if args.len() > most { most - 1 } else { args.len() };
-    let mut list: Vec<Vec<u8>> = crate::clients::redact::shown(row, &args)
+    let kept = if count > most { most - 1 } else { count };
+    let mut list: Vec<Vec<u8>> = args
         .take(kept)
         .map(|arg| {
             if arg.len() <= longest {
@@ -161,8 +144,8 @@ fn trimmed(row: &Row, args: Args<'_>, config: &Commandlog) -> Vec<Vec<u8>> {
             cut
         })
         .collect();
-    if kept < args.len() {
-        list.push(format!("... ({} more arguments)", args.len() - kept).into_bytes());
+    if kept < count {
+        list.push(format!("... ({} more arguments)", count - kept).into_bytes());
     }
     list
 }

@@ -1,14 +1,11 @@
-//! How long keys have to live, and how many of them have outlived their time: estimates for INFO.
+//! Samples keys with a TTL for the estimates in `INFO` (`stats::lifetimes`).
 //!
-//! With every tick of the clock, before the expiry cycle, some keys that expire are looked at in each database that has any,
-//! in shards that nobody has. An average over the last looks is kept as a moment, so that it comes nearer by itself. The
-//! peers sample in the cycle; ours knows where something is due, and so sees only what has expired.
-
-use std::collections::BTreeMap;
+//! It runs before each expiry cycle, in shards that are not locked. Redis samples within its cycle; ours visits only what is due, and
+//! so would see only expired keys.
 
 use engine::lease::Taken;
 use keyspace::{Among, DbIndex, ShardId};
-use parking_lot::Mutex;
+use stats::lifetimes::Sample;
 
 use crate::run::{Executor, OwnTask};
 
@@ -18,64 +15,17 @@ const KEYS: usize = 20;
 /// Shards that are visited for them at most.
 const SHARDS: usize = 8;
 
-/// Databases that have their turn in one tick.
-const DATABASES: u16 = 64;
-
-/// How much the newest look counts against those before.
-const WEIGHT: f64 = 0.05;
-
-/// See the head of this file.
-#[derive(Default, Debug)]
-pub struct Lifetimes(Mutex<Known>);
-
-#[derive(Default, Debug)]
-struct Known {
-    /// When a key of each database expires on average, in milliseconds since the Unix epoch.
-    ends: BTreeMap<u16, f64>,
-    /// The part of the keys with an expiry that have outlived it.
-    stale: f64,
-    /// The database whose turn is next.
-    next: u16,
-}
-
-/// What one look has seen.
-#[derive(Default)]
-struct Seen {
-    keys: usize,
-    stale: usize,
-    ends: f64,
-}
-
-impl Lifetimes {
-    /// How long the keys of a database have to live on average, in milliseconds; 0 when that is not known.
-    pub fn average(&self, db: DbIndex, now: i64) -> i64 {
-        self.0.lock().ends.get(&db.0).map_or(0, |end| (*end as i64 - now).max(0))
-    }
-
-    /// The percentage of keys with an expiry that have outlived it.
-    pub fn stale_percentage(&self) -> f64 {
-        self.0.lock().stale * 100.0
-    }
-
-    fn note(&self, db: DbIndex, seen: &Seen) {
-        if seen.keys > 0 {
-            let mean = seen.ends / seen.keys as f64;
-            self.0.lock().ends.entry(db.0).and_modify(|end| *end += (mean - *end) * WEIGHT).or_insert(mean);
-        }
-    }
-}
-
 /// Looks at some keys; the control thread calls it with every tick.
 pub fn look(executor: &mut Executor<'_>) {
     let server = executor.server;
     let databases = executor.control().env.databases;
-    let first = server.stats.lifetimes.0.lock().next;
-    let turns = databases.min(DATABASES);
+    let due = server.stats.lifetimes.due(databases);
+    let db_at = |n: u32| DbIndex((n % u32::from(databases)) as u16);
     let (mut keys, mut stale) = (0, 0);
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
-    for db in (0..turns).map(|n| DbIndex(((u32::from(first) + u32::from(n)) % u32::from(databases)) as u16)) {
+    for db in due.clone().map(db_at) {
         if server.engine.count(db).expires == 0 {
-            server.stats.lifetimes.0.lock().ends.remove(&db.0);
+            server.stats.lifetimes.forget(db);
             continue;
         }
         if executor.lease.enter(&mut attempt) != Taken::Yes {
@@ -86,17 +36,14 @@ pub fn look(executor: &mut Executor<'_>) {
         (keys, stale) = (keys + seen.keys, stale + seen.stale);
         executor.lease.release();
     }
-    let mut known = server.stats.lifetimes.0.lock();
-    known.next = ((u32::from(first) + u32::from(turns)) % u32::from(databases)) as u16;
-    let part = if keys == 0 { 0.0 } else { stale as f64 / keys as f64 };
-    known.stale += (part - known.stale) * WEIGHT;
+    server.stats.lifetimes.end_round(db_at(due.end), keys, stale);
 }
 
 /// Looks at keys of one database; the lease has entered.
-fn look_at(executor: &mut Executor<'_>, db: DbIndex) -> Seen {
+fn look_at(executor: &mut Executor<'_>, db: DbIndex) -> Sample {
     let shards = executor.server.engine.map.shards();
     let first = executor.random.below(shards);
-    let mut seen = Seen::default();
+    let mut seen = Sample::default();
     let with_keys = (0..shards)
         .map(|n| ShardId(((first + n) % shards) as u16))
         .filter(|id| executor.server.engine.count_in(*id, db).expires > 0);

@@ -1,31 +1,11 @@
-//! Counters: one set per thread, summed when read.
-//!
-//! CONFIG RESETSTAT does not write other threads' counters; it remembers their sum, which is subtracted from then on.
+//! Counters: one set for each executor, summed when they are read.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use command::registry::RowId;
-use config::Config;
-
-use self::rates::Meter;
-use self::spikes::Monitor;
-use self::times::{Distribution, Times};
-use crate::clients::owed::Owed;
-use crate::run::eviction::Exceeded;
-use crate::server::Server;
-use crate::stats::commandlog::CommandLogs;
-use crate::stats::hotkeys::HotKeys;
-use crate::stats::lifetimes::Lifetimes;
-
-pub mod commandlog;
-pub mod hotkeys;
-pub mod lifetimes;
-pub mod rates;
-pub mod spikes;
-pub mod times;
+use crate::times::Times;
 
 /// More different codes than this are not told apart: they come from scripts then, or from an attacker.
 pub const MAX_ERROR_CODES: usize = 128;
@@ -33,10 +13,41 @@ pub const MAX_ERROR_CODES: usize = 128;
 /// What is counted in their place.
 const OTHER_CODES: &[u8] = b"ERRORSTATS_OVERFLOW";
 
-/// Adds to a counter that only its own thread writes.
+/// A number that one thread writes and any thread reads.
+#[derive(Default, Debug)]
+pub struct Counter(AtomicU64);
+
+impl Counter {
+    /// The current value.
+    #[inline]
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Replaces the value.
+    #[inline]
+    pub fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
+
+    /// Raises it to `value` if it is lower.
+    #[inline]
+    pub fn raise(&self, value: u64) {
+        if value > self.get() {
+            self.set(value);
+        }
+    }
+
+    /// Returns the value and sets it to 0.
+    pub(crate) fn take(&self) -> u64 {
+        self.0.swap(0, Ordering::Relaxed)
+    }
+}
+
+/// Adds to a counter of the calling thread. It wraps around.
 #[inline]
-pub fn add(counter: &AtomicU64, by: u64) {
-    counter.store(counter.load(Ordering::Relaxed).wrapping_add(by), Ordering::Relaxed);
+pub fn add(counter: &Counter, by: u64) {
+    counter.set(counter.get().wrapping_add(by));
 }
 
 macro_rules! counters {
@@ -45,17 +56,17 @@ macro_rules! counters {
         #[derive(Default)]
         #[repr(align(128))]
         pub struct Counters {
-            $($(#[$doc])* pub $name: AtomicU64,)*
+            $($(#[$doc])* pub $name: Counter,)*
             /// Per command, by row.
             pub commands: Box<[CommandCounters]>,
             /// How long commands took, by row.
             pub times: Times,
             /// What its clients take, in bytes, where the memory of all clients is limited. It wraps around.
-            pub client_memory: AtomicU64,
+            pub client_memory: Counter,
             /// Error replies by code.
-            pub error_codes: Mutex<BTreeMap<Box<[u8]>, u64>>,
-            /// What its commands have for other clients.
-            pub owed: Owed,
+            pub(crate) error_codes: Mutex<BTreeMap<Box<[u8]>, u64>>,
+            /// The executor that writes them.
+            pub executor: usize,
             /// The most of each since somebody looked.
             pub peaks: Peaks,
         }
@@ -68,10 +79,10 @@ macro_rules! counters {
 
         impl Totals {
             /// Sums all threads and takes off what was there at the last reset.
-            pub fn sum(threads: &[Counters], baseline: &Totals) -> Self {
+            pub(crate) fn sum(threads: &[Counters], baseline: &Totals) -> Self {
                 let mut total = Totals::default();
                 for t in threads {
-                    $(total.$name = total.$name.wrapping_add(t.$name.load(Ordering::Relaxed));)*
+                    $(total.$name = total.$name.wrapping_add(t.$name.get());)*
                 }
                 $(total.$name = total.$name.wrapping_sub(baseline.$name);)*
                 total
@@ -167,35 +178,26 @@ counters! {
 #[derive(Default)]
 pub struct Peaks {
     /// Bytes of a client that were read and not yet run.
-    pub input: AtomicU64,
+    pub input: Counter,
     /// Bytes of a client's output.
-    pub output: AtomicU64,
+    pub output: Counter,
     /// Commands in one turn, since the last reset.
-    pub commands: AtomicU64,
+    pub commands: Counter,
     /// Nanoseconds of one turn, since the last reset.
-    pub turn_nanos: AtomicU64,
-}
-
-impl Peaks {
-    /// Raises one of them; only the thread itself does.
-    pub fn raise(peak: &AtomicU64, to: u64) {
-        if to > peak.load(Ordering::Relaxed) {
-            peak.store(to, Ordering::Relaxed);
-        }
-    }
+    pub turn_nanos: Counter,
 }
 
 /// What one thread has counted of one command.
 #[derive(Default)]
 pub struct CommandCounters {
     /// Calls.
-    pub calls: AtomicU64,
+    pub calls: Counter,
     /// Time spent in it, in nanoseconds.
-    pub nanos: AtomicU64,
+    pub nanos: Counter,
     /// Refused before it ran.
-    pub rejected: AtomicU64,
+    pub rejected: Counter,
     /// Ran and answered an error.
-    pub failed: AtomicU64,
+    pub failed: Counter,
 }
 
 /// The code of an error's text.
@@ -218,46 +220,25 @@ pub struct CommandTotals {
 
 impl CommandTotals {
     /// Sums all threads.
-    pub fn sum(threads: &[Counters], index: usize) -> Self {
+    pub(crate) fn sum(threads: &[Counters], index: usize) -> Self {
         let mut total = CommandTotals::default();
         for command in threads.iter().map(|thread| &thread.commands[index]) {
-            total.calls += command.calls.load(Ordering::Relaxed);
-            total.nanos += command.nanos.load(Ordering::Relaxed);
-            total.rejected += command.rejected.load(Ordering::Relaxed);
-            total.failed += command.failed.load(Ordering::Relaxed);
+            total.calls += command.calls.get();
+            total.nanos += command.nanos.get();
+            total.rejected += command.rejected.get();
+            total.failed += command.failed.get();
         }
         total
     }
 
     /// What has been counted since `former`.
-    pub fn since(&self, former: &Self) -> Self {
+    pub(crate) fn since(&self, former: &Self) -> Self {
         CommandTotals {
             calls: self.calls - former.calls,
             nanos: self.nanos - former.nanos,
             rejected: self.rejected - former.rejected,
             failed: self.failed - former.failed,
         }
-    }
-}
-
-/// Sums at the last reset.
-#[derive(Debug)]
-pub struct Baseline {
-    /// Of the plain counters.
-    pub totals: Totals,
-    /// By row.
-    pub commands: Box<[CommandTotals]>,
-    /// How long commands had taken, by row; of those that had run.
-    pub times: BTreeMap<usize, Distribution>,
-    /// Scripts that had made room for others.
-    pub evicted_scripts: u64,
-}
-
-impl Baseline {
-    /// All zero, for a registry of `rows` commands.
-    pub fn new(rows: usize) -> Self {
-        let commands = vec![CommandTotals::default(); rows].into();
-        Baseline { totals: Totals::default(), commands, times: BTreeMap::new(), evicted_scripts: 0 }
     }
 }
 
@@ -287,80 +268,13 @@ impl Counters {
         }
     }
 
-    /// Counters for a registry of `rows` commands, of an executor that has connections or none.
-    pub fn new(rows: usize, ends_turns: bool) -> Self {
+    /// The counters of an executor, for a registry of `rows` commands.
+    pub(crate) fn new(executor: usize, rows: usize) -> Self {
         Counters {
-            owed: Owed::new(ends_turns),
+            executor,
             times: Times::new(rows),
             commands: (0..rows).map(|_| CommandCounters::default()).collect(),
             ..Counters::default()
         }
-    }
-}
-
-/// All that a server counts and measures of itself.
-pub struct Stats {
-    /// Counters of each executor: I/O threads first.
-    pub counters: Box<[Counters]>,
-    /// What the counters were at the last CONFIG RESETSTAT.
-    pub baseline: Mutex<Baseline>,
-    /// What is told per second.
-    pub rates: Mutex<Meter>,
-    /// What has taken long.
-    pub latency: Monitor,
-    /// Slow commands, large requests and large replies.
-    pub command_logs: CommandLogs,
-    /// Which keys cost most.
-    pub hot_keys: HotKeys,
-    /// How long keys have to live.
-    pub lifetimes: Lifetimes,
-    /// How long the data have taken more than `maxmemory`.
-    pub exceeded: Exceeded,
-    /// Bytes in use when the server was put together, before any data.
-    pub startup_memory: usize,
-}
-
-impl Stats {
-    /// The number of changes since startup. Each thread counts its own: a shared counter would move between CPUs with every write.
-    pub fn changes(&self) -> u64 {
-        self.counters.iter().map(|counters| counters.changes.load(Ordering::Relaxed)).sum()
-    }
-
-    /// For a registry of `rows` commands. Of the executors the first `io_threads` have connections.
-    pub fn new(rows: usize, io_threads: usize, executors: usize, startup_memory: usize) -> Self {
-        Stats {
-            counters: (0..executors).map(|at| Counters::new(rows, at < io_threads)).collect(),
-            baseline: Mutex::new(Baseline::new(rows)),
-            rates: Mutex::default(),
-            latency: Monitor::default(),
-            command_logs: CommandLogs::default(),
-            hot_keys: HotKeys::default(),
-            lifetimes: Lifetimes::default(),
-            exceeded: Exceeded::default(),
-            startup_memory,
-        }
-    }
-}
-
-impl Server {
-    /// How long a command took since the last reset.
-    pub fn command_times(&self, id: RowId) -> Distribution {
-        let sum = Distribution::sum(self.stats.counters.iter().map(|one| &one.times), id.index());
-        match self.stats.baseline.lock().times.get(&id.index()) {
-            Some(former) => sum.since(former),
-            None => sum,
-        }
-    }
-
-    /// How long commands have taken until now.
-    pub(crate) fn all_times(&self) -> BTreeMap<usize, Distribution> {
-        let of = |row| Distribution::sum(self.stats.counters.iter().map(|one| &one.times), row);
-        (0..self.registry.id_count()).map(|row| (row, of(row))).filter(|(_, times)| times.calls() > 0).collect()
-    }
-
-    /// Measures what the configuration wants to know.
-    pub(crate) fn measure(&self, config: &Config) {
-        self.stats.latency.watch_from(config.latency.monitor_threshold);
-        self.stats.counters.iter().for_each(|one| one.times.turn(config.latency.tracking));
     }
 }

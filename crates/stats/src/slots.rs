@@ -18,7 +18,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ::cluster::Slot;
+use newtypes::Slot;
 use resp::args::Args;
 
 /// MULTI as a request; nobody knows its slot before EXEC does.
@@ -26,6 +26,7 @@ const MULTI_BYTES: u64 = b"*1\r\n$5\r\nmulti\r\n".len() as u64;
 
 /// How long a request is: as it came if it was an array of bulk strings, and a line otherwise. What outlives its buffer is
 /// kept as an array.
+#[inline]
 pub(crate) fn request_bytes(args: &Args<'_>) -> u64 {
     match args.raw() {
         Some(raw) => raw.len() as u64,
@@ -59,15 +60,17 @@ impl Cost {
         self.bytes_out.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn add_time(&self, nanos: u64) {
+    /// Adds time spent in a command.
+    pub fn add_time(&self, nanos: u64) {
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
     }
 
-    pub(crate) fn add_in(&self, bytes: u64) {
+    fn add_in(&self, bytes: u64) {
         self.bytes_in.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(crate) fn add_out(&self, bytes: u64) {
+    /// Adds bytes sent.
+    pub fn add_out(&self, bytes: u64) {
         self.bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -78,7 +81,7 @@ impl Cost {
     }
 }
 
-/// See the head of this file.
+/// The costs of all slots, allocated at first use.
 #[derive(Default)]
 pub struct SlotStats(OnceLock<Box<[Cost]>>);
 
@@ -90,7 +93,7 @@ impl SlotStats {
     }
 
     /// Counts a request that has come to its end, and with EXEC the MULTI before it.
-    pub(crate) fn request(&self, slot: Slot, args: &Args<'_>, is_exec: bool) {
+    pub fn request(&self, slot: Slot, args: &Args<'_>, is_exec: bool) {
         self.of(slot).add_in(request_bytes(args) + if is_exec { MULTI_BYTES } else { 0 });
     }
 

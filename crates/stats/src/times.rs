@@ -7,9 +7,9 @@
 //! Taking a time costs the search for its place (a count of leading zeros) and one addition that only this thread makes.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::add;
+use crate::{Counter, add};
 
 /// Bits behind the first one that tell places apart.
 const DETAIL: u32 = 5;
@@ -22,7 +22,7 @@ const PLACES: usize = 26 << DETAIL;
 
 /// The place of a time.
 #[inline]
-pub(crate) fn place(nanos: u64) -> usize {
+pub fn place(nanos: u64) -> usize {
     let nanos = nanos.clamp(1, LONGEST);
     let top = nanos.ilog2();
     match top.checked_sub(DETAIL) {
@@ -45,7 +45,7 @@ fn longest(place: usize) -> u64 {
 pub struct Times {
     /// `latency-tracking no`.
     off: AtomicBool,
-    commands: Box<[OnceLock<Box<[AtomicU64; PLACES]>>]>,
+    commands: Box<[OnceLock<Box<[Counter; PLACES]>>]>,
 }
 
 impl Times {
@@ -69,7 +69,7 @@ impl Times {
     #[inline]
     pub fn note_many(&self, row: usize, nanos: u64, calls: u64) {
         if !self.off.load(Ordering::Relaxed) {
-            let places = self.commands[row].get_or_init(|| Box::new([const { AtomicU64::new(0) }; PLACES]));
+            let places = self.commands[row].get_or_init(|| Box::new(std::array::from_fn(|_| Counter::default())));
             add(&places[place(nanos)], calls);
         }
     }
@@ -85,7 +85,7 @@ impl Distribution {
         let mut sum = Vec::new();
         for places in threads.filter_map(|times| times.commands.get(row)?.get()) {
             sum.resize(PLACES, 0);
-            sum.iter_mut().zip(places.iter()).for_each(|(sum, count)| *sum += count.load(Ordering::Relaxed));
+            sum.iter_mut().zip(places.iter()).for_each(|(sum, count)| *sum += count.get());
         }
         Distribution(sum)
     }

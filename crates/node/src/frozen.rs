@@ -1,0 +1,48 @@
+//! The keys that `MIGRATE` is sending. A command that names one waits until the target has answered (`migrate`).
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use keyspace::DbIndex;
+use parking_lot::Mutex;
+use platform::sockets::Sent;
+
+/// The keys on their way.
+#[derive(Debug, Default)]
+pub struct Frozen {
+    count: AtomicUsize,
+    keys: Mutex<Vec<(DbIndex, Box<[u8]>)>>,
+}
+
+impl Frozen {
+    /// Whether there is none; one load.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.count.load(Ordering::Acquire) == 0
+    }
+
+    pub(crate) fn freeze(&self, db: DbIndex, names: &[Box<[u8]>]) {
+        let mut keys = self.keys.lock();
+        keys.extend(names.iter().map(|name| (db, name.clone())));
+        self.count.store(keys.len(), Ordering::Release);
+    }
+
+    pub(crate) fn thaw(&self, db: DbIndex, names: &[Box<[u8]>]) {
+        let mut keys = self.keys.lock();
+        keys.retain(|(of, name)| *of != db || !names.contains(name));
+        self.count.store(keys.len(), Ordering::Release);
+    }
+
+    pub(crate) fn holds(&self, db: DbIndex, name: &[u8]) -> bool {
+        self.keys.lock().iter().any(|(of, key)| *of == db && **key == *name)
+    }
+}
+
+/// A migration under way.
+pub(crate) struct Migration {
+    pub(crate) client: u64,
+    pub(crate) db: DbIndex,
+    pub(crate) names: Vec<Box<[u8]>>,
+    pub(crate) copies: bool,
+    pub(crate) sent: OnceLock<Sent>,
+}

@@ -1,0 +1,95 @@
+//! The state that all threads share to enforce `maxmemory`. `run/eviction.rs` evicts.
+
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use platform::Host;
+
+/// While commands are refused, the log says so once in this time.
+const LOG_INTERVAL_MS: i64 = 60_000;
+
+/// How far memory use is above `maxmemory`, and for how long it has been.
+#[derive(Debug)]
+pub struct Pressure {
+    /// Writes wait while memory use is above this. It is `maxmemory` plus the backlog, and only falls until the backlog is gone.
+    ceiling: AtomicU64,
+    /// Estimated bytes of evicted values that were handed to the background since it was last seen idle.
+    freeing: AtomicU64,
+    /// Since when memory use is above the limit after eviction, in milliseconds; 0 while it is not.
+    exceeded_since: AtomicI64,
+    /// The milliseconds of earlier such periods.
+    exceeded_before: AtomicI64,
+    /// When the log last said that commands are refused.
+    logged_at: AtomicI64,
+}
+
+impl Default for Pressure {
+    fn default() -> Self {
+        Pressure {
+            ceiling: AtomicU64::new(u64::MAX),
+            freeing: AtomicU64::new(0),
+            exceeded_since: AtomicI64::new(0),
+            exceeded_before: AtomicI64::new(0),
+            logged_at: AtomicI64::new(0),
+        }
+    }
+}
+
+impl Pressure {
+    pub(crate) fn set_ceiling(&self, bytes: u64) {
+        if self.ceiling.load(Ordering::Relaxed) != bytes {
+            self.ceiling.store(bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// Lowers the ceiling to `bytes` if it is higher, and returns what it was.
+    pub(crate) fn lower_ceiling(&self, bytes: u64) -> u64 {
+        self.ceiling.fetch_min(bytes, Ordering::Relaxed)
+    }
+
+    /// The bytes of evicted values that count as freed already.
+    pub(crate) fn freeing(&self, host: &dyn Host) -> u64 {
+        let bytes = self.freeing.load(Ordering::Relaxed);
+        if bytes == 0 || host.pending_garbage() > 0 {
+            return bytes;
+        }
+        let _ = self.freeing.compare_exchange(bytes, 0, Ordering::Relaxed, Ordering::Relaxed);
+        0
+    }
+
+    /// Evicted values of this size were handed to the background.
+    pub(crate) fn add_freeing(&self, bytes: u64) {
+        self.freeing.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Records whether memory use is above the limit after eviction.
+    pub(crate) fn note_exceeded(&self, exceeds: bool, now: impl FnOnce() -> i64) {
+        let since = self.exceeded_since.load(Ordering::Relaxed);
+        if exceeds == (since != 0) {
+            return;
+        }
+        let now = now();
+        let new = if exceeds { now } else { 0 };
+        if self.exceeded_since.compare_exchange(since, new, Ordering::Relaxed, Ordering::Relaxed).is_ok() && !exceeds {
+            self.exceeded_before.fetch_add((now - since).max(0), Ordering::Relaxed);
+        }
+    }
+
+    /// For how many milliseconds it has been above the limit: in all, and in the current period.
+    pub fn exceeded_millis(&self, now: i64) -> (i64, i64) {
+        let since = self.exceeded_since.load(Ordering::Relaxed);
+        let current = if since == 0 { 0 } else { (now - since).max(0) };
+        (self.exceeded_before.load(Ordering::Relaxed) + current, current)
+    }
+
+    /// `CONFIG RESETSTAT`.
+    pub(crate) fn reset_stats(&self) {
+        self.exceeded_before.store(0, Ordering::Relaxed);
+    }
+
+    /// Whether a refused command is to be logged now. Only one thread is told so.
+    pub(crate) fn may_log_refusal(&self, now: i64) -> bool {
+        let last = self.logged_at.load(Ordering::Relaxed);
+        now - last >= LOG_INTERVAL_MS
+            && self.logged_at.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+    }
+}

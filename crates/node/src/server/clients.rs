@@ -1,0 +1,86 @@
+//! What any thread may do to a client, where that takes more than one part of the server.
+
+use keyspace::WaitState;
+use resp::error::Error;
+use session::{Client, ClientCard, Flag, Letter};
+use stats::{Counters, add};
+
+use super::{LogLevel, Server};
+use crate::clients::line;
+use crate::clients::tracking::Tracker;
+
+impl Server {
+    /// Closes a client of any thread; from now on it executes nothing and nobody sees it. False when it was so already.
+    pub fn kill(&self, card: &ClientCard) -> bool {
+        if !card.claim(Flag::CloseAsap) {
+            return false;
+        }
+        if let Some(wait) = &*card.wait.lock() {
+            wait.end(WaitState::Killed);
+        }
+        self.clients.cards.remove(card.id);
+        if card.is(Flag::Primary) {
+            self.replication.close_link();
+            return true;
+        }
+        card.line.with_socket(|socket| self.host.hang_up(socket));
+        self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id, after_reply: false });
+        true
+    }
+
+    /// Ends the wait of a client for keys or for replicas, as after its timeout or with an error. False when it does not
+    /// wait, or another has ended the wait.
+    pub fn unblock(&self, card: &ClientCard, error: Option<Error>) -> bool {
+        let ended = match &*card.wait.lock() {
+            Some(wait) => wait.end(WaitState::Unblocked),
+            None => card.is(Flag::Blocked) && !card.is(Flag::Paused),
+        };
+        if ended {
+            self.clients.mailboxes[card.thread].post(Letter::Unblock { client: card.id, error });
+        }
+        ended
+    }
+
+    /// A client's line in `CLIENT LIST`, without its end.
+    pub fn client_line(&self, card: &ClientCard, hide_user_data: bool) -> String {
+        let mut text = String::with_capacity(512);
+        line::add_line(&mut text, &self.registry, self.engine.now().0, card, hide_user_data);
+        text
+    }
+
+    /// That line for the log, under `hide-user-data-from-log`.
+    pub fn describe(&self, card: &ClientCard) -> String {
+        self.client_line(card, self.control.load().config.general.hide_user_data_from_log)
+    }
+
+    /// Client tracking, for the executor that has these counters.
+    pub(crate) fn tracker(&self, by: &Counters) -> Tracker<'_> {
+        let Server { clients, engine, control, host, .. } = self;
+        Tracker { clients, owed: clients.owed(by), engine, control, host: &**host }
+    }
+
+    /// Counts what a client takes now against `maxmemory-clients`, and evicts clients if all together take too much.
+    #[inline]
+    pub(crate) fn weigh(&self, by: &Counters, client: &mut Client) {
+        let memory = &self.clients.memory;
+        if memory.is_limited() && memory.weigh(&self.stats, by, client, || self.engine.now().0) {
+            self.evict_clients(by);
+        }
+    }
+
+    /// Closes the largest clients until the others are within `maxmemory-clients`.
+    pub(crate) fn evict_clients(&self, by: &Counters) {
+        let fits = self.clients.memory.make_room(&self.clients.cards, self.engine.now().0, |card| {
+            let who = self.describe(card);
+            let is_closed = self.kill(card);
+            if is_closed {
+                self.host.log(LogLevel::Notice, &log_text::client::evicted(&who));
+                add(&by.evicted_clients, 1);
+            }
+            is_closed
+        });
+        if !fits {
+            self.complain(&self.clients.memory.complaint, log_text::client::NOBODY_TO_EVICT);
+        }
+    }
+}
