@@ -185,7 +185,8 @@ impl Persistence {
         sink: &mut SaveSink<'_>,
     ) -> Result<(), ExportError> {
         // Like a forked child, a save does not see later changes of `rdb-key-save-delay`.
-        let delay = owner.config().snapshot.rdb_key_save_delay;
+        let config = owner.config();
+        let delay = config.snapshot.rdb_key_save_delay;
         let mut pace = Pace { began: self.platform.clock.nanos(), activity: owner.activity() };
         // Replicas see at once that a snapshot is coming.
         export.step(shards, sink)?;
