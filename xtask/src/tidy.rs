@@ -3,11 +3,11 @@
 //! | rule | file |
 //! |---|---|
 //! | a crate uses only crates below it | `layers.rs` |
-//! | a room of `node` uses only its own floor and those below | `rooms.rs` |
+//! | the modules of `node` form a strict order | `module_order.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
 //! | texts of errors that go to clients have one home | `errors.rs` |
-//! | rooms of readable size, nothing left behind, no `unsafe` outside its two crates | `text.rs` |
+//! | files of readable size, nothing left behind, no `unsafe` outside its two crates | `text.rs` |
 //! | every data command has a handler file and a spec, and no spec describes what does not exist | `commands.rs` |
 //! | every directive is read, or says that it does nothing | `directives.rs` |
 //! | every link, anchor and path to the manual resolves | `links.rs` |
@@ -22,9 +22,9 @@ mod directives;
 mod errors;
 mod layers;
 mod links;
+mod module_order;
 mod programs;
 mod purity;
-mod rooms;
 mod text;
 mod unused;
 
@@ -73,7 +73,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     let mut findings = Vec::new();
     layers::check(root, &members, &mut findings);
     dependencies::check(root, &members, &mut findings);
-    rooms::check(&members, &mut findings);
+    module_order::check(&members, &mut findings);
     purity::check(&members, &mut findings);
     errors::check(&members, &mut findings);
     text::check(&members, &mut findings);

@@ -7,25 +7,47 @@
 //!                                     └─ commands/*.rs: the control commands, one file per container
 //! ```
 //!
-//! | topic | location |
-//! |---|---|
-//! | the server's components | `server.rs` |
-//! | admission checks and their order | `control.rs`, `run/admission.rs` |
-//! | command execution | `client/worker.rs`, then `run/` |
-//! | blocked, parked and paused clients | `client/waiting.rs` |
-//! | client limits and timeouts | `client/limits.rs` |
-//! | primary and replica roles | `replication/`, `replica/` |
-//! | applying commands and snapshots of other servers and of files | `import/` |
-//! | Sentinel mode | `sentinel.rs` |
-//! | restart of a primary that Sentinels monitor | `replication/watched.rs` |
-//! | `FAILOVER` | `replication/failover.rs` |
-//! | function libraries | `data/functions.rs` |
-//! | starting saves, and loading at startup | `persistence/` |
-//! | side effects of a commit | `run/hooks.rs` |
-//! | assembly, periodic tasks, snapshots | `drive/` |
+//! The top-level modules form a strict order: each uses only those above it in this table. `cargo xtask tidy` reads the table and
+//! checks the imports. It also checks that `impl Server` and `impl Executor` appear only in `server` and `run`, because a method that
+//! a later module adds could be called from an earlier one without an import.
 //!
-//! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through the platform trait
-//! [`platform::Platform`]. Its modules are layered, which `xtask/src/tidy/rooms.rs` checks.
+//! | Module | Responsibility |
+//! |---|---|
+//! | **Shared state** | Private fields; given the handles that it needs, never the server |
+//! | [`control`] | Role, pauses, users and configuration, as one immutable value |
+//! | [`life`] | Start time, shutdown state, thread activity, `DEBUG` switches |
+//! | [`clients`] | The client registry, mailboxes, client memory, tracking and `MONITOR` |
+//! | [`busy`] | Long-running operations, for `-BUSY` and `SCRIPT KILL` |
+//! | [`functions`] | Function libraries |
+//! | [`maxmemory`] | How far memory use is above the limit |
+//! | [`missed_expiry`] | Shards in which active expiry is overdue |
+//! | [`frozen`] | Keys that `MIGRATE` is sending |
+//! | [`users`] | ACL users from the configuration and the ACL file |
+//! | [`cluster`](crate::cluster) | The cluster state machine and its file, routing, keys that were set aside |
+//! | [`watched`] | The Sentinels that monitor this server |
+//! | [`sentinel`](crate::sentinel) | Sentinel mode |
+//! | [`handlers`] | Which handler serves each command, and what it locks |
+//! | **Core** | |
+//! | [`server`] | Composes the subsystems |
+//! | [`run`] | The executor: admission, lock planning, transactions, scripts, eviction, side effects of a commit |
+//! | [`import`] | Applies the commands and snapshots of other servers and of files |
+//! | **Drivers** | Use an executor on behalf of a subsystem |
+//! | [`expiry`] | Active expiry |
+//! | [`migrate`] | `MIGRATE` |
+//! | [`persistence`](crate::persistence) | Starting saves, and loading at startup |
+//! | [`replication`](crate::replication) | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
+//! | [`cluster_bus`] | The links of the cluster bus, and the actions of its state machine |
+//! | [`replica`] | Applies what the primary sends |
+//! | [`shutdown`] | The steps of a shutdown |
+//! | [`watchdog`] | Reports stalls |
+//! | **Top** | |
+//! | [`worker`] | The clients of one I/O thread: pipelines, waits, held replies |
+//! | [`info`] | `INFO` and the metrics |
+//! | [`commands`](crate::commands) | The control commands |
+//! | [`drive`] | Assembles a server, and the work of its background threads |
+//! | [`testing`] | A server with a fake platform, for tests |
+//!
+//! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through [`platform::Platform`].
 #![forbid(unsafe_code)]
 
 pub mod busy;
@@ -38,6 +60,7 @@ pub mod drive;
 pub mod expiry;
 pub mod frozen;
 pub mod functions;
+pub mod handlers;
 pub mod import;
 pub mod info;
 pub mod life;

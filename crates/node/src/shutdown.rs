@@ -35,6 +35,7 @@ use resp::error;
 use session::Letter;
 
 use crate::control::{Change, Control, Pause, PauseReason};
+use crate::life::shutdown::{Progress, Stage, Waiter, Wish};
 use crate::replication::primary;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
@@ -44,71 +45,20 @@ use persistence::save::{Exit, Kind};
 /// How long a replica that takes over is waited for, in ms.
 const HEIR_MS: i64 = 1000;
 
-/// How a server is to end.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Wish {
-    /// A snapshot is written even if there are no save points.
-    pub save: bool,
-    /// None is written even if there are.
-    pub nosave: bool,
-    /// Replicas are not waited for.
-    pub now: bool,
-    /// What goes wrong on the way prevents nothing.
-    pub force: bool,
-    /// A primary that votes in a cluster does not end.
-    pub safe: bool,
-    /// A replica takes over first, if one has all that was written before the wish to end.
-    pub failover: bool,
-    /// Then the program begins anew, after this time.
-    pub again: Option<Duration>,
-}
-
-/// An end that is under way.
-pub struct Shutdown {
-    wish: Wish,
-    stage: Stage,
-    /// Who has sent SHUTDOWN: client and thread.
-    waiters: Vec<(u64, usize)>,
-    /// Where the stream ended when it was asked for.
-    offset: u64,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    /// The control thread has not seen it.
-    Asked,
-    /// Replicas are waited for, until then.
-    Replicas(UnixMillis),
-    /// The last snapshot is to be written.
-    Save,
-    /// It is being written.
-    Saves,
-    /// A replica is to be told to take over.
-    HandOver,
-    /// It is told, and is waited for until then, or until it has acknowledged so much: client, offset.
-    HandedOver { until: UnixMillis, heir: u64, offset: u64 },
-    /// It could not be.
-    Failed,
-    /// ABORT was sent.
-    Aborted,
-}
-
 /// Asks for the end. `waiter` is the client that does. While an end is under way another one changes nothing.
-pub fn request(server: &Server, mut wish: Wish, waiter: Option<(u64, usize)>, described: Option<&str>) {
+pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, described: Option<&str>) {
     if server.is_sentinel() {
         // It has no data.
         wish = Wish { save: false, nosave: true, failover: false, ..wish };
     }
-    let mut shutdown = server.life.shutdown.lock();
-    if let Some(shutdown) = &mut *shutdown {
-        shutdown.waiters.extend(waiter);
+    let is_new = server.life.shutdown.request(wish, waiter, || {
+        let text = described.map_or_else(|| log_text::shutdown::REQUESTED.to_owned(), log_text::shutdown::requested_by);
+        server.host.log(LogLevel::Notice, &text);
+        server.journal.end().0
+    });
+    if !is_new {
         return;
     }
-    let text = described.map_or_else(|| log_text::shutdown::REQUESTED.to_owned(), log_text::shutdown::requested_by);
-    server.host.log(LogLevel::Notice, &text);
-    let offset = server.journal.end().0;
-    *shutdown = Some(Shutdown { wish, stage: Stage::Asked, waiters: waiter.into_iter().collect(), offset });
-    drop(shutdown);
     // What needs no waiting happens at once, whatever the control thread is waiting for.
     let control = server.control.load();
     if !rests(server, waiter.is_some()) && needs_no_replicas(server, &control, wish) {
@@ -128,9 +78,9 @@ fn needs_no_replicas(server: &Server, control: &Control, wish: Wish) -> bool {
 
 /// Gives an end under way up. False when there is none.
 pub fn abort(server: &Server) -> bool {
-    let mut shutdown = server.life.shutdown.lock();
-    let Some(shutdown) = &mut *shutdown else { return false };
-    shutdown.stage = Stage::Aborted;
+    if !server.life.shutdown.set_stage(Stage::Aborted) {
+        return false;
+    }
     server.persistence.save_before_exit(None);
     server.host.log(LogLevel::Notice, log_text::shutdown::ABORTED);
     server.host.wake_control();
@@ -140,27 +90,25 @@ pub fn abort(server: &Server) -> bool {
 /// The last snapshot is over. True when the server ends now.
 pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
     if good || exit.force {
-        let wish = server.life.shutdown.lock().as_ref().map(|shutdown| shutdown.wish).unwrap_or_default();
+        let wish = server.life.shutdown.progress().map(|shutdown| shutdown.wish).unwrap_or_default();
         end(server, wish);
         return true;
     }
     server.host.log(LogLevel::Warning, log_text::shutdown::CANNOT_SAVE);
     server.host.log(LogLevel::Warning, log_text::shutdown::WAYS_OUT);
-    if let Some(shutdown) = &mut *server.life.shutdown.lock() {
-        shutdown.stage = Stage::Failed;
-    }
+    set_stage(server, Stage::Failed);
     server.host.wake_control();
     false
 }
 
 /// After what time the program, which is over, is to begin anew.
 pub fn again(server: &Server) -> Option<Duration> {
-    server.life.shutdown.lock().as_ref()?.wish.again
+    server.life.shutdown.progress()?.wish.again
 }
 
 /// How long an end under way will wait for replicas yet, in ms.
 pub fn left(server: &Server) -> Option<i64> {
-    match server.life.shutdown.lock().as_ref()?.stage {
+    match server.life.shutdown.progress()?.stage {
         Stage::Replicas(until) => Some((until.0 - server.engine.now().0).max(0)),
         _ => None,
     }
@@ -169,10 +117,7 @@ pub fn left(server: &Server) -> Option<i64> {
 /// Whether the end waits for nothing but its snapshot, or what comes behind it. A first base of the append-only file is
 /// waited for as well: without it the next start would find older data, or none.
 pub(crate) fn forbids_rewrite(server: &Server) -> bool {
-    let (wish, stage) = match &*server.life.shutdown.lock() {
-        None => return false,
-        Some(shutdown) => (shutdown.wish, shutdown.stage),
-    };
+    let Some(Progress { wish, stage, .. }) = server.life.shutdown.progress() else { return false };
     match stage {
         Stage::Asked | Stage::Replicas(_) | Stage::Failed | Stage::Aborted => false,
         Stage::Save | Stage::Saves | Stage::HandOver | Stage::HandedOver { .. } => {
@@ -186,11 +131,10 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
     let server = executor.server;
     // Dropped, and so out of its queue, unless the hand-over is still due.
     let attempt = hand_over_attempt.take();
-    let (wish, stage) = match &*server.life.shutdown.lock() {
-        None => return,
-        Some(Shutdown { stage: Stage::Asked, waiters, .. }) if rests(server, !waiters.is_empty()) => return,
-        Some(shutdown) => (shutdown.wish, shutdown.stage),
-    };
+    let Some(Progress { wish, stage, has_waiters, .. }) = server.life.shutdown.progress() else { return };
+    if stage == Stage::Asked && rests(server, has_waiters) {
+        return;
+    }
     let now = server.engine.now();
     match stage {
         Stage::Asked => {
@@ -214,7 +158,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
         Stage::Save => {
             set_stage(server, Stage::Saves);
             pause_writes(executor);
-            let asks = server.life.shutdown.lock().as_ref().is_some_and(|shutdown| !shutdown.waiters.is_empty());
+            let asks = server.life.shutdown.progress().is_some_and(|shutdown| shutdown.has_waiters);
             server.persistence.save_before_exit(Some(Exit { force: wish.force, asks }));
             server.host.wake_control();
         }
@@ -229,8 +173,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             if stage == Stage::Failed {
                 server.host.log(LogLevel::Warning, log_text::shutdown::ERRORS);
             }
-            let Some(shutdown) = server.life.shutdown.lock().take() else { return };
-            for (client, thread) in shutdown.waiters {
+            for (client, thread) in server.life.shutdown.cancel() {
                 let error = Some(error::server::SHUTDOWN_FAILED);
                 server.clients.mailboxes[thread].post(Letter::Answered { client, error, offset: 0 });
             }
@@ -327,7 +270,7 @@ fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
 /// Who takes over: the client and the name of the foremost replica, if that has acknowledged all from before the wish to end.
 /// What has come since, a PING or a write before the pause, reaches it before the word to take over.
 fn heir(server: &Server) -> Option<(u64, NodeId)> {
-    let wanted = server.life.shutdown.lock().as_ref()?.offset;
+    let wanted = server.life.shutdown.progress()?.offset;
     let replicas = server.replication.replicas();
     if replicas.iter().any(|replica| !replica.announced().takes_over()) {
         server.host.log(LogLevel::Notice, log_text::shutdown::OLD_HEIRS);
@@ -344,9 +287,7 @@ fn heir(server: &Server) -> Option<(u64, NodeId)> {
 }
 
 fn set_stage(server: &Server, stage: Stage) {
-    if let Some(shutdown) = &mut *server.life.shutdown.lock() {
-        shutdown.stage = stage;
-    }
+    server.life.shutdown.set_stage(stage);
 }
 
 fn pause_writes(executor: &mut Executor<'_>) {

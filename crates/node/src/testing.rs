@@ -274,7 +274,9 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
 
 impl<'s> Node<'s> {
     fn on(server: &'s Server, Machine { notes, disk, clock }: Machine) -> Self {
-        let workers = (0..server.clients.mailboxes.len()).map(|i| Some(Worker::new(server, i))).collect();
+        let workers = (0..server.clients.mailboxes.len())
+            .map(|i| Some(Worker::new(server, crate::commands::table(), i)))
+            .collect();
         Node {
             server,
             notes,

@@ -179,7 +179,7 @@ mod tests {
     fn requests_that_stay_parked_are_reported_although_all_threads_are_idle() {
         let mut node = Node::with_threads("", 2, 4);
         let (flusher, reader) = (node.connect(), node.connect());
-        let mut other = Executor::new(node.server, 2);
+        let mut other = Executor::new(node.server, crate::commands::table(), 2);
         assert_eq!(other.lease.enter(&mut other.new_attempt(OwnTask::InPassing)), Taken::Yes);
         assert_eq!(node.say(flusher, "FLUSHALL") + &node.say(reader, "GET k"), "");
         let mut watchdog = Watchdog::default();

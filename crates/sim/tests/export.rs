@@ -166,7 +166,8 @@ impl World {
 
     fn begin(&mut self, scope: Scope, form: Records) -> Result<Export, ExportError> {
         let server = self.source();
-        let mut executor = Executor::with_wake(server, snapshot_thread(server), Sleeper::new());
+        let mut executor =
+            Executor::with_wake(server, node::commands::table(), snapshot_thread(server), Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
         let request = Request { scope, form, metadata: Vec::new(), tail: true, may_sleep: false };

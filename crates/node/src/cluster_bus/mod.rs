@@ -275,7 +275,7 @@ mod tests {
             let mut node = Node::start("cluster-enabled yes");
             let client = node.connect();
             assert_eq!(node.say(client, "CLUSTER MEET 10.0.0.9 7000"), "+OK\r\n");
-            let mut executor = Executor::new(node.server, 1);
+            let mut executor = Executor::new(node.server, crate::commands::table(), 1);
             let mut attempt = executor.new_attempt(OwnTask::Cluster);
             let (mut bus, mut wire) = (Bus::default(), Counts(0));
             node.pass(100);
@@ -308,7 +308,7 @@ mod tests {
     #[test]
     fn the_addresses_of_a_name_are_tried_until_one_connects() {
         let node = Node::start("cluster-enabled yes");
-        let mut executor = Executor::new(node.server, 1);
+        let mut executor = Executor::new(node.server, crate::commands::table(), 1);
         let mut attempt = executor.new_attempt(OwnTask::Cluster);
         let (mut bus, mut wire) = (Bus::default(), Dials::default());
         let ips: [IpAddr; 4] = ["::1", "10.0.0.1", "10.0.0.2", "10.0.0.3"].map(|ip| ip.parse().unwrap());
@@ -326,7 +326,7 @@ mod tests {
         let mut node = Node::start("cluster-enabled yes");
         let client = node.connect();
         assert_eq!(node.say(client, "CLUSTER MEET 10.0.0.9 7000"), "+OK\r\n");
-        let mut executor = Executor::new(node.server, 1);
+        let mut executor = Executor::new(node.server, crate::commands::table(), 1);
         let mut attempt = executor.new_attempt(OwnTask::Cluster);
         let (mut bus, mut wire) = (Bus::default(), Forbids(0));
         for _ in 0..20 {

@@ -3,10 +3,12 @@
 //! A control handler answers into its client's output, or gives an error; what it wants propagated it logs with
 //! [`Executor::log`](crate::run::Executor::log). It runs behind the gate, and alone when its class is World.
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub use crate::run::call::{Call, Commands, ControlBinding, ControlHandler, Done, free, keys, world};
+use ::command::binding::Class;
+
+use crate::handlers::{Commands, ControlId};
+pub use crate::run::call::{Call, ControlBinding, ControlHandler, ControlTable, Done, free, keys, world};
 
 pub mod acl;
 pub mod client;
@@ -63,11 +65,20 @@ pub const TABLE: &[&[ControlBinding]] = &[
 /// All of them, for who puts a server together.
 pub const ALL: Commands = Commands { find, is_harmless: debug::is_harmless };
 
-/// The binding of a command, by its full name.
-pub fn find(name: &str) -> Option<&'static ControlBinding> {
-    static BY_NAME: LazyLock<BTreeMap<&str, &ControlBinding>> =
-        LazyLock::new(|| TABLE.iter().flat_map(|list| list.iter()).map(|binding| (binding.name, binding)).collect());
-    BY_NAME.get(name).copied()
+/// All of them by name, for an executor.
+pub fn table() -> ControlTable {
+    static BY_NAME: LazyLock<Vec<ControlBinding>> = LazyLock::new(|| {
+        let mut all = TABLE.concat();
+        all.sort_by_key(|binding| binding.name);
+        all
+    });
+    &BY_NAME
+}
+
+/// A command's position in [`table`] and what it locks, by its full name.
+pub fn find(name: &str) -> Option<(ControlId, Class)> {
+    let at = table().binary_search_by_key(&name, |binding| binding.name).ok()?;
+    Some((ControlId(at), table()[at].class))
 }
 
 #[cfg(test)]

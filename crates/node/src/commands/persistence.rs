@@ -5,10 +5,10 @@ use resp::error;
 use session::{Flag, Waiting};
 
 use super::{Call, ControlBinding, Done, free, world};
+use crate::life::shutdown::Wish;
 use crate::persistence::saving;
 use crate::server::LogLevel;
 use crate::shutdown;
-use crate::shutdown::Wish;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     world("save", save),

@@ -62,7 +62,7 @@ pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
 
 /// Loads what there is, and lets those go on who wait for data. `executor` is this thread's alone.
 pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
-    recover::recover(server, executor)?;
+    recover::recover(server, commands::table(), executor)?;
     server.recheck();
     if let Some(node) = &server.cluster {
         node.announce_data();

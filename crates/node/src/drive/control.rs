@@ -16,13 +16,13 @@ use engine::ticket::Wake;
 
 use super::cron;
 use crate::expiry::{Expirer, Sweep};
+use crate::life::shutdown::Wish;
 use crate::persistence::saving;
 use crate::replication::failover;
 use crate::replication::primary::ReplicationCron;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 use crate::shutdown;
-use crate::shutdown::Wish;
 
 /// Ten times a second.
 const TICK_MS: u64 = 100;
@@ -54,7 +54,7 @@ pub struct ServerCron<'s> {
 impl<'s> ServerCron<'s> {
     /// `first` and the number behind it are its executors; `wake` brings its parked units back.
     pub fn new(server: &'s Server, first: usize, wake: Arc<dyn Wake>) -> Self {
-        let executor = Executor::with_wake(server, first, wake);
+        let executor = Executor::with_wake(server, crate::commands::table(), first, wake);
         let mut cron = ServerCron {
             server,
             cluster_attempt: executor.new_attempt(OwnTask::Cluster),
@@ -171,7 +171,7 @@ mod tests {
     fn a_thread_that_has_ended_is_in_nobodys_way() {
         let node = Node::start("cluster-enabled yes");
         let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
-        let mut other = Executor::with_wake(node.server, 0, Sleeper::new());
+        let mut other = Executor::with_wake(node.server, crate::commands::table(), 0, Sleeper::new());
         let mut attempt = other.new_attempt(OwnTask::Apply);
         assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
         assert_eq!(cron.executor.lease.take_world(&mut cron.cluster_attempt), Taken::Parked);

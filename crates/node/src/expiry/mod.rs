@@ -15,13 +15,11 @@
 pub mod ttl_sampling;
 
 use command::context::Random;
-use command::row::Row;
 use engine::background::Background;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Taken};
 use engine::unit::{Scratch, Unit};
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
-use resp::args::Args;
 use smallvec::smallvec;
 
 use crate::run::Executor;
@@ -44,17 +42,6 @@ const LONGEST_SLICE: u64 = 25_000_000;
 
 /// How many keys of a replica's own clients are looked at in one cycle.
 const MOST_OWN: usize = 64;
-
-/// A client has written to a writable replica: remembers that, and the keys that it has given an expiry.
-pub(crate) fn note_own(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
-    server.replication.note_local_write();
-    for at in row.keys_of(&args).into_iter().flatten() {
-        let name = args.at(at.index as usize);
-        if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {
-            server.replication.add_local_expiry(space.db, name);
-        }
-    }
-}
 
 /// What a step looks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -335,7 +322,7 @@ mod tests {
         let node = with_due_keys();
         let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
         let mut lease = Lease::new(&node.server.engine, ExecutorId(0), Sleeper::new());
-        let mut other = Executor::stand_in(node.server, 0);
+        let mut other = Executor::stand_in(node.server, crate::commands::table(), 0);
         let (mut first, mut second) = (Attempt::new(1 << 40), other.new_attempt(OwnTask::Apply));
         assert_eq!(lease.take_world(&mut first), Taken::Yes);
         assert_eq!(other.lease.take_world(&mut second), Taken::Parked);

@@ -204,7 +204,7 @@ mod tests {
         let (server, mut refusals) = (node.server, Vec::new());
         server.journal.wake(ReplId::NONE);
         let start = server.journal.end();
-        let mut executor = Executor::new(server, 1);
+        let mut executor = Executor::new(server, crate::commands::table(), 1);
         let mut client = Client::new(Arc::new(ClientCard::new(99, 0, -1, 0)), true);
         let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         let commands: Vec<_> = lines.iter().map(words).collect();

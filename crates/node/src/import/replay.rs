@@ -8,10 +8,10 @@ use session::{Client, ClientCard};
 
 use super::resolve::{Step, resolve};
 use super::{Event, Operation, Refused, Renamed, Source};
+use crate::handlers::Commands;
+use crate::handlers::bind;
 use crate::run::Executor;
 use crate::run::busy::{Meanwhile, Nobody};
-use crate::run::call::Commands;
-use crate::run::handlers::bind;
 
 /// The position of a replay in its file.
 pub struct Replay {

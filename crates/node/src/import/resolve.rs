@@ -8,7 +8,7 @@ use resp::error::{self, Error};
 
 use super::Source;
 use crate::cluster::notes::Note;
-use crate::run::handlers::Bound;
+use crate::handlers::Bound;
 
 /// The original name of the next command, if that was renamed (`journal::renames`).
 #[derive(Default)]

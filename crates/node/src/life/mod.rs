@@ -1,17 +1,16 @@
-//! The course of a server's life: how it comes back, hands over its place, stands still, and ends.
+//! The state of the server process: when it started, what its threads are doing, and whether it is shutting down.
 
 pub mod activity;
 pub mod debug_sleep;
+pub mod shutdown;
 pub mod switches;
 
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
-use parking_lot::Mutex;
-
 use self::activity::Activity;
 use self::debug_sleep::DebugSleep;
+use self::shutdown::Shutdown;
 use self::switches::Switches;
-use crate::shutdown::Shutdown;
 
 /// Where a server is in the course of its life.
 pub struct Life {
@@ -26,7 +25,7 @@ pub struct Life {
     /// What DEBUG has turned on and off.
     pub switches: Switches,
     /// The end, when it is under way.
-    pub shutdown: Mutex<Option<Shutdown>>,
+    pub shutdown: Shutdown,
     /// Set when the server is to end, with the process' exit status.
     over: AtomicBool,
     /// Nothing is answered any more: what the answers would tell is not on the disk, as was promised.
@@ -44,7 +43,7 @@ impl Life {
             sleep: DebugSleep::default(),
             activity: (0..executors).map(|_| Activity::default()).collect(),
             switches: Switches::default(),
-            shutdown: Mutex::default(),
+            shutdown: Shutdown::default(),
             over: AtomicBool::new(false),
             mute: AtomicBool::new(false),
             exit_code: AtomicI32::new(0),

@@ -39,7 +39,7 @@ use session::Letter;
 
 use crate::control::Pause;
 use crate::frozen::Migration;
-use crate::run::handlers::Bound;
+use crate::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 
 pub use platform::sockets::{Order, Sent};

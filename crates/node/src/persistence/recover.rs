@@ -6,12 +6,13 @@ use persistence::load::{LoadError, Reader, Recovery};
 use crate::control::Guard;
 use crate::import::{Files, Loading};
 use crate::run::Executor;
+use crate::run::call::ControlTable;
 use crate::server::{LogLevel, Server};
 
 /// Loads what the working directory holds, and opens the data to clients. `executor` is this thread's alone.
-pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
+pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<(), LoadError> {
     let sleeper = Sleeper::new();
-    let mut executor = Executor::with_wake(server, executor, sleeper.clone());
+    let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
     let recovery = Reader::new(&Loading(server), &mut Files::at_startup(&mut executor, sleeper)).recover()?;
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());

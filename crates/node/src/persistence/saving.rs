@@ -82,7 +82,7 @@ mod tests {
             node.server.persistence.schedule_rewrite();
             node.say(a, shutdown);
             node.pass(100);
-            let mut executor = Executor::new(node.server, 1);
+            let mut executor = Executor::new(node.server, crate::commands::table(), 1);
             let mut attempt = executor.new_attempt(OwnTask::Save);
             super::tick(&mut executor, &mut attempt, !crate::shutdown::forbids_rewrite(node.server));
             assert_eq!(node.server.persistence.running() == Some(Kind::Dump), saves, "{incomplete} {shutdown}");

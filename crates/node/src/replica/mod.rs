@@ -29,6 +29,7 @@ use self::load::Incoming;
 use self::verify::Check;
 use crate::control::{Control, Role};
 use crate::replication::failover;
+use crate::run::call::ControlTable;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
 use stats::add;
@@ -40,8 +41,14 @@ const COMPLAINT_MS: i64 = 10_000;
 pub type Follower<'s> = replication::follower::Follower<'s, Applier<'s>>;
 
 /// The follower of a server. It uses executor `me`, which no other thread may use.
-pub fn follower(server: &Server, me: usize) -> Follower<'_> {
-    Follower::new(&server.replication, &server.journal, &*server.host, server.engine.clock(), Applier::new(server, me))
+pub fn follower(server: &Server, controls: ControlTable, me: usize) -> Follower<'_> {
+    Follower::new(
+        &server.replication,
+        &server.journal,
+        &*server.host,
+        server.engine.clock(),
+        Applier::new(server, controls, me),
+    )
 }
 
 /// Applies what the primary sends.
@@ -61,9 +68,9 @@ pub struct Applier<'s> {
 }
 
 impl<'s> Applier<'s> {
-    fn new(server: &'s Server, me: usize) -> Self {
+    fn new(server: &'s Server, controls: ControlTable, me: usize) -> Self {
         let sleeper = Sleeper::new();
-        let executor = Executor::with_wake(server, me, sleeper.clone());
+        let executor = Executor::with_wake(server, controls, me, sleeper.clone());
         let client = Box::new(primary_client(&executor, Arc::new(ClientCard::new(0, 0, -1, 0))));
         let check = Check::None;
         Applier {
@@ -306,7 +313,7 @@ mod tests {
     use crate::testing::Node;
 
     fn attached(node: &Node<'static>) -> Applier<'static> {
-        let mut applier = Applier::new(node.server, 1);
+        let mut applier = Applier::new(node.server, crate::commands::table(), 1);
         applier.attach(node.server.replication.generation(), ClientCard::new(9, 1, -1, 0));
         applier
     }

@@ -446,7 +446,7 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
     if has_advanced {
         server.clients.acknowledged();
     }
-    if has_advanced && (is_failing_over || server.life.shutdown.lock().is_some()) {
+    if has_advanced && (is_failing_over || server.life.shutdown.progress().is_some()) {
         server.host.wake_control();
     }
 }
@@ -548,7 +548,12 @@ mod tests {
             server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
             server.replication.with(|state| state.set_role(&replication::Role::Primary, server.engine.now().0));
             node.pass_idle(2_000);
-            ReplicationCron::default().tick(&mut Executor::with_wake(server, 1, Sleeper::new()));
+            ReplicationCron::default().tick(&mut Executor::with_wake(
+                server,
+                crate::commands::table(),
+                1,
+                Sleeper::new(),
+            ));
             assert_eq!(server.journal.is_awake(), is_monitored);
         }
     }

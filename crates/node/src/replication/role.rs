@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn whom_it_follows_does_not_end_the_load_of_its_own_data() {
         let node = Node::start("");
-        let mut executor = Executor::with_wake(node.server, 1, Sleeper::new());
+        let mut executor = Executor::with_wake(node.server, crate::commands::table(), 1, Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::Load);
         for recovering in [true, false] {
             assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);

@@ -32,9 +32,9 @@ use resp::error;
 use session::Client;
 
 use crate::busy::{About, LongUnit};
+use crate::handlers::Bound;
 use crate::run::admission::{Admission, Circumstances, judge};
 use crate::run::call::Call;
-use crate::run::handlers::Bound;
 use crate::run::{Executor, Pending};
 use crate::server::{LogLevel, Server};
 
@@ -211,7 +211,8 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
         return;
     }
     match server.handlers.bound[id.index()] {
-        Bound::Control(handler, Class::Free) if row.has(Flags::ALLOW_BUSY) => {
+        Bound::Control(id, Class::Free) if row.has(Flags::ALLOW_BUSY) => {
+            let handler = executor.controls[id.0].handler;
             let mark = client.out.mark();
             if let Err(e) = handler(&mut Call { executor, client, args, row, meanwhile: &mut Nobody }) {
                 executor.note_error(e.code());
@@ -254,7 +255,7 @@ mod tests {
     fn a_kill_behind_the_last_look_is_heeded_or_refused() {
         let mut node = Node::start(SLOW);
         let server = node.server;
-        let mut executor = Executor::new(server, 1);
+        let mut executor = Executor::new(server, crate::commands::table(), 1);
         let mut long = || {
             let mut watch = Stopwatch::start(&mut executor);
             node.pass(200);

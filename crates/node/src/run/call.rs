@@ -1,8 +1,5 @@
 //! The call of a control command, and what a handler is to whoever runs it.
 
-use std::sync::OnceLock;
-
-use bytes::Bytes;
 use command::binding::Class;
 use command::row::Row;
 use resp::args::Args;
@@ -43,6 +40,9 @@ pub struct ControlBinding {
     pub handler: ControlHandler,
 }
 
+/// All control commands, by [`ControlId`](crate::handlers::ControlId).
+pub type ControlTable = &'static [ControlBinding];
+
 /// A command that needs no shard.
 pub const fn free(name: &'static str, handler: ControlHandler) -> ControlBinding {
     ControlBinding { name, class: Class::Free, handler }
@@ -56,20 +56,4 @@ pub const fn keys(name: &'static str, handler: ControlHandler) -> ControlBinding
 /// A command that runs alone.
 pub const fn world(name: &'static str, handler: ControlHandler) -> ControlBinding {
     ControlBinding { name, class: Class::World, handler }
-}
-
-/// What is known below of the control commands, which stand above everything that runs them.
-pub struct Commands {
-    /// The binding of a command, by its full name.
-    pub find: fn(&str) -> Option<&'static ControlBinding>,
-    /// Whether a subcommand of DEBUG may be used where the configuration restricts that.
-    pub is_harmless: fn(&[u8]) -> bool,
-}
-
-/// What COMMAND and COMMAND COUNT answer, made once: the commands of a server stay as they are.
-#[derive(Default)]
-pub struct Described {
-    pub(crate) count: OnceLock<usize>,
-    /// The reply to COMMAND in either protocol.
-    pub(crate) all: [OnceLock<Bytes>; 2],
 }

@@ -24,6 +24,7 @@ use session::{Letter, Mailbox};
 
 use super::Purpose;
 use super::accounts::{Cost, TurnAccount};
+use super::call::ControlTable;
 use super::pending::Pending;
 use super::script::ScriptState;
 use crate::control::{Change, Control};
@@ -35,6 +36,8 @@ use stats::Counters;
 pub struct Executor<'s> {
     /// The server.
     pub server: &'s Server,
+    /// The handlers of the control commands.
+    pub(crate) controls: ControlTable,
     /// The executor's index. I/O threads come first, so it is also the thread's number.
     pub me: usize,
     /// The locks that it holds.
@@ -116,23 +119,24 @@ impl Wake for WakeByLetter {
 
 impl<'s> Executor<'s> {
     /// The executor `me` of a server, woken by letters.
-    pub fn new(server: &'s Server, me: usize) -> Self {
+    pub fn new(server: &'s Server, controls: ControlTable, me: usize) -> Self {
         let mailbox = server.clients.mailboxes[me.min(server.clients.mailboxes.len() - 1)].clone();
-        Self::with_wake(server, me, Arc::new(WakeByLetter(mailbox)))
+        Self::with_wake(server, controls, me, Arc::new(WakeByLetter(mailbox)))
     }
 
     /// Stands in for the executor of an I/O thread while that is at work: the same, but another one for the gate.
-    pub fn stand_in(server: &'s Server, me: usize) -> Self {
-        let mut executor = Self::new(server, me);
+    pub fn stand_in(server: &'s Server, controls: ControlTable, me: usize) -> Self {
+        let mut executor = Self::new(server, controls, me);
         let wake = Arc::new(WakeByLetter(server.clients.mailboxes[me].clone()));
         executor.lease = Lease::new(&server.engine, ExecutorId((server.stats.counters.len() + me) as u16), wake);
         executor
     }
 
     /// An executor whose parked units are brought back by `wake`: one without clients.
-    pub fn with_wake(server: &'s Server, me: usize, wake: Arc<dyn Wake>) -> Self {
+    pub fn with_wake(server: &'s Server, controls: ControlTable, me: usize, wake: Arc<dyn Wake>) -> Self {
         Executor {
             server,
+            controls,
             me,
             lease: Lease::new(&server.engine, ExecutorId(me as u16), wake),
             scratch: Scratch::default(),
@@ -236,7 +240,7 @@ mod tests {
     fn writes_are_refused_from_a_failed_sync_to_a_good_one() {
         let mut node = Node::start("appendonly yes");
         node.open_aof(false);
-        let mut control = Executor::new(node.server, 1);
+        let mut control = Executor::new(node.server, crate::commands::table(), 1);
         let a = node.connect();
         control.note_sync(Err("Input/output error".to_owned()));
         control.make_changes();

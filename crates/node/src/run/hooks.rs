@@ -16,7 +16,7 @@ use session::{ClientCard, Flag, Letter};
 use value::Value;
 
 use crate::control::{Control, Pause};
-use crate::run::handlers::Bound;
+use crate::handlers::Bound;
 use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
 use stats::{Counters, add};

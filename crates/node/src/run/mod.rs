@@ -12,7 +12,6 @@
 //! | what a thread needs to run commands | `executor.rs` |
 //! | requests that are understood before the first of them runs | `ahead.rs` |
 //! | ordinary requests in a row, for which much is asked only once | `streak.rs` |
-//! | what serves a command | `handlers.rs` |
 //! | whether a command may run | `admission.rs` |
 //! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
@@ -37,10 +36,10 @@ use smallvec::SmallVec;
 use self::admission::narrowed;
 use self::busy::Meanwhile;
 use self::call::Call;
-use self::handlers::Bound;
 use crate::control::Control;
-use crate::expiry;
+use crate::handlers::Bound;
 use crate::run::hooks::NodeHooks;
+use crate::server::Server;
 
 mod accounts;
 pub mod admission;
@@ -55,7 +54,6 @@ pub(crate) mod durability;
 pub mod eviction;
 mod executor;
 mod fieldsets;
-pub mod handlers;
 pub mod hooks;
 pub mod limits;
 mod locks;
@@ -195,7 +193,8 @@ impl<'s> Executor<'s> {
                 self.answer_later(client);
                 self.note_failure(client, from)
             }
-            Bound::Control(handler, _) => {
+            Bound::Control(id, _) => {
+                let handler = self.controls[id.0].handler;
                 if purpose.is_one_command() {
                     self.scratch.begin();
                 } else {
@@ -272,7 +271,7 @@ impl<'s> Executor<'s> {
         let mut unit = Unit::resume(space, sink, &mut self.scratch, &mut self.random);
         let result = unit.call(&UnitCall { row, handler, args, env }, &mut client.out);
         if writes && !obeys && control.is_replica() {
-            expiry::note_own(self.server, &unit.space, row, args);
+            note_local_write(self.server, &unit.space, row, args);
         }
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         if !purpose.is_one_command() {
@@ -373,6 +372,18 @@ impl<'s> Executor<'s> {
             self.report_error(stats::code_of(text));
         }
         text.is_some()
+    }
+}
+
+/// A client has written to a writable replica: remembers that, and the keys that it has given an expiry.
+#[cold]
+fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_>) {
+    server.replication.note_local_write();
+    for at in row.keys_of(&args).into_iter().flatten() {
+        let name = args.at(at.index as usize);
+        if space.glance(&space.key(name)).is_some_and(|view| view.expire().is_some()) {
+            server.replication.add_local_expiry(space.db, name);
+        }
     }
 }
 

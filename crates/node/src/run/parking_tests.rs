@@ -7,7 +7,7 @@ use crate::testing::Node;
 
 /// Holds the global lock on the background executor until the result is dropped.
 fn hold_global_lock<'s>(node: &Node<'s>) -> Executor<'s> {
-    let mut holder = Executor::new(node.server, 2);
+    let mut holder = Executor::new(node.server, crate::commands::table(), 2);
     assert_eq!(holder.lease.take_world(&mut holder.new_attempt(OwnTask::InPassing)), Taken::Yes);
     holder
 }
@@ -32,7 +32,7 @@ fn a_script_that_turns_out_to_need_the_global_lock_does_not_wait_for_its_own_pas
 fn requests_for_the_global_lock_that_are_queued_together_run_before_the_parked_requests() {
     let mut node = Node::with_threads("", 2, 4);
     let (first, second, writer) = (node.connect(), node.connect(), node.connect_to(1, "127.0.0.1:7000"));
-    let mut slow = Executor::new(node.server, 2);
+    let mut slow = Executor::new(node.server, crate::commands::table(), 2);
     assert_eq!(slow.lease.enter(&mut slow.new_attempt(OwnTask::InPassing)), Taken::Yes);
     node.say(first, "KEYS *");
     node.say(second, "KEYS *");

@@ -247,7 +247,7 @@ mod tests {
 
     /// Everything of a server, held.
     fn executor(node: &Node<'static>) -> Executor<'static> {
-        let mut executor = Executor::new(node.server, 1);
+        let mut executor = Executor::new(node.server, crate::commands::table(), 1);
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
         attempt.reset();

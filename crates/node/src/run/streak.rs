@@ -21,9 +21,9 @@ use super::admission::goes_by_row;
 use super::ahead::Request;
 use super::busy::Nobody;
 use super::client::show_command;
-use super::handlers::Bound;
 use super::{Executor, Outcome, Purpose, Ready};
 use crate::control::Control;
+use crate::handlers::Bound;
 use crate::run::limits;
 
 impl Executor<'_> {

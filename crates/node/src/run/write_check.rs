@@ -187,7 +187,7 @@ mod tests {
             name => format!("{name} {}\n", pair[1]),
         });
         let config = Arc::new(crate::testing::config(&lines.collect::<String>()));
-        let mut executor = Executor::new(server, 2);
+        let mut executor = Executor::new(server, crate::commands::table(), 2);
         executor.later(Change::new(move |control| {
             *control = control.with_config(config);
             change(control);

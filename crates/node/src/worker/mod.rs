@@ -22,6 +22,7 @@ use self::release::{Held, awaits_acks};
 use crate::clients::memory;
 use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
+use crate::run::call::ControlTable;
 use crate::run::{Executor, OwnTask};
 use crate::run::{limits, subscriptions};
 use crate::server::Server;
@@ -76,9 +77,9 @@ pub struct Worker<'s> {
 
 impl<'s> Worker<'s> {
     /// The worker of I/O thread `index`.
-    pub fn new(server: &'s Server, index: usize) -> Self {
+    pub fn new(server: &'s Server, controls: ControlTable, index: usize) -> Self {
         Worker {
-            executor: Box::new(Executor::new(server, index)),
+            executor: Box::new(Executor::new(server, controls, index)),
             spares: [None, None],
             lent: 0,
             at_work: Vec::new(),
@@ -503,7 +504,9 @@ impl<'s> Worker<'s> {
 
     fn take_spare(&mut self) -> Box<Executor<'s>> {
         let spare = self.spares.get_mut(self.lent).and_then(Option::take);
-        spare.unwrap_or_else(|| Box::new(Executor::stand_in(self.executor.server, self.executor.me)))
+        spare.unwrap_or_else(|| {
+            Box::new(Executor::stand_in(self.executor.server, self.executor.controls, self.executor.me))
+        })
     }
 
     /// Answers commands that wait for what a unit has that runs for long. What has come behind them runs, if there is a `turn`.

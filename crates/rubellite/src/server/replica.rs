@@ -40,7 +40,7 @@ struct Wire {
 
 /// Runs until the server is over, as executor `me`.
 pub fn run(server: &Server, me: usize) {
-    let mut follower = replica::follower(server, me);
+    let mut follower = replica::follower(server, node::commands::table(), me);
     while !server.is_over() {
         server.life.sleep.wait();
         let Some(target) = follower.target() else {

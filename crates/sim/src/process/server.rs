@@ -167,7 +167,7 @@ impl<'s> ServerProgram<'s> {
             threads: Threads::new(server),
             cron: ServerCron::new(server, background(server, 0), desk.clone()),
             desk,
-            follower: replica::follower(server, background(server, assemble::LINK)),
+            follower: replica::follower(server, node::commands::table(), background(server, assemble::LINK)),
             link: Link::Idle,
             tokens: Vec::new(),
             conns: BTreeMap::new(),

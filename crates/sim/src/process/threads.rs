@@ -40,7 +40,9 @@ pub struct Threads<'s> {
 impl<'s> Threads<'s> {
     /// A worker for each I/O thread of the server.
     pub fn new(server: &'s Server) -> Self {
-        let workers = (0..server.clients.mailboxes.len()).map(|index| Worker::new(server, index)).collect();
+        let workers = (0..server.clients.mailboxes.len())
+            .map(|index| Worker::new(server, node::commands::table(), index))
+            .collect();
         Threads { server, workers, slow: None }
     }
 
@@ -87,7 +89,12 @@ impl<'s> Threads<'s> {
         if self.workers.len() == 1 || !random.chance(SLOW_PER_MILLE) || !self.is_calm() {
             return;
         }
-        let mut executor = Executor::with_wake(self.server, self.workers.len() + assemble::SNAPSHOTS, Sleeper::new());
+        let mut executor = Executor::with_wake(
+            self.server,
+            node::commands::table(),
+            self.workers.len() + assemble::SNAPSHOTS,
+            Sleeper::new(),
+        );
         let (mut attempt, lease) = (executor.new_attempt(OwnTask::InPassing), &mut executor.lease);
         let taken = match random.below(4) {
             0 => lease.take_world(&mut attempt),

@@ -13,7 +13,7 @@ use resp::reply::{Proto, Reply};
 use structures::glob;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::run::handlers::Handlers;
+use crate::handlers::Handlers;
 use crate::server::Server;
 
 pub(super) const TABLE: &[ControlBinding] = &[

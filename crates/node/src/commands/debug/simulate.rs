@@ -11,10 +11,10 @@ use structures::number;
 use super::{MANY, Sub, sub};
 use crate::busy::About;
 use crate::commands::{Call, Done, config};
+use crate::life::shutdown::Wish;
 use crate::run::busy::Stopwatch;
 use crate::server::LogLevel;
 use crate::shutdown;
-use crate::shutdown::Wish;
 use platform::process::Crash;
 use platform::replication_id;
 

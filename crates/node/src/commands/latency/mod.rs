@@ -2,8 +2,8 @@
 //!
 //! | subcommand | tells of | from |
 //! |---|---|---|
-//! | HISTOGRAM | every call of a command | `stats/times.rs` |
-//! | LATEST, HISTORY, GRAPH, DOCTOR, RESET | what took longer than `latency-monitor-threshold` | `stats/spikes.rs` |
+//! | HISTOGRAM | every call of a command | `stats::times` |
+//! | LATEST, HISTORY, GRAPH, DOCTOR, RESET | what took longer than `latency-monitor-threshold` | `stats::spikes` |
 
 use command::registry::{Lookup, RowId};
 use resp::args::{Args, OwnedArgs};

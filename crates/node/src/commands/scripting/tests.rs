@@ -156,7 +156,7 @@ fn in_a_cluster_keys_belong_to_this_node_and_to_one_slot() {
 #[test]
 fn a_script_in_an_old_file_is_run_when_it_is_loaded() {
     let node = Node::start("");
-    let mut executor = Executor::new(node.server, 1);
+    let mut executor = Executor::new(node.server, crate::commands::table(), 1);
     let mut attempt = executor.new_attempt(OwnTask::Load);
     assert_eq!(executor.lease.take_world(&mut attempt), engine::lease::Taken::Yes);
     let script = args("EVAL redis.call('SET',KEYS[1],1)return{redis.call('INCR',KEYS[1])} 1 k");
@@ -215,7 +215,7 @@ fn scripts_on_undeclared_keys_run_beside_others() {
     assert_eq!(node.heard(b), format!("+OK\r\n{BUSY}"), "only what it has touched is busy");
     node.looks_take(0);
     // Another thread has a key that the script comes to: it is taken back, and runs when it can have all.
-    let mut other = Executor::new(node.server, 2);
+    let mut other = Executor::new(node.server, crate::commands::table(), 2);
     let mut attempt = other.new_attempt(OwnTask::Load);
     assert_eq!(other.lease.enter(&mut attempt), engine::lease::Taken::Yes);
     assert_eq!(other.lease.take(&[node.server.engine.map.of_key(b"bn")], &mut attempt), engine::lease::Taken::Yes);

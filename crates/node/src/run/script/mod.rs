@@ -42,7 +42,7 @@ use super::admission::asked;
 use super::busy::{Meanwhile, Stopwatch};
 use super::{Executor, Purpose};
 use crate::busy::About;
-use crate::run::handlers::Bound;
+use crate::handlers::Bound;
 use crate::run::publication::forward_unsent;
 use crate::server::LogLevel;
 use stats::add;

@@ -21,7 +21,7 @@ use script::Ended;
 use session::{Client, Rerun};
 
 use super::{Calls, End};
-use crate::run::handlers::Bound;
+use crate::handlers::Bound;
 use crate::run::{Executor, Ready, Shards};
 
 /// A script that has begun so often has everything for itself.

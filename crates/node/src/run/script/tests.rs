@@ -21,7 +21,7 @@ fn field(node: &mut Node, client: Peer, name: &str) -> String {
 
 /// Runs a script while another thread holds the shard of the key `taken`, and lets `meanwhile` run before that is released.
 fn against_a_held_key(node: &mut Node, client: Peer, line: &str, meanwhile: impl FnOnce(&mut Node)) -> String {
-    let mut other = Executor::new(node.server, 2);
+    let mut other = Executor::new(node.server, crate::commands::table(), 2);
     let mut attempt = other.new_attempt(OwnTask::Load);
     assert_eq!(other.lease.enter(&mut attempt), Taken::Yes);
     assert_eq!(other.lease.take(&[node.server.engine.map.of_key(b"taken")], &mut attempt), Taken::Yes);

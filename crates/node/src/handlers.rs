@@ -7,12 +7,34 @@
 //! A few commands have two. Within a transaction they hold the shards that they read; alone, what the control plane can answer by
 //! itself stops no shard.
 
+use std::sync::OnceLock;
+
+use bytes::Bytes;
 use command::binding::Class;
 use command::context::Handler;
 use command::registry::{Registry, RowId};
 use command::row::Row;
 
-use super::call::{Commands, ControlHandler, Described};
+/// A control command, as its position in the table that executors are given. Its handler takes an executor, so the server cannot
+/// hold it.
+#[derive(Clone, Copy)]
+pub struct ControlId(pub usize);
+
+/// What the server knows of the control commands.
+pub struct Commands {
+    /// A command and what it locks, by its full name.
+    pub find: fn(&str) -> Option<(ControlId, Class)>,
+    /// Whether a subcommand of `DEBUG` may be used where the configuration restricts that.
+    pub is_harmless: fn(&[u8]) -> bool,
+}
+
+/// What COMMAND and COMMAND COUNT answer, made once: the commands of a server stay as they are.
+#[derive(Default)]
+pub struct Described {
+    pub(crate) count: OnceLock<usize>,
+    /// The reply to COMMAND in either protocol.
+    pub(crate) all: [OnceLock<Bytes>; 2],
+}
 
 /// A row's handler and what it locks.
 #[derive(Clone, Copy)]
@@ -20,7 +42,7 @@ pub enum Bound {
     /// A data command.
     Data(Handler, Class),
     /// A control command.
-    Control(ControlHandler, Class),
+    Control(ControlId, Class),
     /// A command of the table that this server does not have.
     Absent,
 }
@@ -54,7 +76,7 @@ impl Handlers {
         let bound: Box<[Bound]> = rows().map(|row| bind(row, commands)).collect();
         let alone = rows().zip(&bound).map(|(row, usual)| {
             let control = (commands.find)(row.fullname);
-            control.map_or(*usual, |b| Bound::Control(b.handler, b.class))
+            control.map_or(*usual, |(id, class)| Bound::Control(id, class))
         });
         let alone = alone.collect();
         let mut has: Box<[bool]> = bound.iter().map(|bound| !matches!(bound, Bound::Absent)).collect();
@@ -79,7 +101,7 @@ pub(crate) fn bind(row: &'static Row, commands: &Commands) -> Bound {
         return Bound::Data(b.handler, b.class);
     }
     match (commands.find)(full) {
-        Some(b) => Bound::Control(b.handler, b.class),
+        Some((id, class)) => Bound::Control(id, class),
         None => Bound::Absent,
     }
 }

@@ -1,0 +1,91 @@
+//! The state of a shutdown in progress. `crate::shutdown` takes its steps.
+
+use std::time::Duration;
+
+use keyspace::UnixMillis;
+use parking_lot::Mutex;
+
+/// How a server is to end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Wish {
+    /// A snapshot is written even if there are no save points.
+    pub save: bool,
+    /// None is written even if there are.
+    pub nosave: bool,
+    /// Replicas are not waited for.
+    pub now: bool,
+    /// What goes wrong on the way prevents nothing.
+    pub force: bool,
+    /// A primary that votes in a cluster does not end.
+    pub safe: bool,
+    /// A replica takes over first, if one has all that was written before the wish to end.
+    pub failover: bool,
+    /// Then the program begins anew, after this time.
+    pub again: Option<Duration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Stage {
+    /// The control thread has not seen it.
+    Asked,
+    /// Replicas are waited for, until then.
+    Replicas(UnixMillis),
+    /// The last snapshot is to be written.
+    Save,
+    /// It is being written.
+    Saves,
+    /// A replica is to be told to take over.
+    HandOver,
+    /// It is told, and is waited for until then, or until it has acknowledged so much: client, offset.
+    HandedOver { until: UnixMillis, heir: u64, offset: u64 },
+    /// It could not be.
+    Failed,
+    /// ABORT was sent.
+    Aborted,
+}
+
+/// A client that waits for the result of its `SHUTDOWN`, and its thread.
+pub type Waiter = (u64, usize);
+
+/// A shutdown in progress.
+#[derive(Clone, Copy)]
+pub(crate) struct Progress {
+    pub(crate) wish: Wish,
+    pub(crate) stage: Stage,
+    /// The end of the journal when it was requested.
+    pub(crate) offset: u64,
+    /// A client has asked for it, not only a signal.
+    pub(crate) has_waiters: bool,
+}
+
+/// The shutdown in progress, if there is one.
+#[derive(Default)]
+pub struct Shutdown(Mutex<Option<(Progress, Vec<Waiter>)>>);
+
+impl Shutdown {
+    /// Starts a shutdown and returns true, or adds the waiter to the one in progress. `start` is called before another thread can
+    /// see a new one, and returns the end of the journal.
+    pub(crate) fn request(&self, wish: Wish, waiter: Option<Waiter>, start: impl FnOnce() -> u64) -> bool {
+        let mut state = self.0.lock();
+        let is_new = state.is_none();
+        let new = || (Progress { wish, stage: Stage::Asked, offset: start(), has_waiters: false }, Vec::new());
+        let (progress, waiters) = state.get_or_insert_with(new);
+        waiters.extend(waiter);
+        progress.has_waiters = !waiters.is_empty();
+        is_new
+    }
+
+    pub(crate) fn progress(&self) -> Option<Progress> {
+        self.0.lock().as_ref().map(|(progress, _)| *progress)
+    }
+
+    /// Returns false if no shutdown is in progress.
+    pub(crate) fn set_stage(&self, stage: Stage) -> bool {
+        self.0.lock().as_mut().map(|(progress, _)| progress.stage = stage).is_some()
+    }
+
+    /// Gives the shutdown up, and returns the clients that wait for it.
+    pub(crate) fn cancel(&self) -> Vec<Waiter> {
+        self.0.lock().take().map(|(_, waiters)| waiters).unwrap_or_default()
+    }
+}
