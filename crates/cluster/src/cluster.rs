@@ -15,6 +15,7 @@ use crate::codec::{Flags, Kind};
 use crate::complaints::Complaints;
 use crate::config::Config;
 use crate::describe::{Asker, Link, Shard};
+use crate::durability::Durability;
 use crate::election::Election;
 use crate::epoch::Epochs;
 use crate::health::Health;
@@ -57,6 +58,7 @@ pub struct Cluster {
     pub(crate) followed: Followed,
     pub(crate) upstream: Upstream,
     pub(crate) recovery: Recovery,
+    pub(crate) durability: Durability,
     pub(crate) flush_all: bool,
     pub(crate) seek: Seek,
     pub(crate) debug: Debug,
@@ -127,6 +129,7 @@ impl Cluster {
             followed: Followed::default(),
             upstream: Upstream::default(),
             recovery: Recovery::Done,
+            durability: Durability::default(),
             flush_all: false,
             seek: Seek::default(),
             debug: Debug::default(),
@@ -156,7 +159,12 @@ impl Cluster {
     }
 
     /// Runs `body` and then what it put off.
-    fn turn<R>(&mut self, now: UnixMillis, out: &mut Outbox, body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R) -> R {
+    pub(crate) fn turn<R>(
+        &mut self,
+        now: UnixMillis,
+        out: &mut Outbox,
+        body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R,
+    ) -> R {
         if now.0 - self.last_turn > self.config.deafness_ms() || self.health.ok && now.0 > self.health.lease_until {
             self.todo.state = true;
         }

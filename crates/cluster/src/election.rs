@@ -119,7 +119,9 @@ impl Cluster {
     }
 
     fn is_electable(&self, now: i64) -> bool {
-        !self.replication.hollow && !self.recovery.is_loading() && (self.is_primary_behind() || !self.is_too_old(now))
+        let own = self.durability.own;
+        let is_recent = if own.is_active { own.is_member } else { self.is_primary_behind() || !self.is_too_old(now) };
+        !self.replication.hollow && !self.recovery.is_loading() && is_recent
     }
 
     fn delay_unit(&self) -> i64 {
@@ -190,7 +192,8 @@ impl Cluster {
         let mine = (std::cmp::Reverse(self.replication.offset), me.id);
         let better = |key: &&Key| {
             let node = &self.nodes[**key];
-            **key != self.nodes.me && !node.is(Flags::NOFAILOVER) && (std::cmp::Reverse(node.offset), node.id) < mine
+            let stands = !node.is(Flags::NOFAILOVER) && !self.is_outside_roster(**key);
+            **key != self.nodes.me && stands && (std::cmp::Reverse(node.offset), node.id) < mine
         };
         self.nodes[primary].replicas.iter().filter(better).count()
     }
@@ -247,8 +250,14 @@ impl Cluster {
     }
 
     fn win(&mut self, t: &mut Turn<'_>) {
+        if !self.asks_witnesses(Some(self.election.epoch)) {
+            self.take_slots(t, self.election.epoch);
+        }
+    }
+
+    /// Becomes the primary under the epoch of an election.
+    pub(crate) fn take_slots(&mut self, t: &mut Turn<'_>, epoch: Epoch) {
         t.notice(|| text::ELECTION_WON.to_owned());
-        let epoch = self.election.epoch;
         let me = self.nodes.myself_mut();
         if me.config_epoch < epoch {
             me.config_epoch = epoch;
@@ -299,6 +308,8 @@ impl Cluster {
             format!(" for epoch {}: I don't know its primary", header.current_epoch)
         } else if primary_up && header.message_flags & FORCE_ACK == 0 {
             format!(" for epoch {}: its primary is up", header.current_epoch)
+        } else if self.is_outside_roster(candidate) {
+            format!(" for epoch {}: it is not a member of its shard's durability roster", header.current_epoch)
         } else if let Some((slot, owner)) = self.newer_claim(header) {
             let (epoch, told) = (self.nodes[owner].config_epoch, header.config_epoch);
             t.verbose(|| text::old_slots(&self.called(candidate), &self.called(owner)));

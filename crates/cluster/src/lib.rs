@@ -21,6 +21,7 @@ mod complaints;
 mod config;
 mod describe;
 mod detection;
+mod durability;
 mod election;
 mod epoch;
 mod health;
@@ -52,6 +53,7 @@ pub use action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, Prim
 pub use cluster::{Cluster, Debug, Saved};
 pub use config::{BUS_PORT_STEP, Config, Endpoint};
 pub use describe::{Asker, Link, Shard, ShardNode};
+pub use durability::{Candidacy, Participation};
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;

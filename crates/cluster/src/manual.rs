@@ -65,6 +65,11 @@ impl Manual {
         self.end != 0 && self.can_start
     }
 
+    /// On the replica: the primary has paused for it.
+    pub fn has_paused_primary(&self) -> bool {
+        self.end != 0 && self.offset.is_some()
+    }
+
     /// Whom a pausing primary pings without pause.
     pub fn replica(&self) -> Option<Key> {
         self.replica.filter(|_| self.end != 0)
@@ -90,9 +95,13 @@ impl Cluster {
         if mode == FailoverMode::Plain && (self.nodes[primary].has_failed() || !self.is_linked(primary)) {
             return Err(error::FAILOVER_PRIMARY_DOWN);
         }
+        if self.durability.own.is_active && !self.durability.own.is_member {
+            return Err(error::FAILOVER_NOT_MEMBER);
+        }
         self.reset_manual(t);
         self.manual.end = t.now + self.manual_timeout();
         match mode {
+            FailoverMode::Takeover if self.asks_witnesses(None) => {}
             FailoverMode::Takeover => {
                 self.bump(t);
                 self.replace_primary(t);

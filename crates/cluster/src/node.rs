@@ -44,6 +44,8 @@ pub(crate) struct Node {
     /// It may not have completed its side of the handshake, so MEET is repeated if it never connects. Never set again once
     /// it is a proven member: a member that stops connecting has forgotten this node on purpose.
     pub is_new: bool,
+    /// What it last said about `durability replicated`; `None` if it has no such feature.
+    pub participation: Option<crate::durability::Participation>,
 
     pub link: Option<LinkId>,
     pub inbound: Option<LinkId>,
@@ -108,6 +110,7 @@ impl Node {
             former: None,
             announced: Announced::default(),
             is_new: false,
+            participation: None,
             link: None,
             inbound: None,
             created: now,

@@ -151,6 +151,7 @@ impl Cluster {
             self.todo.view = true;
         }
         node.offset = header.offset;
+        self.hear_participation(sender, header);
         if header.message_flags & PAUSED != 0 && self.nodes.myself().replica_of == Some(sender) {
             self.hear_pause(t, header.offset);
         }
@@ -479,6 +480,7 @@ impl Cluster {
                 self.outbid_giver(t, node, epoch, &slots, false);
                 self.claim(t, node, epoch, &slots);
             }
+            Body::Durability(message) => self.hear_durability(sender, message),
             Body::Ping { .. } | Body::Module => {}
         }
     }

@@ -48,6 +48,7 @@ impl Cluster {
             flags: me.flags,
             state: u8::from(!self.health.ok),
             message_flags,
+            durability: self.durability.own.to_byte(),
         }
     }
 

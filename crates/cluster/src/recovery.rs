@@ -115,7 +115,8 @@ impl Cluster {
     pub(crate) fn compare_with_replicas(&mut self, t: &mut Turn<'_>) {
         let Recovery::Comparing(comparison) = &mut self.recovery else { return };
         let mut comparison = std::mem::take(comparison);
-        let is_over = !self.nodes.myself().votes() || self.compare(t, &mut comparison);
+        // With a roster, the witnesses decide which copies are complete.
+        let is_over = !self.nodes.myself().votes() || self.durability.own.is_active || self.compare(t, &mut comparison);
         self.recovery = if is_over { Recovery::Done } else { Recovery::Comparing(comparison) };
         self.todo.view |= is_over;
         if self.recovery.has_stepped_down() {

@@ -24,7 +24,8 @@ impl Cluster {
     pub(crate) fn migrate_if_needed(&mut self, t: &mut Turn<'_>) {
         let me = self.nodes.me;
         let Some(mine) = self.nodes.myself().replica_of.filter(|_| self.nodes.myself().is_replica()) else { return };
-        if !self.config.allow_replica_migration {
+        // A member may be the last copy that could replace its primary.
+        if !self.config.allow_replica_migration || self.durability.own.is_member {
             return;
         }
         let listens = |key: &Key| !self.nodes[*key].is(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE);

@@ -44,6 +44,7 @@ impl Cluster {
         self.update_shard(t, me, shard);
         self.followed.resync |= resync;
         self.followed.renewed = true;
+        self.durability.forget_candidacy();
         self.upstream.change_primary(resync);
         match &mut self.recovery {
             Recovery::Loading { synced_at, .. } => *synced_at = None,

@@ -134,9 +134,10 @@ impl Cluster {
         }
     }
 
-    /// Whether the primary has lost data that this replica holds.
+    /// Whether the primary has lost data that this replica holds, or cannot lead under its roster.
     pub(crate) fn is_primary_behind(&self) -> bool {
-        self.my_primary().is_some_and(|primary| self.upstream.behind == Some(self.nodes[primary].config_epoch))
+        let is_behind = |primary: Key| self.upstream.behind == Some(self.nodes[primary].config_epoch);
+        self.my_primary().is_some_and(|primary| is_behind(primary) || self.is_deposed(primary))
     }
 
     /// A restarted primary has announced its own failure, with the offset of its data.

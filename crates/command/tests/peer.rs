@@ -194,7 +194,15 @@ fn collect(infos: &Value, lines: &mut BTreeSet<String>) {
 }
 
 /// What no peer has.
-const OWN: [&str; 1] = ["cluster|aside"];
+const OWN: &[&str] = &[
+    "client|durability",
+    "cluster|aside",
+    "durability",
+    "durability|force",
+    "durability|help",
+    "durability|status",
+    "durability|witness",
+];
 
 /// Releases of Redis whose commands and options Valkey does not have. No release of Valkey has one of these numbers.
 const OF_REDIS: [&str; 8] = ["8.2.0", "8.4.0", "8.6.0", "8.6.1", "8.6.2", "8.8.0", "8.10.0", "8.12.0"];

@@ -63,6 +63,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "request", run: wire::request },
     Target { name: "restore", run: files::restore },
     Target { name: "restored", run: data::restored },
+    Target { name: "roster", run: texts::roster },
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
     Target { name: "server", run: server::clients },

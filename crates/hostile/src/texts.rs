@@ -62,3 +62,29 @@ impl Surroundings for Alone {
         Ok(path.to_vec())
     }
 }
+
+/// Messages of `durability replicated`, one per line, as a server and a witness take them. The witness's file stays readable.
+pub fn roster(bytes: &[u8]) {
+    use roster::{Found, Member, Moment, Settings, Stored, Witnesses};
+    let _ = (Stored::from_file(bytes), Witnesses::load(bytes, 1));
+    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let mut member = Member::new(None, &Found { boot: "", aof: false, snapshot: None }, settings, true, 1, 0);
+    let mut witness = Witnesses::new(1);
+    for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
+        let at = Moment { now: 100 * n, end: 100 * n };
+        member.add_sentinel(at.now, "a", 3);
+        if let Ok(request) = line.parse() {
+            member.hear(at, "a", witness.answer("group", Some(&request)));
+        } else if let Ok(record) = line.parse() {
+            member.hear(at, "a", &record);
+        } else if let Ok(greeting) = line.parse() {
+            let _ = member.judge(at, Some(&greeting), false);
+        } else if let Ok(ack) = line.parse() {
+            member.acknowledged(at, ack);
+        } else if line == "force" {
+            member.force(at, 1);
+        }
+        member.tick(at);
+    }
+    assert!(witness.unsaved().is_none_or(|file| Witnesses::load(&file, 1).is_ok()));
+}

@@ -7,11 +7,13 @@ pub enum Level {
     Written,
     /// Fsynced: it survives a power failure.
     Fsynced,
+    /// Acknowledged by every in-sync replica: it survives a failover.
+    Committed,
 }
 
 impl Level {
     /// All levels, weakest first, in the order of their discriminants.
-    pub const ALL: [Level; 2] = [Level::Written, Level::Fsynced];
+    pub const ALL: [Level; 3] = [Level::Written, Level::Fsynced, Level::Committed];
 }
 
 /// A set of levels.

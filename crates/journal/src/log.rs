@@ -47,6 +47,8 @@ pub struct Journal {
     pub written: Watermark,
     /// Offsets that are on disk; moved by the AOF's writer.
     pub fsynced: Watermark,
+    /// Offsets that every in-sync replica has, under `durability replicated`. It can go down.
+    pub committed: Watermark,
 }
 
 struct State {
@@ -101,6 +103,7 @@ impl Journal {
             applied: Watermark::new(at),
             written: Watermark::new(at),
             fsynced: Watermark::new(at),
+            committed: Watermark::new(ReplOffset(0)),
         }
     }
 
@@ -125,6 +128,7 @@ impl Journal {
         match level {
             Level::Written => &self.written,
             Level::Fsynced => &self.fsynced,
+            Level::Committed => &self.committed,
         }
     }
 
@@ -258,7 +262,8 @@ impl Journal {
         drop(old);
         self.abandon_waits();
         self.applied.reset(at);
-        Level::ALL.into_iter().for_each(|level| self.watermark(level).reset(at));
+        self.written.reset(at);
+        self.fsynced.reset(at);
     }
 
     /// The names of the log.

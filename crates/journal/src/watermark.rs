@@ -29,6 +29,7 @@ pub struct Watermark {
     level: AtomicU64,
     /// The earliest offset in `waits`, plus one; 0 when nobody waits.
     earliest: AtomicU64,
+    resets: AtomicU64,
     waits: Mutex<Waits>,
 }
 
@@ -45,7 +46,12 @@ pub struct WaitId(ReplOffset, u64);
 impl Watermark {
     /// A level that stands at `at`.
     pub fn new(at: ReplOffset) -> Self {
-        Watermark { level: AtomicU64::new(at.0), earliest: AtomicU64::new(0), waits: Mutex::new(Waits::default()) }
+        Watermark {
+            level: AtomicU64::new(at.0),
+            earliest: AtomicU64::new(0),
+            resets: AtomicU64::new(0),
+            waits: Mutex::new(Waits::default()),
+        }
     }
 
     /// How far the level is.
@@ -65,11 +71,17 @@ impl Watermark {
     /// Sets the level to `to`, be it lower, and calls everybody: what they waited for belongs to another history now.
     pub fn reset(&self, to: ReplOffset) {
         self.level.store(to.0, Ordering::SeqCst);
+        self.resets.fetch_add(1, Ordering::SeqCst);
         self.wake_all();
     }
 
+    /// Counts the calls of [`Watermark::reset`], each of which ends all waits.
+    pub fn resets(&self) -> u64 {
+        self.resets.load(Ordering::SeqCst)
+    }
+
     /// Calls every waiter, whether or not its offset was reached.
-    pub(crate) fn wake_all(&self) {
+    pub fn wake_all(&self) {
         let all = {
             let mut waits = self.waits.lock();
             self.earliest.store(0, Ordering::SeqCst);

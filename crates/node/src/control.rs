@@ -11,12 +11,14 @@ use acl::Users;
 use command::context::Env;
 use config::Config;
 use config::directives::aof::AppendFsync;
+use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use keyspace::UnixMillis;
 use pubsub::Subscriber;
 use value::Limits;
 
 pub use replication::Role;
+pub use replication::durability::Gate;
 
 /// The name that clients look for in LOADING and MISCONF texts.
 pub(crate) const PRODUCT: &str = "Redis";
@@ -128,6 +130,8 @@ pub struct Control {
     pub pauses: [Paused; 4],
     /// Whether a server that has just started holds writes back.
     pub guard: Option<Guard>,
+    /// What `durability replicated` does with commands on data.
+    pub gate: Gate,
     /// The last save failed; what that forbids is told by [`Control::refuses_unsaved`].
     pub snapshot_failed: bool,
     /// The AOF cannot be written; the error's text.
@@ -160,6 +164,7 @@ impl Control {
             pause: Pause::None,
             pauses: Default::default(),
             guard: (guard_ms > 0).then_some(Guard::Refuses(UnixMillis(i64::MAX))),
+            gate: Gate::Off,
             snapshot_failed: false,
             aof_failed: None,
             aof_unsynced: None,
@@ -246,9 +251,10 @@ impl Control {
         matches!(self.guard, Some(Guard::Waits | Guard::Stale)) && !self.is_replica()
     }
 
-    /// Whether nothing may change data by the clock or for want of memory: writes are paused, or held back by the guard.
+    /// Whether nothing may change data by the clock or for want of memory: writes are paused, or held back by the guard or the
+    /// gate.
     pub fn keeps_still(&self) -> bool {
-        self.pause != Pause::None || self.guard.is_some()
+        self.pause != Pause::None || self.guard.is_some() || !matches!(self.gate, Gate::Off | Gate::Open)
     }
 
     /// Has accesses of keys counted as the configuration says.
@@ -295,7 +301,8 @@ fn env_of(config: &Config) -> Env {
             false => config.general.databases as u16,
         },
         cluster: config.cluster.enabled,
-        offsets_by_key: config.aof.appendonly && config.aof.appendfsync == AppendFsync::Always,
+        offsets_by_key: config.aof.appendonly && config.aof.appendfsync == AppendFsync::Always
+            || config.replication.durability == Durability::Replicated,
         lfu: config.memory.maxmemory_policy.is_lfu(),
         lazy_user_del: config.lazyfree.lazy_user_del,
         lazy_server_del: config.lazyfree.lazy_server_del,

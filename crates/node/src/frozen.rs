@@ -1,11 +1,12 @@
 //! The keys that `MIGRATE` is sending. A command that names one waits until the target has answered (`migrate`).
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use journal::watermark::WaitId;
 use keyspace::DbIndex;
 use parking_lot::Mutex;
-use platform::sockets::Sent;
+use platform::sockets::{Order, Sent};
 
 /// The keys on their way.
 #[derive(Debug, Default)]
@@ -45,4 +46,13 @@ pub(crate) struct Migration {
     pub(crate) names: Vec<Box<[u8]>>,
     pub(crate) copies: bool,
     pub(crate) sent: OnceLock<Sent>,
+}
+
+/// A migration whose values are not committed yet, under `durability replicated`.
+pub(crate) struct Uncommitted {
+    pub(crate) migration: Arc<Migration>,
+    pub(crate) order: Order,
+    pub(crate) offset: u64,
+    pub(crate) epoch: u64,
+    pub(crate) wait: Option<WaitId>,
 }

@@ -38,6 +38,7 @@
 //! | [`replication`](crate::replication) | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
 //! | [`cluster_bus`] | The links of the cluster bus, and the actions of its state machine |
 //! | [`replica`] | Applies what the primary sends |
+//! | [`takeover`] | Timers and promotions of `durability replicated` |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
 //! | **Top** | |
@@ -74,6 +75,7 @@ pub mod run;
 pub mod sentinel;
 pub mod server;
 pub mod shutdown;
+pub mod takeover;
 pub mod testing;
 pub mod users;
 pub mod watchdog;

@@ -28,6 +28,7 @@ use engine::control::Published;
 use parking_lot::Mutex;
 use platform::{Disk, Host, LogLevel};
 use pubsub::PubSub;
+use replication::durability::WitnessFile;
 use resp::args::Args;
 use resp::error::{self, Error};
 use resp::reply::Reply;
@@ -83,6 +84,7 @@ struct Seat {
     /// What only the thread with the sockets can do.
     queue: VecDeque<Action>,
     config: Config,
+    witness: Option<WitnessFile>,
     /// Of the save before the last look, if it failed.
     unsaved: bool,
 }
@@ -108,8 +110,12 @@ impl World for Answers<'_> {
 
 impl SentinelHost {
     /// A Sentinel with this configuration, which is written with the machine's own lines at every save.
-    pub fn new(machine: Sentinel, config: Config, driver: Box<dyn Driver>) -> Self {
-        let seat = Seat { machine, outbox: Outbox::new(), queue: VecDeque::new(), config, unsaved: false };
+    pub fn new(disk: &dyn Disk, host: &dyn Host, mut machine: Sentinel, config: Config, driver: Box<dyn Driver>) -> Self {
+        let witness = host.process().config_file.as_deref().map(WitnessFile::beside);
+        if let Some(file) = &witness {
+            machine.restore_witness(file.load(disk, host));
+        }
+        let seat = Seat { machine, outbox: Outbox::new(), queue: VecDeque::new(), config, witness, unsaved: false };
         SentinelHost { seat: Mutex::new(seat), driver }
     }
 
@@ -192,6 +198,14 @@ impl SentinelHost {
                     let result = self.save(cx, &seat.config, lines);
                     seat.unsaved |= result.is_err();
                     seat.machine.handle(cx.now(), Event::Saved { generation, result }, &mut seat.outbox);
+                    actions.extend(seat.outbox.drain());
+                }
+                Action::SaveWitness { bytes } => {
+                    let result = match &seat.witness {
+                        Some(file) => file.save(cx.disk, &bytes).map_err(String::from),
+                        None => Err(log_text::start::SENTINEL_WITHOUT_FILE.to_owned()),
+                    };
+                    seat.machine.handle(cx.now(), Event::WitnessSaved { result }, &mut seat.outbox);
                     actions.extend(seat.outbox.drain());
                 }
                 Action::Publish { channel, text } => {

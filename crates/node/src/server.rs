@@ -16,6 +16,7 @@ use log_text::Complaint;
 use persistence::Persistence;
 use pubsub::PubSub;
 use replication::Replication;
+use replication::durability::Durability;
 use script::{Product, Scripts};
 use session::Letter;
 
@@ -76,6 +77,8 @@ pub struct Server {
     pub persistence: Persistence,
     /// Replicas, and the link to a primary.
     pub replication: Replication,
+    /// Its part in `durability replicated`.
+    pub durability: Durability,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
     /// Libraries of functions. They change only inside a world unit, or while a file is loaded.
@@ -143,6 +146,7 @@ impl Server {
         let journal = Arc::new(journal.with_renames(registry.renames().collect()));
         let config = control.config.clone();
         let server = Server {
+            durability: Durability::new(platform.clone(), journal.clone()),
             quiet: NoLog(journal.clone()),
             persistence: Persistence::new(platform.clone(), journal.clone(), started),
             journal,

@@ -89,6 +89,9 @@ pub fn abort(server: &Server) -> bool {
 
 /// The last snapshot is over. True when the server ends now.
 pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
+    if !good {
+        server.durability.begin_final_snapshot(false);
+    }
     if good || exit.force {
         let wish = server.life.shutdown.progress().map(|shutdown| shutdown.wish).unwrap_or_default();
         end(server, wish);
@@ -157,6 +160,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
         }
         Stage::Save => {
             set_stage(server, Stage::Saves);
+            server.durability.begin_final_snapshot(true);
             pause_writes(executor);
             let asks = server.life.shutdown.progress().is_some_and(|shutdown| shutdown.has_waiters);
             server.persistence.save_before_exit(Some(Exit { force: wish.force, asks }));
@@ -177,6 +181,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
                 let error = Some(error::server::SHUTDOWN_FAILED);
                 server.clients.mailboxes[thread].post(Letter::Answered { client, error, offset: 0 });
             }
+            server.durability.begin_final_snapshot(false);
             server.host.shutdown_aborted();
             executor.later(Change::new(|control| control.end_pause(PauseReason::Shutdown)));
             executor.make_changes();
@@ -239,6 +244,11 @@ fn leave(server: &Server) {
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
         crate::run::hooks::publish(server, by, sentinel::HELLO_CHANNEL, sentinel::GOODBYE, 0);
     }
+    server.durability.shut_down(|end| {
+        let (aof, control) = (&server.persistence.aof, server.control.load());
+        let is_sound = aof.is_on() && aof.trouble(&control.config).is_none();
+        is_sound && aof.flush(end, &control.config).is_ok() && aof.sync().is_ok() && aof.durable_offset() >= Some(end)
+    });
     server.stop(0);
 }
 
@@ -276,7 +286,8 @@ fn heir(server: &Server) -> Option<(u64, NodeId)> {
         server.host.log(LogLevel::Notice, log_text::shutdown::OLD_HEIRS);
         return None;
     }
-    let fit = replicas.iter().filter(|replica| replica.is_online() && replica.acked() >= wanted);
+    let may_lead = |id| server.durability.with(|it, _| it.member.roster().is_none() || it.member_copy(id).is_some());
+    let fit = replicas.iter().filter(|it| it.is_online() && it.acked() >= wanted && may_lead(it.id()) != Some(false));
     let named = fit
         .filter_map(|replica| Some((replica.acked(), (replica.id(), NodeId::parse(&replica.announced().node_id?)?))));
     let heir = named.max_by_key(|(acked, _)| *acked).map(|(_, heir)| heir);

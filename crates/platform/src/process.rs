@@ -93,6 +93,8 @@ pub struct ProcessFacts {
     pub supervisor: &'static str,
     /// Memory of the machine, in bytes.
     pub system_memory: u64,
+    /// Identifies the running kernel, and so its page cache; empty if unknown.
+    pub boot_id: String,
 }
 
 /// Memory of the process, in bytes.

@@ -124,14 +124,14 @@ impl<'s, L: Local> Follower<'s, L> {
     pub fn connected(&mut self, target: &Target, card: ClientCard, line: &mut dyn Line) -> Result<(), LinkError> {
         let config = self.local.config();
         let options = &config.replication;
-        let Introduction { node_id, probes } = self.local.attach(target.generation, card);
+        let Introduction { node_id, probes, needs_full_sync } = self.local.attach(target.generation, card);
         let is_stuck = self.needs_full_sync && options.propagation_error_behavior == PropagationErrorBehavior::Stop;
         let (history, end) = (self.journal.history(), self.journal.end());
         let (take_over, position) = self.replication.with(|state| {
             state.link_reached(LinkStage::Handshake);
             (state.is_handing_over(), state.resume_point(history, end))
         });
-        let resume = (self.journal.is_awake() && !is_stuck).then_some(position);
+        let resume = (self.journal.is_awake() && !is_stuck && !needs_full_sync).then_some(position);
         let settings = Settings {
             user: options.primaryuser.clone(),
             password: options.primaryauth.clone(),
@@ -297,7 +297,7 @@ impl<'s, L: Local> Follower<'s, L> {
             let next = next.map_err(|e| LinkError::Protocol(String::from_utf8_lossy(e.text()).into_owned()))?;
             let Some(unit) = next else { break };
             match self.local.apply(&unit) {
-                Ok(Applied::Done { asks }) => is_asked |= asks,
+                Ok(Applied::Done { asks }) => is_asked |= asks || self.local.is_awaited(),
                 Ok(Applied::Paused) => {
                     session.paused = Some(unit);
                     break;
@@ -319,10 +319,12 @@ impl<'s, L: Local> Follower<'s, L> {
     fn acknowledge(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         self.session()?.acked_ms = self.now_ms();
         let end = self.journal.end().to_string();
-        match self.local.durable_offset().map(|offset| offset.to_string()) {
-            Some(durable) => send(line, &[b"REPLCONF", b"ACK", end.as_bytes(), b"FACK", durable.as_bytes()]),
-            None => send(line, &[b"REPLCONF", b"ACK", end.as_bytes()]),
-        }
+        let fsynced = self.local.durable_offset().map(|offset| offset.to_string());
+        let ack = self.local.roster_ack().map(|ack| ack.to_string());
+        let mut args = vec![&b"REPLCONF"[..], b"ACK", end.as_bytes()];
+        args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
+        args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
+        send(line, &args)
     }
 
     /// Sends a newline once a second during a full sync. A failure is ignored: a snapshot that has arrived is loaded to its end,

@@ -13,11 +13,13 @@
 //! - [`State`] is the state machine. It takes time and offsets as arguments. [`Replication`] shares it between threads.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
+//! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
 //!
 //! The driver owns sockets and files, runs commands, and takes the global lock.
 #![forbid(unsafe_code)]
 
 mod announced;
+pub mod durability;
 pub mod follower;
 pub mod link;
 mod shared;

@@ -41,7 +41,7 @@ pub struct Settings {
     /// The history that is here already, and up to where.
     pub resume: Option<(ReplId, ReplOffset)>,
     /// Commands to send before PSYNC. Each must reply with a bulk string or a single line.
-    pub probes: Vec<&'static [&'static str]>,
+    pub probes: Vec<Vec<String>>,
 }
 
 /// What whoever drives the link is to do.
@@ -449,7 +449,10 @@ mod tests {
 
     #[test]
     fn psync_waits_until_the_probes_are_judged() {
-        let settings = Settings { probes: vec![&["CLUSTER", "MYID"], &["INFO"]], ..Settings::default() };
+        let settings = Settings {
+            probes: vec![vec!["CLUSTER".into(), "MYID".into()], vec!["INFO".into()]],
+            ..Settings::default()
+        };
         let primary = b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n-NOPERM no\r\n$8\r\na:1\r\nb:2\r\n";
         for step in [1, 3, 1000] {
             let replies = vec![None, Some(b"a:1\r\nb:2".to_vec())];

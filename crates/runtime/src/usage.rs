@@ -53,6 +53,12 @@ pub fn system_name() -> String {
     format!("{} {} {}", text(&name.sysname), text(&name.release), text(&name.machine))
 }
 
+/// The ID that Linux draws at each boot; empty on other systems.
+pub fn boot_id() -> String {
+    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    text.chars().filter(char::is_ascii_hexdigit).collect()
+}
+
 /// The memory of this machine, in bytes; 0 when it cannot be told.
 pub fn system_memory() -> u64 {
     // SAFETY: takes a number, touches no memory of ours.

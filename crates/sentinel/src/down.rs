@@ -139,7 +139,8 @@ impl Sentinel {
                 _ => false,
             };
         let locked_out = instance.is_primary() && self.is_locked_out(id);
-        let down = elapsed > down_after || wrong_role || reboot || dead || replaced || locked_out;
+        let deposed = instance.is_primary() && self.cannot_lead(instance);
+        let down = elapsed > down_after || wrong_role || reboot || dead || replaced || locked_out || deposed;
         if close_commands {
             self.close(id, ConnKind::Commands, out);
         }
@@ -152,6 +153,11 @@ impl Sentinel {
                 let what =
                     " counts as down: the server at its address rejects our password, and no replica has a link to it";
                 self.log(LogLevel::Warning, text!(self.described(id), what), out);
+            }
+            if deposed {
+                let what = " counts as down: it cannot lead under the durability roster of its group";
+                self.log(LogLevel::Warning, text!(self.described(id), what), out);
+                self.draw_first_candidate(self.instance(id).group);
             }
             self.set_s_down(id);
             self.notify(LogLevel::Warning, "+sdown", id, "", out);
@@ -237,7 +243,8 @@ impl Sentinel {
         if !primary.s_down && !dead && !underway {
             return;
         }
-        let agreeing = dead && !primary.s_down || group.succession.verdict == Verdict::Stale && !primary.o_down;
+        let agreeing = dead && !primary.s_down
+            || (group.succession.verdict == Verdict::Stale || self.cannot_lead(primary)) && !primary.o_down;
         let period = if agreeing { self.periods.ask.min(ASK_ABOUT_DEAD) } else { self.periods.ask };
         let candidate = group.failover.in_progress();
         let (epoch, candidate) = match candidate {

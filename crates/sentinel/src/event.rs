@@ -91,6 +91,10 @@ pub enum Event {
         generation: u64,
         result: Result<(), String>,
     },
+    /// The outcome of [`Action::SaveWitness`].
+    WitnessSaved {
+        result: Result<(), String>,
+    },
     /// [`crate::Sentinel::deadline`] has passed.
     Timer,
 }
@@ -115,6 +119,8 @@ pub enum Action {
     /// lines, which is [`config::rewrite()`] in [`config::Mode::Sentinel`]. Written aside, fsynced and renamed, with the
     /// former file kept.
     Save { generation: u64, lines: Vec<Generated> },
+    /// Replace the witness file, durably.
+    SaveWitness { bytes: Vec<u8> },
     /// Publish to our own subscribers.
     Publish { channel: Vec<u8>, text: Vec<u8> },
     /// A line for the log, if `level` is at least the configured one.

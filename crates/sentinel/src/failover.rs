@@ -158,8 +158,9 @@ impl Sentinel {
         let primary = self.instance(group.primary);
         let is_back = primary.role_reported == Role::Primary
             && !group.succession.verdict.is_lost()
+            && !self.cannot_lead(primary)
             && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
-        if has_found && !is_back && self.candidate(id, false).is_some() {
+        if has_found && !is_back && (self.candidate(id, false).is_some() || self.is_stranded(primary)) {
             self.start_failover(id, Mode::Elected, out);
             return true;
         }
@@ -272,6 +273,9 @@ impl Sentinel {
         };
         let Some(replica) = chosen else {
             let elected = self.group(id).failover.mode == Mode::Elected;
+            if elected && self.is_stranded(self.primary_of(id)) {
+                self.send_replicaof(self.group(id).primary, None, out);
+            }
             self.abort_failover(id, "-failover-abort-no-good-slave", out);
             self.group_mut(id).failover.lacked = elected;
             return;
@@ -330,6 +334,8 @@ impl Sentinel {
             self.watch_hand_over(id, out);
         } else if self.now - group.failover.state_since > group.failover_timeout {
             self.abort_failover(id, "-failover-abort-slave-timeout", out);
+            // It may have deposed the primary all the same, and a second attempt cannot make two leaders.
+            self.group_mut(id).failover.lacked = self.is_durable(id);
         }
     }
 
@@ -346,6 +352,16 @@ impl Sentinel {
                 " was lost with its connection: sending it again"
             );
             self.log(LogLevel::Notice, what, out);
+        } else if waits && !lost && self.has_declined(self.instance(replica)) {
+            self.log(LogLevel::Warning, text!(self.described(replica), " has not been able to take over"), out);
+            self.instance_mut(replica).promoted = false;
+            let failover = &mut self.group_mut(id).failover;
+            (failover.promoted, failover.ordered_on) = (None, None);
+            if self.primary_of(id).s_down && !self.instance(replica).calls.part.is_member {
+                return self.begin_selection(id, out);
+            }
+            self.abort_failover(id, "-failover-abort-no-good-slave", out);
+            self.group_mut(id).failover.lacked = true;
         }
     }
 

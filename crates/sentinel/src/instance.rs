@@ -126,6 +126,7 @@ pub(crate) struct Instance {
     pub guard_since: Ms,
     pub data: Dataset,
     pub identity: Identity,
+    pub calls: crate::witness::Calls,
     /// The connection on which the last INFO arrived.
     pub info_conn: Option<ConnId>,
     /// The replicas that its INFO lists: host and port.
@@ -189,6 +190,7 @@ impl Instance {
             guard: Guard::Open,
             data: Dataset::default(),
             identity: Identity::default(),
+            calls: Default::default(),
             info_conn: None,
             listed: Vec::new(),
             script_kill_sent: false,

@@ -25,6 +25,7 @@
 //!    reported by [`Event::Saved`] before any later action is executed and before the reply of the command that
 //!    caused it is sent. If it fails, that reply is replaced by [`resp::error::sentinel::SAVE_FAILED`]. Votes rest on
 //!    this: no other Sentinel hears of a vote that a crash could make us forget.
+//!    [`Action::SaveWitness`] is reported by [`Event::WitnessSaved`] before any other event.
 //! 3. Every [`Action::Connect`] brings a [`ConnId`] never used before. It ends with one [`Event::Broken`], or with our
 //!    [`Action::Close`], after which nothing is reported about it any more.
 //! 4. Every reply and every pushed message of a connection is one [`Event::Reply`], in order. Decode with bounded
@@ -41,6 +42,7 @@
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
 //!   replication history only (see `select.rs`).
 //! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
+//! - It is a witness for groups with `durability replicated`, and promotes only their members (see `witness.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
 //! [`machine`] holds the state and the periodic tick. [`monitored`] is the other side: what a data server knows of its Sentinels.
@@ -74,6 +76,7 @@ mod settings;
 mod succession;
 mod text;
 mod vote;
+mod witness;
 
 pub use event::{Action, Broken, ConnId, ConnKind, Event, Now, Outbox, Own, ScriptEnd, ScriptId, World};
 pub use hello::Hello;
@@ -88,3 +91,5 @@ pub const HELLO_CHANNEL: &[u8] = b"__sentinel__:hello";
 
 /// What a server of ours says there last, when it ends in order. Others hear no hello in it.
 pub const GOODBYE: &[u8] = b"goodbye";
+/// What a server publishes there when it wants to be called with `DURABILITY WITNESS`.
+pub const SUMMONS: &[u8] = b"durability";

@@ -43,6 +43,7 @@ pub(crate) enum Asked {
     Pause,
     /// A command of a hand-over by FAILOVER; an error means that it will not happen.
     HandOver,
+    Witness,
     /// Nobody cares: effects are seen in the next INFO.
     Order,
 }
@@ -525,6 +526,7 @@ impl Sentinel {
             }
             (Asked::Info, Some(who)) => self.info_answered(who, &value, out),
             (Asked::IsDown, Some(who)) => self.is_down_answered(who, &value, out),
+            (Asked::Witness, Some(who)) => self.witness_answered(who, &value, out),
             (Asked::HandOver, Some(who)) => self.hand_over_answered(who, &value, out),
             // The connection is of no use; it is tried again later.
             (Asked::Subscribe, _) if value.as_error().is_some() => self.close(id, ConnKind::PubSub, out),
@@ -537,7 +539,10 @@ impl Sentinel {
         let items = value.as_array().unwrap_or_default();
         let [what, _, payload] = items else { return };
         if let (Some(b"message"), Some(payload)) = (what.as_bytes(), payload.as_bytes()) {
-            self.hear_hello(payload, Some(id), out);
+            match payload {
+                crate::SUMMONS => self.summoned(id, out),
+                _ => self.hear_hello(payload, Some(id), out),
+            }
         }
     }
 

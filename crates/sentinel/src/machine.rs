@@ -52,6 +52,7 @@ pub struct Sentinel {
     pub(crate) scripts: Scripts,
     pub(crate) tilt: Tilt,
     pub(crate) saving: Saving,
+    pub(crate) witness: crate::witness::Memory,
     /// When a hostile hello was last logged.
     pub(crate) hostile_logged_at: Option<Ms>,
 
@@ -164,6 +165,7 @@ impl Sentinel {
             scripts: Scripts::default(),
             tilt: Tilt::default(),
             saving: Saving::default(),
+            witness: crate::witness::Memory::new(roster::Witnesses::new(seed)),
             hostile_logged_at: None,
             next_id: 1,
             random: seed,
@@ -197,6 +199,7 @@ impl Sentinel {
             Event::ScriptStarted { id, pid } => self.script_started(id, pid, out),
             Event::ScriptEnded { id, end } => self.script_ended(id, end, out),
             Event::Saved { generation, result } => self.saved(generation, result, out),
+            Event::WitnessSaved { result } => self.witness_saved(result, out),
             Event::Timer => self.tick(out),
         }
         self.save_if_dirty(begun, out);
@@ -301,6 +304,7 @@ impl Sentinel {
     fn tick_instance(&mut self, id: InstanceId, out: &mut Outbox) {
         self.reconnect(id, out);
         self.send_periodic(id, out);
+        self.call_server(id, out);
         if self.acts(out) {
             self.check_subjectively_down(id, out);
         }

@@ -34,6 +34,7 @@ impl Sentinel {
         let is_new = known.runid != report.data.runid || known.data.loading;
         self.note_runid(id, &report, out);
         self.note_fields(id, &report);
+        self.note_part(id, crate::witness::Part::parse(info));
         self.instance_mut(id).info_refresh = Some(now);
         self.instance_mut(id).info_conn = self.link(id).commands.conn();
         self.note_role(id, report.role, out);
@@ -56,6 +57,7 @@ impl Sentinel {
         let foreign = self.check_foreign(id, out);
         self.judge_primary(group, out);
         self.hurry_failover(id);
+        self.call_server(id, out);
         if self.tilt.since.is_some() || foreign {
             return;
         }

@@ -4,6 +4,7 @@
 //!   can be chosen   up, connected, authenticated, pinged within 5 ping periods, INFO fresh, priority not 0,
 //!                   not foreign, not empty, its link to the primary not down for longer than the primary plus
 //!                   10 × down-after
+//!                   with `durability replicated`: a member of the roster, whatever its link and history
 //!   best is         who has taken over already (the primary's last word was that it follows it),
 //!                   a replica that follows before one that serves as a primary (which a planned failover never takes),
 //!                   a history of this group before any other, then the lowest priority, the newest history,
@@ -95,6 +96,9 @@ impl Sentinel {
     /// Whether a server has none of the group's data, for all that it shows. A history that two of the group share is no
     /// server's own: the primary's last may be younger than its last INFO.
     fn is_empty(&self, id: GroupId, server: &Instance) -> bool {
+        if server.calls.part.is_member {
+            return false;
+        }
         let group = self.group(id);
         let end = if is_stray(server) { server.data.end } else { server.offset };
         let newest = server.data.history.first();
@@ -128,14 +132,19 @@ impl Sentinel {
 
     /// The same, with those that are not connected at this moment.
     fn alive(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
-        self.group(id).replicas.values().map(|id| self.instance(*id)).filter(|replica| {
+        let is_durable = self.is_durable(id);
+        self.group(id).replicas.values().map(|id| self.instance(*id)).filter(move |replica| {
             let link = self.link(replica.id);
             !replica.s_down
                 && !replica.foreign
                 && (self.is_member(replica) || !self.follows_outsider(replica))
                 && link.auth_error.is_none()
                 && self.now - link.last_avail <= self.periods.ping * 5
-                && replica.priority != 0
+                && match is_durable {
+                    // A primary reports no priority, and the last one may be from before it became a member.
+                    true => replica.calls.part.is_member && (replica.priority != 0 || is_stray(replica)),
+                    false => replica.priority != 0,
+                }
         })
     }
 
@@ -143,8 +152,8 @@ impl Sentinel {
     fn is_linked(&self, id: GroupId, replica: &Instance) -> bool {
         let primary = self.primary_of(id);
         let succession = &self.group(id).succession;
-        // Old data are better than none.
-        if succession.verdict == Verdict::Stale {
+        // Old data are better than none, and those of a member are not old.
+        if succession.verdict == Verdict::Stale || replica.calls.part.is_member {
             return true;
         }
         // SDOWN may have been declared long after the last sign of life: in TILT, or while a stranger answered.

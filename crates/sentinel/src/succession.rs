@@ -170,6 +170,10 @@ impl Sentinel {
                 "is not the primary: a replica answers at its address. It counts as down".into(),
             );
         }
+        // What a replica has beyond a member of the roster was never committed.
+        if primary.calls.part.leads() {
+            return (Verdict::Verified, Vec::new());
+        }
         let replicas = || group.replicas.values().map(|id| self.instance(*id)).filter(|replica| !replica.foreign);
         let is_fresh = |replica: &Instance| replica.info_refresh >= Some(it.since);
         let ahead = || replicas().filter_map(|replica| Some((replica, self.loss(id, replica)?)));

@@ -79,6 +79,7 @@ struct State {
     /// So many operations until the power fails.
     fuse: Option<u64>,
     is_dark: bool,
+    power_failures: u32,
 }
 
 impl State {
@@ -141,6 +142,11 @@ impl SimDisk {
         self.0.lock().is_dark
     }
 
+    /// The boot ID of its machine.
+    pub fn boot_id(&self) -> String {
+        self.0.lock().power_failures.to_string()
+    }
+
     /// The power fails after so many operations.
     pub fn light(&self, operations: u64) {
         self.0.lock().fuse = Some(operations);
@@ -176,6 +182,7 @@ impl SimDisk {
         let mut state = self.0.lock();
         let state = &mut *state;
         let mut names = state.kept_names.clone();
+        state.power_failures += 1;
         // Changes of names reach the disk in their order, or not yet.
         let some = random.below(state.pending.len() as u64 + 1) as usize;
         state.pending[..some].iter().for_each(|change| State::apply(&mut names, change));

@@ -56,6 +56,10 @@ pub enum Name {
     SwapAddresses,
     /// A process is killed, and until it restarts its address reaches a process of the second deployment.
     ReuseAddress,
+    /// A server gets `REPLICAOF NO ONE` behind the Sentinels' backs.
+    Promote,
+    /// A server gets `SHUTDOWN SAVE`, and is started again.
+    Shutdown,
 }
 
 const NAMES: &[(Name, &str)] = &[
@@ -82,6 +86,8 @@ const NAMES: &[(Name, &str)] = &[
     (Name::RestartEmpty, "restart-empty"),
     (Name::SwapAddresses, "swap-addresses"),
     (Name::ReuseAddress, "reuse-address"),
+    (Name::Promote, "promote"),
+    (Name::Shutdown, "shutdown"),
 ];
 
 impl Name {

@@ -24,7 +24,7 @@
 //! | servers, Sentinels, clients | `process/` |
 //! | fault injection | `fault.rs` |
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
-//! | invariants | `check.rs` |
+//! | invariants | `check.rs`, `history.rs` |
 //! | one run | `run/` |
 //! | shrinking a failure | `shrink.rs` |
 //! | many runs and their failures | `campaign.rs` |
@@ -34,6 +34,7 @@ pub mod campaign;
 pub mod check;
 pub mod disk;
 pub mod fault;
+pub mod history;
 pub mod net;
 pub mod process;
 pub mod random;

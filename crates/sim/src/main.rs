@@ -6,6 +6,7 @@
 //!   sim … --seeds N --shrink N             makes so many failures small (3 without it)
 //!   sim … --seeds N --hashes               a line for each universe: what two builds do can be compared
 //!   sim … --keep 0,3,7                     of the faults that the seed draws, only these
+//!   sim … --weaken N                       without rule N (2 to 8) of the durability protocol: universes must fail
 //!   sim … --loud                           tells everything
 //! ```
 
@@ -14,6 +15,7 @@
 use std::process::ExitCode;
 use std::sync::Mutex;
 
+use roster::weaken::Rule;
 use sim::campaign::Campaign;
 use sim::process::Template;
 use sim::run::{Orders, Outcome, run};
@@ -34,6 +36,7 @@ struct Arguments {
     shrink: usize,
     hashes: bool,
     loud: bool,
+    weakened: Option<Rule>,
 }
 
 fn arguments() -> Option<Arguments> {
@@ -47,6 +50,7 @@ fn arguments() -> Option<Arguments> {
         shrink: 3,
         hashes: false,
         loud: false,
+        weakened: None,
     };
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
@@ -59,6 +63,10 @@ fn arguments() -> Option<Arguments> {
             "--seeds" => all.seeds = words.next()?.parse().ok()?,
             "--from" => all.from = words.next()?.parse().ok()?,
             "--jobs" => all.jobs = words.next()?.parse().ok()?,
+            "--weaken" => {
+                let number: u8 = words.next()?.parse().ok()?;
+                all.weakened = Some(Rule::NUMBERED.into_iter().find(|(known, _)| *known == number)?.1);
+            }
             "--keep" => {
                 let list = words.next()?;
                 let numbers: Result<_, _> = list.split(',').filter(|n| !n.is_empty()).map(str::parse).collect();
@@ -73,7 +81,7 @@ fn arguments() -> Option<Arguments> {
 fn main() -> ExitCode {
     let Some(arguments) = arguments() else {
         eprintln!(
-            "sim [--scenario FILE] [--seed N | --seeds N] [--from N] [--jobs N] [--shrink N] [--hashes] [--keep 0,1,2] [--loud]"
+            "sim [--scenario FILE] [--seed N | --seeds N] [--from N] [--jobs N] [--shrink N] [--hashes] [--keep 0,1,2] [--weaken N] [--loud]"
         );
         return ExitCode::FAILURE;
     };
@@ -85,7 +93,7 @@ fn main() -> ExitCode {
         }
     };
     let scenario = match Scenario::parse(&arguments.scenario, &text) {
-        Ok(scenario) => scenario,
+        Ok(scenario) => Scenario { weakened: arguments.weakened, ..scenario },
         Err(e) => {
             eprintln!("{}: {e}", arguments.scenario);
             return ExitCode::FAILURE;

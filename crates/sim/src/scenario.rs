@@ -9,6 +9,7 @@
 //!   clients    1..3
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
+//!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
@@ -66,6 +67,10 @@ pub struct Scenario {
     pub patient: bool,
     /// No choice of a primary may lose anything that was answered, whether replicas were waited for or not.
     pub nothing_lost: bool,
+    /// The history of the clients must be linearizable.
+    pub linearizable: bool,
+    /// A rule of the durability protocol that the servers run without.
+    pub weakened: Option<roster::weaken::Rule>,
     /// Whether a second deployment under Sentinel runs in the same network.
     pub second_deployment: bool,
     /// Clients that write.
@@ -115,6 +120,8 @@ impl Scenario {
             sentinels: one(0),
             patient: false,
             nothing_lost: false,
+            linearizable: false,
+            weakened: None,
             second_deployment: false,
             clients: one(2),
             think_ms: one(20),
@@ -156,6 +163,7 @@ impl Scenario {
             "sentinels" => self.sentinels = Span::parse(value)?,
             "operator" if value == "patient" => self.patient = true,
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
+            "history" if value == "linearizable" => self.linearizable = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,
             "think-ms" => self.think_ms = Span::parse(value)?,

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use roster::weaken::Rule;
 use sim::process::Template;
 use sim::run::{Orders, run};
 use sim::scenario::Scenario;
@@ -33,6 +34,10 @@ scenarios! {
     durable: "durable.txt",
     files: "files.txt",
     planned: "planned.txt",
+    replicated_cluster: "replicated-cluster.txt",
+    replicated_memory: "replicated-memory.txt",
+    replicated_reshard: "replicated-reshard.txt",
+    replicated_sentinel: "replicated-sentinel.txt",
     replication: "replication.txt",
     replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",
@@ -72,6 +77,17 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
         ));
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// The checks have teeth. Rules that few universes depend on need a campaign: `sim --weaken N`.
+#[test]
+fn a_weakened_durability_rule_is_caught() {
+    for rule in [Rule::Commit, Rule::Add, Rule::TakeOver, Rule::Restart] {
+        let scenario = Scenario { weakened: Some(rule), ..scenario("replicated-sentinel.txt") };
+        let template = Template::new(&scenario.server);
+        let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
+        assert!((0..500).any(fails), "{rule:?}");
+    }
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub(crate) struct Header {
     pub state: u8,
     /// [`PAUSED`], [`FORCE_ACK`], [`HAS_EXTENSIONS`].
     pub message_flags: u8,
+    /// A [`crate::Participation`].
+    pub durability: u8,
 }
 
 impl Header {
@@ -72,7 +74,7 @@ impl Header {
         let bus_port = cursor.u16()?;
         let flags = Flags(cursor.u16()?);
         let state = cursor.u8()?;
-        let [message_flags, _, _] = *cursor.array()?;
+        let [message_flags, _, durability] = *cursor.array()?;
         let header = Header {
             port,
             second_port,
@@ -87,6 +89,7 @@ impl Header {
             flags,
             state,
             message_flags,
+            durability,
         };
         Some((header, usize::from(count), usize::from(extensions)))
     }
@@ -113,7 +116,7 @@ impl Header {
         out.extend_from_slice(&self.bus_port.to_be_bytes());
         out.extend_from_slice(&self.flags.0.to_be_bytes());
         out.push(self.state);
-        out.extend_from_slice(&[self.message_flags, 0, 0]);
+        out.extend_from_slice(&[self.message_flags, 0, self.durability]);
         debug_assert_eq!(out.len(), LENGTH);
         out
     }

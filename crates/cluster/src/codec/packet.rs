@@ -7,6 +7,11 @@ use crate::id::{Epoch, NodeId};
 use bytes::Bytes;
 use newtypes::SlotSet;
 
+/// Far from the numbers that Redis and Valkey will use next.
+const DURABILITY: u16 = 0x4000;
+/// The longest message of the durability protocol.
+const LONGEST_DURABILITY: usize = 16 * 1024;
+
 /// What a packet is for; the number is the wire's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Kind {
@@ -21,10 +26,12 @@ pub(crate) enum Kind {
     MfStart = 8,
     Module = 9,
     PublishShard = 10,
+    /// Only Rubellite has it. Its number on the wire is [`DURABILITY`].
+    Durability = 11,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 11] = [
+    pub const ALL: [Kind; 12] = [
         Kind::Ping,
         Kind::Pong,
         Kind::Meet,
@@ -36,15 +43,16 @@ impl Kind {
         Kind::MfStart,
         Kind::Module,
         Kind::PublishShard,
+        Kind::Durability,
     ];
 
     /// The kind of a type field, whose light bit is taken off.
     pub fn of(number: u16) -> Option<Kind> {
-        Kind::ALL.get(usize::from(number & !LIGHT)).copied()
+        Kind::ALL.into_iter().find(|kind| kind.number() == number & !LIGHT)
     }
 
     fn number(self) -> u16 {
-        self as u16
+        if self == Kind::Durability { DURABILITY } else { self as u16 }
     }
 
     /// Its name in `CLUSTER INFO` and the log.
@@ -61,6 +69,7 @@ impl Kind {
             Kind::MfStart => "mfstart",
             Kind::Module => "module",
             Kind::PublishShard => "publishshard",
+            Kind::Durability => "durability",
         }
     }
 
@@ -103,6 +112,7 @@ pub(crate) enum Body<'a> {
     MfStart,
     /// A message between modules, of which there are none here.
     Module,
+    Durability(&'a [u8]),
 }
 
 /// Why a packet is refused.
@@ -173,6 +183,7 @@ fn read_rest(bytes: &[u8], kind: Kind, light: bool) -> Option<Packet<'_>> {
             Body::Update { epoch, node, slots: SlotSet::from_bytes(cursor.array::<{ SlotSet::BYTES }>()?) }
         }
         Kind::MfStart => Body::MfStart,
+        Kind::Durability => Body::Durability(cursor.take(cursor.0.len().min(LONGEST_DURABILITY))?),
         Kind::Module => {
             cursor.u64()?;
             let length = cursor.length()?;
@@ -204,6 +215,13 @@ pub(crate) fn bare(kind: Kind, header: &Header) -> Bytes {
 pub(crate) fn fail(header: &Header, node: NodeId) -> Bytes {
     let mut out = header.write(Kind::Fail.number(), 0, 0);
     out.extend_from_slice(node.as_bytes());
+    header::finish(out)
+}
+
+/// A message of the durability protocol.
+pub(crate) fn durability(header: &Header, message: &[u8]) -> Bytes {
+    let mut out = header.write(Kind::Durability.number(), 0, 0);
+    out.extend_from_slice(message);
     header::finish(out)
 }
 

@@ -20,6 +20,12 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::ALLOW_BUSY, F::NOSCRIPT, F::LOADING, F::STALE])
         .categories(&[C::CONNECTION])
         .args(&[string("capability").multiple()]),
+    Row::new("client|durability", Group::Connection, "9.1.0", 3)
+        .summary("Choose whether replies to this connection wait for the in-sync replicas")
+        .complexity("O(1)")
+        .flags(&[F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .categories(&[C::CONNECTION])
+        .args(&[oneof("level", &[word("async", "ASYNC"), word("default", "DEFAULT")])]),
     Row::new("client|getname", Group::Connection, "2.6.9", 2)
         .summary("Return this connection's name")
         .complexity("O(1)")

@@ -18,6 +18,27 @@ pub static ROWS: &[Row] = &[
         )
         .optional()])
         .history(&[("3.2.2", "New: `SCHEDULE` option."), ("8.1.0", "New: `CANCEL` option.")]),
+    Row::new("durability", Group::Server, "9.1.0", -2)
+        .summary("Inspect and repair the roster of in-sync copies")
+        .complexity("Depends on the subcommand."),
+    Row::new("durability|force", Group::Server, "9.1.0", 2)
+        .summary("Declare this copy complete and make it the primary, which can lose writes")
+        .complexity("O(1)")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI]),
+    Row::new("durability|help", Group::Server, "9.1.0", 2)
+        .summary("List the subcommands and their syntax")
+        .complexity("O(1)")
+        .flags(&[F::LOADING, F::STALE]),
+    Row::new("durability|status", Group::Server, "9.1.0", 2)
+        .summary("Show the roster: the in-sync copies and the witnesses")
+        .complexity("O(N), N = members and witnesses.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
+        .tips(&["nondeterministic_output"]),
+    Row::new("durability|witness", Group::Server, "9.1.0", 5)
+        .summary("Exchange a message between a Sentinel and this server (internal)")
+        .complexity("O(1)")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI, F::ALLOW_BUSY])
+        .args(&[string("name"), integer("sentinels"), string("record")]),
     Row::new("failover", Group::Server, "6.2.0", -1)
         .summary("Fail over to a replica without losing writes")
         .complexity("O(1)")

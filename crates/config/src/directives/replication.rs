@@ -31,6 +31,16 @@ choice! {
     }
 }
 
+choice! {
+    /// What a reply waits for.
+    Durability {
+        /// Not for replicas.
+        Async = "async",
+        /// For every in-sync replica.
+        Replicated = "replicated",
+    }
+}
+
 section! {
     /// Replication.
     Replication in replication;
@@ -89,6 +99,13 @@ section! {
     min_replicas_to_write: u32 = 0 => "min-replicas-to-write" | "min-slaves-to-write", int(0, INT_MAX);
     /// Maximum lag, in seconds, of a replica that counts for `min-replicas-to-write`.
     min_replicas_max_lag: u32 = 10 => "min-replicas-max-lag" | "min-slaves-max-lag", int(0, INT_MAX);
+    /// With `replicated`, a reply is sent only when every in-sync replica has the writes that it reveals, and a failover loses none
+    /// of them. Set it on every server of the group or cluster.
+    durability: Durability = Durability::Async => "durability", choice();
+    /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs.
+    durability_min_copies: u32 = 1 => "durability-min-copies", int(1, 32);
+    /// With `durability replicated`: milliseconds after which a replica that owes an acknowledgement is no longer in sync.
+    durability_timeout: u32 = 1000 => "durability-timeout", int(200, 600_000);
     /// What a replica does when a replicated command is unknown or fails: drop the link and request a full sync (`stop`),
     /// skip the command, or exit.
     propagation_error_behavior: PropagationErrorBehavior = PropagationErrorBehavior::Stop =>

@@ -30,6 +30,7 @@ mod page;
 mod partial_resync;
 mod redis_8_8;
 mod replicas;
+mod replicated;
 mod saved_files;
 mod sentinel_process;
 mod smoke;

@@ -78,6 +78,10 @@ impl NodesFile {
     }
 
     /// Both copies, as far as there are any.
+    pub fn path(&self) -> PathBuf {
+        self.place.lock().path.clone()
+    }
+
     pub fn read(&self) -> Result<Copies, String> {
         let (disk, place) = (&*self.disk, self.place.lock());
         // A crash leaves the newest, whole or not. Who has deleted it wants a new node.

@@ -49,6 +49,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
         Action::ViewChanged(view) => take_view(executor, node, view),
         Action::Follow { ip, port, resync } => {
             if resync {
+                server.durability.with(|state, at| state.member.discard_copy(at.now));
                 // Nobody knows this name: the primary cannot but send everything.
                 server.journal.set_history(History::new(replication_id(&*server.host)));
                 server.replication.with(|state| state.set_hollow(true));
@@ -84,6 +85,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
             }
         }
         Action::FlushAll => {
+            server.durability.with(|state, at| state.member.discard_copy(at.now));
             crate::import::flush(executor);
             node.aside.drop_slots(&*server.host, |_| true);
             server.journal.set_history(History::new(replication_id(&*server.host)));

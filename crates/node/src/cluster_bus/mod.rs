@@ -10,6 +10,7 @@
 
 mod actions;
 pub(crate) mod sync_checks;
+mod witness;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -51,6 +52,7 @@ pub struct Bus {
     links: BTreeMap<usize, Link>,
     tokens: BTreeMap<LinkId, usize>,
     accepted: u64,
+    witness: witness::Witness,
     wire: VecDeque<Action>,
     /// Links whose last address could not be reached, with the addresses that are left.
     redials: Vec<(LinkId, VecDeque<SocketAddr>)>,
@@ -169,6 +171,7 @@ impl Bus {
         let server = executor.server;
         let Some(node) = &server.cluster else { return };
         loop {
+            self.witness.exchange(server, node);
             // A place in the queue is to be redeemed even when others have done what it was for: nobody passes it.
             if attempt.is_queued() || node.data_arrived() || !carry_out(executor) {
                 match executor.lease.take_world(attempt) {

@@ -14,14 +14,17 @@ use crate::server::Server;
 /// What a replica asks its primary before PSYNC. An ACL may forbid either.
 pub const PROBES: [&[&str]; 2] = [&["CLUSTER", "MYID"], &["INFO", "server", "persistence", "replication", "keyspace"]];
 
-/// Checks the replies to [`PROBES`]. The error is for the log.
+/// Checks the replies to [`PROBES`]. The error is for the log. Of a primary that `leads` under a roster only the ID is checked.
 ///
 /// `+FULLRESYNC` has the offset too, but may come seconds later, and meanwhile an empty primary accepts writes.
-pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), String> {
+pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool) -> Result<(), String> {
     let (Some(node), [id, info]) = (&server.cluster, replies) else { return Ok(()) };
     let verdict = node.with(|machine, out| machine.verify_primary(server.engine.now(), id.as_deref(), out));
     server.host.wake_control();
     verdict?;
+    if leads {
+        return Ok(());
+    }
     let uptime_ms = comparable_uptime(info.as_deref().unwrap_or_default());
     let info = String::from_utf8_lossy(info.as_deref().unwrap_or_default());
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));

@@ -10,10 +10,10 @@ use config::{Config, Effect, Origin, Refusal, SetError};
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::persistence::{moves, saving};
+use crate::control::Control;
+use crate::persistence::{config_file, moves, saving};
 use crate::run::Executor;
-use crate::server::{LogLevel, Server};
-use crate::users::config_lines;
+use crate::server::LogLevel;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
@@ -71,7 +71,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
     }
     let config = Arc::new(update.config);
-    call.executor.publish_control(|control| *control = control.with_config(config.clone()));
+    let gate = crate::takeover::configure(call.executor, &config);
+    call.executor.publish_control(|control| *control = Control { gate, ..control.with_config(config.clone()) });
+    crate::takeover::apply(call.executor);
     for directive in update.changed {
         take(call.executor, directive.effect, &config);
     }
@@ -152,17 +154,9 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
 
 /// The same without a reply.
 pub(super) fn write_file(call: &mut Call<'_, '_>, every: bool) -> Done {
-    let control = call.executor.control();
-    let Server { disk, host, registry, .. } = call.executor.server;
-    let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
-    let users = [config_lines(&control.users, &control.config, registry)];
-    let new = |old: &[u8]| config::rewrite(old, &control.config, &users, config::Mode::Server, every);
-    if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
-        host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
-        return Err(error::config::rewrite_failed(&why.text));
-    }
-    host.log(LogLevel::Notice, log_text::config::REWRITTEN);
-    Ok(())
+    let server = call.executor.server;
+    server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
+    config_file::rewrite(server, &call.executor.control(), every)
 }
 
 fn resetstat(call: &mut Call<'_, '_>) -> Done {

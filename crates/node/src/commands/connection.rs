@@ -191,6 +191,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     client.out.proto = Proto::Resp2;
     client.card.resp.store(2, Ordering::Relaxed);
     client.reply_mode = ReplyMode::On;
+    client.replies.exempt = journal::Levels::NONE;
     client.fieldsets = None;
     for flag in [Flag::NoTouch, Flag::NoEvict, Flag::ReadOnly, Flag::ImportSource] {
         client.card.set(flag, false);

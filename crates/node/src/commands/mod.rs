@@ -18,6 +18,7 @@ pub mod commandlog;
 pub mod config;
 pub mod connection;
 pub mod debug;
+mod durability;
 pub mod help;
 pub mod himport;
 pub mod hotkeys;
@@ -44,6 +45,7 @@ pub const TABLE: &[&[ControlBinding]] = &[
     config::TABLE,
     connection::TABLE,
     debug::TABLE,
+    durability::TABLE,
     himport::TABLE,
     hotkeys::TABLE,
     scripting::eval::TABLE,

@@ -11,10 +11,11 @@ use session::{Flag, Letter, Mailbox, Waiting};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, world};
-use crate::control::Role;
+use crate::control::{Gate, Role};
 use crate::replication::role::change_role;
 use crate::replication::{Feed, failover, primary, wait, watched};
 use crate::server::{LogLevel, Server};
+use crate::takeover;
 use platform::replication_id;
 use stats::add;
 
@@ -37,6 +38,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return Err(error::common::SYNTAX);
     }
     let client = call.client.id();
+    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability") {
+        return super::durability::greet(call);
+    }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {
         let (option, value) = (args.at(i).to_ascii_lowercase(), args.at(i + 1));
@@ -82,6 +86,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 if let (true, Some(offset)) = (call.client.card.is(Flag::Replica), number) {
+                    if args.at(args.len() - 2).eq_ignore_ascii_case(b"durability")
+                        && let Ok(ack) = super::durability::parse(args.at(args.len() - 1))
+                    {
+                        server.durability.with(|state, at| state.acknowledged(at, client, ack));
+                    }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
                 }
                 return Ok(());
@@ -167,6 +176,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let has_taken_over = wish.is_some_and(|(id, from)| {
             history.second.is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
         });
+        let has_taken_over = has_taken_over || std::mem::take(&mut call.client.replicated) && server.durability.is_on();
         return if has_taken_over { Ok(()) } else { Err(error::replication::PSYNC_FAILOVER_PRIMARY) };
     }
     if ReplId::parse(id) != Some(history.id) {
@@ -190,6 +200,15 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
         call.client.waiting =
             Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline };
+        call.client.card.set(Flag::Blocked, true);
+        return Ok(());
+    }
+    if !takeover::request(server, true)? {
+        // No number of replicas ends this wait: the role change does.
+        let timeout = i64::from(call.executor.control().config.replication.durability_timeout);
+        let deadline = Some(UnixMillis(server.engine.now().0 + 5 * timeout));
+        call.client.waiting =
+            Waiting::Replicated { args: call.args.to_owned_args(), wanted: i64::MAX, offset: 0, deadline };
         call.client.card.set(Flag::Blocked, true);
         return Ok(());
     }
@@ -227,7 +246,9 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         return Err(error::replication::SYNC_WITHOUT_LINK);
     }
     let announced = server.replication.with(|state| state.announced(client.id()));
-    if !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary)) {
+    if call.executor.control().gate != Gate::Open
+        && !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary))
+    {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
     crate::cluster_bus::sync_checks::may_serve_replica(server, &client.card, &announced)?;
@@ -246,6 +267,9 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     let name = replica.name();
     let notice = |text: &str| server.host.log(LogLevel::Notice, text);
     notice(&log_text::primary::asks(&name));
+    if !announced.rdb_only {
+        crate::replication::gate::replica_attached(server, client.id(), &name);
+    }
     if !server.journal.is_awake() {
         let id = replication_id(&*server.host);
         server.journal.wake(id);
@@ -300,10 +324,11 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     }
     let who = call.executor.server.describe(&call.client.card);
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
-        if control.is_replica() {
+        let is_decided = takeover::request(server, false)?;
+        if control.is_replica() && is_decided {
             change_role(call.executor, Role::Primary);
             server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
-        } else {
+        } else if !control.is_replica() {
             server.watched.with(|monitored| monitored.role_confirmed(server.engine.now().0));
             server.watched.stop_heartbeat();
             call.executor.publish_control(|control| control.guard = None);

@@ -137,6 +137,7 @@ impl<'s> ServerCron<'s> {
             self.expire_missed();
         }
         self.executor.evict_in_background();
+        crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
         saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));

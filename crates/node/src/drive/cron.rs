@@ -10,6 +10,7 @@ use crate::run::{Executor, OwnTask};
 pub struct Attempts {
     pub(super) failover: Attempt,
     pub(super) save: Attempt,
+    pub(super) takeover: Attempt,
     pub(super) shutdown: Option<Attempt>,
 }
 
@@ -18,6 +19,7 @@ impl Attempts {
     pub fn new(executor: &Executor<'_>) -> Self {
         Attempts {
             failover: executor.new_attempt(OwnTask::Failover),
+            takeover: executor.new_attempt(OwnTask::Takeover),
             save: executor.new_attempt(OwnTask::Save),
             shutdown: None,
         }
@@ -30,6 +32,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::drive::pause::end_if_due(executor, now);
     crate::drive::pause::end_guard_if_due(executor, now);
     crate::replication::watched::tick(executor, now);
+    crate::takeover::tick(executor, &mut attempts.takeover);
     crate::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);
     executor.evict_in_background();

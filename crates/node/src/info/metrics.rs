@@ -33,9 +33,11 @@ enum Is {
     Ok,
     /// `up` is 1, anything else 0.
     Up,
+    /// This word is 1, anything else 0.
+    Word(&'static str),
 }
 
-use Is::{Ok, Same, Up};
+use Is::{Ok, Same, Up, Word};
 
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
@@ -97,6 +99,20 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("aof_last_write_status", "aof_last_write_status", Gauge, Ok, "Whether the last AOF write succeeded."),
     ("aof_current_size", "aof_current_size_bytes", Gauge, Same, "Size of the AOF."),
     ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Size of the AOF after the last rewrite."),
+    ("durability_mode", "durability_replicated", Gauge, Word("replicated"), "Whether durability is set to replicated."),
+    ("durability_state", "durability_leading", Gauge, Word("leading"), "Whether this primary commits writes."),
+    ("durability_state", "durability_stalled", Gauge, Word("stalled"), "Whether this primary cannot commit."),
+    ("durability_state", "durability_outside", Gauge, Word("outside"), "Whether this server is outside its roster."),
+    ("durability_member", "durability_member", Gauge, Same, "Whether this copy holds every committed write."),
+    ("durability_version", "durability_roster_version", Gauge, Same, "Version of the newest roster known."),
+    ("durability_copies", "durability_copies", Gauge, Same, "In-sync copies, including the primary."),
+    ("durability_min_copies", "durability_min_copies", Gauge, Same, "Copies that a commit needs."),
+    ("durability_witnesses", "durability_witnesses", Gauge, Same, "Witnesses of the roster."),
+    ("durability_witnesses_up", "durability_witnesses_up", Gauge, Same, "Witnesses that have answered lately."),
+    ("durability_committed_offset", "durability_committed_offset", Gauge, Same, "Offset that all in-sync copies have."),
+    ("durability_held_clients", "durability_held_clients", Gauge, Same, "Clients whose replies are being held."),
+    ("durability_drops", "durability_drops_total", Counter, Same, "Members removed from the roster."),
+    ("durability_closed_clients", "durability_closed_clients_total", Counter, Same, "Connections closed uncommitted."),
     ("total_connections_received", "connections_received_total", Counter, Same, "Connections accepted."),
     ("rejected_connections", "rejected_connections_total", Counter, Same, "Connections rejected."),
     ("total_commands_processed", "commands_processed_total", Counter, Same, "Commands executed."),
@@ -263,6 +279,7 @@ fn render(info: &str, open: bool) -> String {
             Same => page.line(name, "", value.trim_end_matches('%')),
             Ok => page.line(name, "", if *value == "ok" { "1" } else { "0" }),
             Up => page.line(name, "", if *value == "up" { "1" } else { "0" }),
+            Word(word) => page.line(name, "", if value == word { "1" } else { "0" }),
         }
     }
     for (prefix, name, parts) in FAMILIES {

@@ -18,6 +18,7 @@ mod cluster;
 mod commandstats;
 mod cpu;
 mod debug;
+mod durability;
 mod errorstats;
 pub mod fields;
 mod keyspace;
@@ -77,6 +78,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "latencystats", title: "Latencystats", shown: Shown::All, write: latencystats::write },
     Section { name: "cluster", title: "Cluster", shown: Shown::Default, write: cluster::write },
     Section { name: "aside", title: "Aside", shown: Shown::Default, write: cluster::write_aside },
+    Section { name: "durability", title: "Durability", shown: Shown::Default, write: durability::write },
     Section { name: "keyspace", title: "Keyspace", shown: Shown::Default, write: keyspace::write },
     Section { name: "sentinel", title: "Sentinel", shown: Shown::Default, write: sentinel::write },
     Section { name: "debug", title: "Debug", shown: Shown::ByName, write: debug::write },

@@ -5,7 +5,13 @@ use super::Page;
 pub(super) fn write(page: &mut Page<'_>) {
     let (server, control) = (page.server, page.control.clone());
     let (now, end) = (server.engine.now().0, server.journal.end().0);
-    let put = &mut |name: &str, value: String| page.field(name, value);
+    // Sentinels of every make leave out a replica of priority 0.
+    let is_outside =
+        server.durability.with(|it, _| it.member.roster().is_some() && !it.member.is_member()) == Some(true);
+    let put = &mut |name: &str, value: String| match name {
+        "slave_priority" if is_outside => page.field(name, 0u64),
+        _ => page.field(name, value),
+    };
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
     server.watched.with(|monitored| monitored.info(put));

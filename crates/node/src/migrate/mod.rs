@@ -31,14 +31,15 @@ use std::sync::{Arc, OnceLock};
 
 use engine::lease::Taken;
 use engine::unit::Call as UnitCall;
+use journal::ReplOffset;
 use keyspace::DbIndex;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::Letter;
 
-use crate::control::Pause;
-use crate::frozen::Migration;
+use crate::control::{Gate, Pause};
+use crate::frozen::{Migration, Uncommitted};
 use crate::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 
@@ -62,6 +63,34 @@ pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIn
     }
     let migration = Arc::new(Migration { client, db, names, copies, sent: OnceLock::new() });
     executor.pending.migrations.push(migration.clone());
+    if executor.control().gate == Gate::Off {
+        return send(executor, migration, order);
+    }
+    let (offset, epoch) = (executor.server.durability.needed_for(u64::MAX), executor.server.journal.epoch());
+    executor.pending.uncommitted.push(Uncommitted { migration, order, offset, epoch, wait: None });
+}
+
+/// Sends the migrations whose values are committed, and fails those whose values may never be.
+fn send_committed(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    for mut it in std::mem::take(&mut executor.pending.uncommitted) {
+        if let Some(wait) = it.wait {
+            server.journal.committed.cancel(wait);
+        }
+        it.wait =
+            server.journal.committed.wait(ReplOffset(it.offset), server.clients.mailboxes[executor.me].clone(), 0);
+        if server.journal.epoch() != it.epoch {
+            let result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
+            let _ = it.migration.sent.set(Sent { acknowledged: vec![false; it.order.keys], result });
+        } else if it.wait.is_none() {
+            send(executor, it.migration, it.order);
+        } else {
+            executor.pending.uncommitted.push(it);
+        }
+    }
+}
+
+fn send(executor: &Executor<'_>, migration: Arc<Migration>, order: Order) {
     let mailbox = executor.server.clients.mailboxes[executor.me].clone();
     executor.server.host.migrate_later(
         order,
@@ -75,6 +104,9 @@ pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIn
 
 /// Ends the migrations whose target has answered.
 pub(crate) fn end_migrations(executor: &mut Executor<'_>) {
+    if !executor.pending.uncommitted.is_empty() {
+        send_committed(executor);
+    }
     if executor.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
         return;
     }

@@ -7,6 +7,7 @@
 //! | Loading at startup | `recover.rs` |
 //! | `CONFIG SET dir` and `appendonly` | `moves.rs` |
 
+pub(crate) mod config_file;
 pub mod moves;
 pub mod recover;
 pub mod saving;

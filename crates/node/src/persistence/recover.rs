@@ -3,7 +3,7 @@
 use engine::background::Sleeper;
 use persistence::load::{LoadError, Reader, Recovery};
 
-use crate::control::Guard;
+use crate::control::{Gate, Guard};
 use crate::import::{Files, Loading};
 use crate::run::Executor;
 use crate::run::call::ControlTable;
@@ -13,13 +13,23 @@ use crate::server::{LogLevel, Server};
 pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<(), LoadError> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
-    let recovery = Reader::new(&Loading(server), &mut Files::at_startup(&mut executor, sleeper)).recover()?;
+    let (recovery, has_whole_aof) = {
+        let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
+        let mut reader = Reader::new(&loading, &mut files);
+        (reader.recover()?, reader.found_whole_aof())
+    };
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());
     }
     let (now, waits) = (server.engine.now(), server.recall_sentinels(&executor.control()));
+    let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
+    server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);
+    server.durability.with(|state, at| server.enter_shard(state, at));
     executor.publish_control(|control| {
         (control.loading, control.recovering) = (false, false);
+        if server.durability.is_on() && !control.is_replica() {
+            control.gate = Gate::Waits;
+        }
         control.start_guard(now, waits);
     });
     let control = executor.control();

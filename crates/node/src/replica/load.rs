@@ -42,7 +42,9 @@ impl Applier<'_> {
         let server = self.server;
         let total = server.replication.with(|state| state.link().sync_total);
         server.persistence.loading.begin(server.engine.now().0 / 1000, total);
-        if let Err(error) = self.lock_globally() {
+        let may_flush = |this: &mut Self| if load.old == OldData::Flush { this.give_up_copy() } else { Ok(()) };
+        if let Err(error) = self.lock_globally().and_then(|()| may_flush(self)) {
+            self.executor.lease.release();
             if load.is_stored && load.old == OldData::Flush {
                 // The primary's snapshot has replaced the file of the data that stay after all.
                 server.persistence.schedule_save();
@@ -66,6 +68,12 @@ impl Applier<'_> {
             self.executor.lease.release();
         }
         Ok(())
+    }
+
+    /// The data are about to be replaced, so the server goes on under a new copy ID. The executor holds the global lock.
+    fn give_up_copy(&self) -> Result<(), LinkError> {
+        let may = self.server.durability.with(|state, at| state.member.replace_data(at.now));
+        if may == Some(false) { Err(LinkError::Lost) } else { Ok(()) }
     }
 
     /// This server's replicas have the old data, and a snapshot of those must not replace a newer file.
@@ -96,7 +104,7 @@ impl Applier<'_> {
         let base = base.zip(staged.reloadable);
         let base = base.and_then(|(base, header)| Some((for_base(server, base.finish())?, header)));
         self.wait_for_global_lock();
-        if !self.follows() {
+        if !self.follows() || self.give_up_copy().is_err() {
             staged.discard(server);
             self.abandon_load();
             return Err(LinkError::Lost);
@@ -110,6 +118,7 @@ impl Applier<'_> {
         server.replication.set_keepalive_bytes(0);
         inherit_origin(&mut self.executor, told.writer);
         let base = if server.persistence.aof.is_on() { self.restart_log(base) } else { None };
+        server.durability.with(|state, _| state.snapshot_installed());
         self.go_online();
         if let (Some(node), Some(text)) = (&server.cluster, &told.open_slots) {
             let open = crate::cluster::parse_open_slots(text);

@@ -60,6 +60,8 @@ pub struct Applier<'s> {
     client: Box<Client>,
     generation: u64,
     check: Check,
+    /// The link began with the handshake of `durability replicated`.
+    has_greeted: bool,
     incoming: Option<Incoming>,
     /// When the primary announced the current full sync, in monotonic ns.
     sync_began: u64,
@@ -80,6 +82,7 @@ impl<'s> Applier<'s> {
             client,
             generation: 0,
             check,
+            has_greeted: false,
             incoming: None,
             sync_began: 0,
             complained: 0,
@@ -180,6 +183,16 @@ impl Local for Applier<'_> {
         self.server.persistence.aof.durable_offset()
     }
 
+    fn is_awaited(&self) -> bool {
+        self.has_greeted
+    }
+
+    fn roster_ack(&self) -> Option<roster::Ack> {
+        let aof = &self.server.persistence.aof;
+        (self.has_greeted && self.follows())
+            .then(|| self.server.durability.acknowledge(aof.is_on() && !aof.has_failed()))?
+    }
+
     fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction {
         let card = Arc::new(card);
         card.set(Flag::Primary, true);
@@ -189,7 +202,12 @@ impl Local for Applier<'_> {
         self.client.db = self.server.journal.stream_db().unwrap_or_default();
         (self.generation, self.check) = (generation, Check::of(self.server));
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
-        Introduction { node_id, probes: self.check.probes() }
+        let durability = &self.server.durability;
+        let own = durability.with(|it, _| it.member.is_on().then(|| (it.member.greeting(), it.needs_full_sync())));
+        let (greeting, needs_full_sync) = own.flatten().unzip();
+        self.has_greeted = greeting.is_some();
+        let probes = self.check.probes(greeting.as_ref());
+        Introduction { node_id, probes, needs_full_sync: needs_full_sync == Some(true) }
     }
 
     fn detach(&mut self, is_cut_off: bool) {
@@ -206,7 +224,7 @@ impl Local for Applier<'_> {
     }
 
     fn is_current(&self) -> bool {
-        self.follows() && !self.client.card.is(Flag::CloseAsap)
+        self.follows() && !self.client.card.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
     }
 
     fn received(&mut self, bytes: usize) {
@@ -218,7 +236,11 @@ impl Local for Applier<'_> {
     }
 
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        self.check.probed(self.server, replies)
+        if self.has_greeted {
+            self.check.greeted(self.server, replies)
+        } else {
+            self.check.probed(self.server, replies)
+        }
     }
 
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError> {
@@ -279,6 +301,8 @@ impl Local for Applier<'_> {
     fn rest(&mut self) {
         self.executor.lease.release();
         self.executor.hold(self.server.journal.end().0);
+        // A member must not forget a CLUSTER SETSLOT that it has acknowledged.
+        self.executor.pending.rests_on_nodes |= self.has_greeted;
         self.executor.flush_turn();
         // The primary's silence is not part of the next command's time.
         self.executor.begin_run();

@@ -14,6 +14,7 @@ use super::Applier;
 use crate::cluster::route;
 use crate::control::{Control, Pause, PauseReason};
 use crate::import::{self, Event, Operation, Refused, Renamed, Source};
+use crate::replication::gate;
 use crate::run::Executor;
 use crate::run::busy::Nobody;
 use crate::server::LogLevel;
@@ -49,6 +50,9 @@ impl Applier<'_> {
         let keepalive = if is_keepalive { server.replication.keepalive_bytes() + unit.bytes.len() as u64 } else { 0 };
         server.replication.set_keepalive_bytes(keepalive);
         operation.commit(&mut self.executor, &mut self.client);
+        if is_keepalive && let Some(roster) = operation.commands().find_map(|args| gate::announced(&args)) {
+            server.durability.with(|state, at| state.member.announced(at, &roster));
+        }
         if self.executor.lease.world().is_some() || refusal.is_some() {
             self.executor.lease.release();
         }
@@ -105,6 +109,7 @@ fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused
         Refused::Failed(error) => format!("-{}", String::from_utf8_lossy(error)),
     };
     add(&executor.counters.unexpected_errors, 1);
+    server.durability.with(|state, at| state.diverge(at));
     match config.propagation_error_behavior {
         Behavior::Stop if config.replica_read_only => return Some(log_text::replica::stops_behind(&name, &reply)),
         Behavior::Panic | Behavior::PanicOnReplicas if config.replica_read_only => {

@@ -8,6 +8,7 @@
 
 use journal::{ReplId, ReplOffset};
 use replication::follower::LinkError;
+use roster::{Greeting, Upstream};
 use sentinel::dataset::Dataset;
 use sentinel::monitored::{Own, Refusal};
 
@@ -39,11 +40,33 @@ impl Check {
     }
 
     /// The commands to send before PSYNC.
-    pub fn probes(&self) -> Vec<&'static [&'static str]> {
-        match self {
-            Check::None => Vec::new(),
-            Check::Sentinel => vec![&["INFO"]],
-            Check::Cluster => sync_checks::PROBES.to_vec(),
+    pub fn probes(&self, greeting: Option<&Greeting>) -> Vec<Vec<String>> {
+        let own: &[&[&str]] = match self {
+            Check::None => &[],
+            Check::Sentinel => &[&["INFO"]],
+            Check::Cluster => &sync_checks::PROBES,
+        };
+        let handshake = greeting.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it.to_string()]);
+        own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
+    }
+
+    /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
+    /// whatever else this replica has is of no value.
+    pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
+        let (answer, others) = replies.split_last().ok_or(LinkError::Lost)?;
+        let greeting: Option<Greeting> = answer.as_ref().and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+        let hands_over = server.replication.with(|state| state.is_handing_over());
+        let verdict = server.durability.with(|state, at| {
+            server.enter_shard(state, at);
+            state.member.judge(at, greeting.as_ref(), hands_over)
+        });
+        match verdict.ok_or(LinkError::Lost)? {
+            Err(why) => Err(untrusted(format!("Durability: refusing to sync from the primary, because {why}"))),
+            Ok(Upstream::Unverified) => self.probed(server, others),
+            Ok(Upstream::Leader) => match std::mem::replace(self, Check::None) {
+                Check::Cluster => sync_checks::verify_primary(server, others, true).map_err(untrusted),
+                Check::None | Check::Sentinel => Ok(()),
+            },
         }
     }
 
@@ -59,7 +82,7 @@ impl Check {
                 Ok(())
             }
             (Check::Sentinel, _) => server.watched.with(|monitored| monitored.may_ask(now)).map_err(refused),
-            (Check::Cluster, _) => sync_checks::verify_primary(server, replies).map_err(untrusted),
+            (Check::Cluster, _) => sync_checks::verify_primary(server, replies, false).map_err(untrusted),
         }
     }
 

@@ -12,7 +12,7 @@ use structures::number;
 
 use super::primary;
 use super::role::{change_role, unblock_all};
-use crate::control::{Pause, PauseReason, Role};
+use crate::control::{Gate, Pause, PauseReason, Role};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 
@@ -44,7 +44,9 @@ fn parse<'a>(args: &Args<'a>) -> Result<FailoverRequest<'a>, Error> {
 
 /// Starts a failover. The executor holds the global lock.
 pub(crate) fn begin(executor: &mut Executor<'_>, args: &Args<'_>) -> Result<(), Error> {
-    let (server, request) = (executor.server, parse(args)?);
+    let (server, mut request) = (executor.server, parse(args)?);
+    let member = if executor.control().gate == Gate::Off { None } else { choose_member(server, request)? };
+    request.target = member.as_ref().map(|(host, port)| (host.as_bytes(), i64::from(*port))).or(request.target);
     let text = server.replication.with(|state| state.begin_failover(request, server.engine.now().0))?;
     server.host.log(LogLevel::Notice, &text);
     if next_step(server) == FailoverStep::Wait {
@@ -55,6 +57,19 @@ pub(crate) fn begin(executor: &mut Executor<'_>, args: &Args<'_>) -> Result<(), 
     });
     server.host.wake_control();
     Ok(())
+}
+
+/// Under `durability replicated` only a member can take over. Returns the best one if the request names no target.
+fn choose_member(server: &Server, request: FailoverRequest<'_>) -> Result<Option<(String, u16)>, Error> {
+    let mut replicas = server.replication.replicas();
+    replicas.retain(|it| request.target.is_none_or(|to| to == (it.ip().as_bytes(), it.announced().port.into())));
+    if replicas.is_empty() || request.force && request.target.is_none() {
+        // The request has a fault of its own.
+        return Ok(None);
+    }
+    replicas.retain(|it| server.durability.with(|state, _| state.member_copy(it.id())).flatten().is_some());
+    let best = replicas.iter().max_by_key(|it| it.acked()).ok_or(error::replication::FAILOVER_NOT_MEMBER)?;
+    Ok(Some((best.ip(), best.announced().port)))
 }
 
 /// Aborts the failover, and returns false if there is none. The executor holds the global lock.
@@ -89,7 +104,16 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
 }
 
 fn next_step(server: &Server) -> FailoverStep {
-    server.replication.with(|state| state.failover_step(server.engine.now().0, server.journal.end().0))
+    let end = server.journal.end().0;
+    match server.replication.with(|state| state.failover_step(server.engine.now().0, end)) {
+        // The role change would close the connections whose replies still wait for another member.
+        FailoverStep::HandOver { synced: true, .. }
+            if server.durability.is_on() && server.journal.committed.get().0 < end =>
+        {
+            FailoverStep::Wait
+        }
+        step => step,
+    }
 }
 
 /// Decides again, because the journal may have grown before the global lock was granted.
@@ -104,6 +128,13 @@ fn carry_out(executor: &mut Executor<'_>) {
             let name = format!("{host}:{port}");
             let text = if synced { log_text::failover::synced(&name) } else { log_text::failover::forced(&name) };
             server.host.log(LogLevel::Notice, &text);
+            let replicas = server.replication.replicas();
+            let target = replicas.iter().find(|it| it.ip() == host && it.announced().port == port);
+            server.durability.with(|state, at| {
+                if let Some(copy) = target.and_then(|target| state.member_copy(target.id())) {
+                    state.member.hand_over(at, copy);
+                }
+            });
             server.replication.with(|state| state.hand_over(&host, port));
             change_role(executor, Role::Replica { host, port, online: false });
         }

@@ -5,11 +5,13 @@
 //! | role changes | `role.rs` |
 //! | serving replicas | `primary.rs` |
 //! | `FAILOVER` | `failover.rs` |
+//! | a primary under `durability replicated` | `gate.rs` |
 //! | holding writes until the Sentinels confirm the role | `watched.rs` |
 //! | `WAIT` and `WAITAOF` | `wait.rs` |
 //! | the link to a primary | `../replica/` |
 
 pub mod failover;
+pub(crate) mod gate;
 pub mod primary;
 pub mod role;
 pub mod wait;

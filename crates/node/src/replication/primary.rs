@@ -453,6 +453,9 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
 
 /// A client has disconnected, and may have been a replica.
 pub fn gone(server: &Server, card: &ClientCard) {
+    if server.durability.is_on() {
+        server.durability.with(|state, _| state.detach(card.id));
+    }
     if let Some(replica) = server.replication.with(|state| state.remove_client(card.id, server.engine.now().0)) {
         leave(server, &replica, false);
         server.host.log(LogLevel::Notice, &log_text::primary::lost(&replica.name()));
@@ -503,7 +506,7 @@ impl ReplicationCron {
     fn world_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
         let server = executor.server;
         let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
-        let forget = is_unused && !can_be_replaced(server);
+        let forget = is_unused && !can_be_replaced(server) && !server.durability.is_on();
         let waiting = waiting(server);
         let cut = !waiting.is_empty() && server.persistence.running().is_none() && is_time(control, &waiting, now);
         if !forget && !cut && self.attempt.is_none() {
@@ -517,7 +520,7 @@ impl ReplicationCron {
         if cut {
             begin_sync(executor);
         }
-        if forget && server.replication.with(|state| state.free_backlog()) {
+        if forget && !server.durability.is_on() && server.replication.with(|state| state.free_backlog()) {
             server.journal.sleep();
         }
         executor.lease.release();

@@ -8,7 +8,7 @@ use command::row::Flags;
 use resp::error;
 use session::Flag;
 
-use crate::control::{Control, Role};
+use crate::control::{Control, Gate, Role};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
@@ -18,6 +18,13 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
     let server = executor.server;
     let was_replica = executor.control().is_replica();
     let promoted = role == Role::Primary;
+    server.durability.with(|state, at| {
+        server.enter_shard(state, at);
+        state.role_changed(at, promoted);
+    });
+    if executor.control().gate != Gate::Off {
+        super::gate::abandon_replies(server);
+    }
     server.host.role_changed(!promoted);
     let now = server.engine.now().0;
     server.watched.with(|monitored| monitored.role_changed(now));
@@ -43,6 +50,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         control.config = Arc::new(config);
         control.role = role.clone();
         control.guard = None;
+        control.gate = if promoted && server.durability.is_on() { Gate::Waits } else { Gate::Off };
         control.loading = control.recovering;
         control.async_loading = false;
     });
@@ -56,6 +64,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
     // Replicas reconnect to learn the new ID. If this server only follows another primary they stay, as its history may continue.
     if promoted {
         server.disconnect_replicas();
+        super::gate::update(executor);
     }
     server.replication.wake_link();
     server.host.wake_control();

@@ -14,8 +14,7 @@ use session::{Client, Flag};
 
 use super::write_check::{Refusal, check_disk, check_write};
 use crate::cluster::route;
-use crate::control::PRODUCT;
-use crate::control::{Control, Guard, Pause, PauseReason, Role};
+use crate::control::{Control, Gate, Guard, PRODUCT, Pause, PauseReason, Role};
 use crate::server::Server;
 use crate::watched;
 
@@ -198,7 +197,34 @@ pub fn judge(
     if control.waits_for_its_role() && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }
-    Admission::Run
+    match control.gate {
+        Gate::Off | Gate::Open => Admission::Run,
+        _ if !is_on_data(server, client, row) => Admission::Run,
+        Gate::Waits => Admission::Pause,
+        Gate::Stalled(reason) => Refuse(error::replication::cannot_commit(reason.text())),
+        Gate::Deposed(reason) => Refuse(error::replication::cannot_lead(reason.text())),
+    }
+}
+
+/// Whether a command can read or change data. What a resharding tool decides by counts too.
+pub(crate) fn reveals_data(row: &Row) -> bool {
+    row.has(Flags::READONLY)
+        || row.has(Flags::WRITE)
+        || row.is(Traits::RUNS_SCRIPT)
+        || matches!(row.fullname, "function|list" | "function|dump")
+        || matches!(row.fullname, "cluster|setslot" | "cluster|countkeysinslot" | "cluster|getkeysinslot")
+}
+
+/// Whether this request does so now, as opposed to being queued in a transaction.
+pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
+    match &client.multi {
+        // An empty transaction reveals whether its watched keys have changed.
+        Some(multi) if is_exec(row) => {
+            multi.queue.is_empty() || multi.queue.iter().any(|queued| reveals_data(server.registry.row(queued.row)))
+        }
+        Some(_) => false,
+        None => reveals_data(row),
+    }
 }
 
 /// Whether a command with these flags can change data. A script without a shebang can, although it is not flagged as a write.

@@ -41,7 +41,7 @@ impl Executor<'_> {
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
-        (self.op.cost, self.op.reply_offset) = (Cost::default(), 0);
+        (self.op.cost, self.op.reply_offset, self.op.skips_commit) = (Cost::default(), 0, false);
         self.op.actor = client.id();
         let outcome = self.dispatch(client, row, args, meanwhile);
         self.op.actor = 0;
@@ -127,6 +127,8 @@ impl Executor<'_> {
             if let Err(outcome) = self.admit(client, &control, &ready) {
                 return outcome;
             }
+            self.op.skips_commit =
+                self.server.durability.is_on() && !super::admission::is_on_data(self.server, client, row);
             if queues {
                 self.enqueue(client, &control, &ready);
                 self.lease.end_unit();

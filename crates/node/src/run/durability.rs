@@ -14,7 +14,7 @@ use session::Client;
 
 use super::Executor;
 use crate::cluster::Payer;
-use crate::control::Change;
+use crate::control::{Change, Gate};
 use crate::server::{LogLevel, Server};
 
 impl Executor<'_> {
@@ -22,16 +22,25 @@ impl Executor<'_> {
     #[inline]
     pub(crate) fn reply_levels(&mut self) -> Levels {
         let aof = self.server.persistence.aof.is_on();
-        let always = aof && self.present().config.aof.appendfsync == AppendFsync::Always;
-        Levels::NONE.with(Level::Written, aof).with(Level::Fsynced, always)
+        let control = self.present();
+        let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
+        let is_replicated = control.gate != Gate::Off;
+        Levels::NONE.with(Level::Written, aof).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
     }
 
     /// How far held replies may be released.
     pub(crate) fn progress(&mut self) -> Progress {
         // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
-        let failed = Levels::NONE.with(Level::Written, self.server.persistence.aof.has_failed());
-        let (levels, journal) = (self.reply_levels().without(failed), &self.server.journal);
-        Progress::new(|level| if levels.contains(level) { journal.watermark(level).get().0 } else { u64::MAX })
+        let is_waived = self.server.persistence.aof.has_failed() && !self.server.durability.relies_on_aof();
+        let levels = self.reply_levels().without(Levels::NONE.with(Level::Written, is_waived));
+        let journal = &self.server.journal;
+        // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
+        let limit = journal.end().0 + 1;
+        Progress::new(|level| match levels.contains(level) {
+            true if level == Level::Committed => journal.committed.get().0.min(limit),
+            true => journal.watermark(level).get().0,
+            false => u64::MAX,
+        })
     }
 
     /// The reply to the request in progress reveals the journal up to `offset`.
@@ -52,15 +61,28 @@ impl Executor<'_> {
     pub(super) fn queue_reply(&mut self, client: &mut Client, start: usize) {
         if self.op.reply_offset != 0 {
             let offset = std::mem::take(&mut self.op.reply_offset);
-            self.hold_output(client, start, offset);
+            let skipped = Levels::NONE.with(Level::Committed, self.op.skips_commit);
+            self.hold_without(client, start, offset, skipped);
         }
     }
 
     /// Holds the client's output from `start` on until the journal is durable up to `offset`.
     pub(crate) fn hold_output(&mut self, client: &mut Client, start: usize, offset: u64) {
-        let (levels, journal) = (self.reply_levels().without(client.replies.exempt), &*self.server.journal);
+        self.hold_without(client, start, offset, Levels::NONE);
+    }
+
+    fn hold_without(&mut self, client: &mut Client, start: usize, offset: u64, skipped: Levels) {
+        let (journal, durability) = (&*self.server.journal, &self.server.durability);
+        // The role may have changed since the output was made. A hold from before then closes the connection.
+        let levels = self.reply_levels().with(Level::Committed, durability.has_abandoned(client.replies.epoch));
+        let levels = levels.without(client.replies.exempt.union(skipped));
         self.flush_up_to(offset);
-        if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
+        if levels.contains(Level::Committed) && offset != 0 && self.present().gate != Gate::Off {
+            let offset = durability.needed_for(offset);
+            if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
+                client.replies.hold(start, offset, levels);
+            }
+        } else if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
             // After a full sync a shard can have an offset from the old history, beyond the end.
             client.replies.hold(start, offset.min(journal.end().0), levels);
         }

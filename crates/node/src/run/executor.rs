@@ -72,6 +72,8 @@ pub(crate) struct Operation {
     pub(super) cost: Cost,
     /// The journal offset that the reply to the request reveals.
     pub(super) reply_offset: u64,
+    /// The request is not about data, so its reply does not wait for a commit. Sentinels depend on that.
+    pub(super) skips_commit: bool,
 }
 
 /// Tickets of executors that want to make changes lie above all client ids.
@@ -96,6 +98,8 @@ pub enum OwnTask {
     EndMigrations,
     /// A step of FAILOVER.
     Failover,
+    /// A promotion or a new gate under `durability replicated`.
+    Takeover,
     /// The hand-over to a replica at shutdown.
     Shutdown,
     /// Active expiry while the barrier is closed.
@@ -174,7 +178,9 @@ impl<'s> Executor<'s> {
         let before = self.control();
         let mut control = Control::clone(&before);
         change(&mut control);
-        let eased = control.pause < before.pause || control.guard.is_none() && before.guard.is_some();
+        let eased = control.pause < before.pause
+            || control.guard.is_none() && before.guard.is_some()
+            || control.gate != before.gate;
         let world = self.lease.world().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
         self.server.control.publish(world, Arc::new(control));

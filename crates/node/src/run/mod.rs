@@ -36,7 +36,7 @@ use smallvec::SmallVec;
 use self::admission::narrowed;
 use self::busy::Meanwhile;
 use self::call::Call;
-use crate::control::Control;
+use crate::control::{Control, Gate};
 use crate::handlers::Bound;
 use crate::run::hooks::NodeHooks;
 use crate::server::Server;
@@ -334,6 +334,8 @@ impl<'s> Executor<'s> {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let committed = self.commit(client.db);
             self.settle(client, committed);
+        } else if self.seen.latest().gate != Gate::Off && admission::reveals_data(row) {
+            self.hold(self.server.journal.end().0);
         }
     }
 

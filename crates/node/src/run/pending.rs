@@ -31,6 +31,8 @@ pub struct Pending {
     pub(super) change_attempt: Attempt,
     /// The `MIGRATE` commands of this thread that wait for their target.
     pub(crate) migrations: Vec<Arc<Migration>>,
+    /// Those of them that have not been sent yet.
+    pub(crate) uncommitted: Vec<crate::frozen::Uncommitted>,
     pub(crate) migrate_attempt: Attempt,
     /// The replication streams of this thread's replicas.
     pub feeds: Feeds,

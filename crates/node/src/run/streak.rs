@@ -49,7 +49,7 @@ impl Executor<'_> {
         if control.cluster.is_some() && control.config.cluster.slot_stats_enabled {
             return 0;
         }
-        (self.op.actor, self.op.reply_offset) = (client.id(), 0);
+        (self.op.actor, self.op.reply_offset, self.op.skips_commit) = (client.id(), 0, false);
         let ran = self.run_behind_gate(client, &control, requests, input, ranges);
         self.op.actor = 0;
         ran

@@ -64,6 +64,14 @@ impl Server {
         self.replication.with(|state| state.is_hollow()) && self.engine.counts().is_empty()
     }
 
+    /// Tells the roster's machine in which shard this cluster node is, and which nodes there are.
+    pub(crate) fn enter_shard(&self, state: &mut replication::durability::State, at: roster::Moment) {
+        let Some(view) = self.cluster.as_ref().map(|node| node.view()) else { return };
+        let nodes =
+            view.nodes().iter().map(|node| (node.id.to_string(), String::from_utf8_lossy(&node.ip).into_owned()));
+        state.member.set_cluster(at.now, roster::GroupId::named(view.me().shard.as_bytes()), nodes.collect());
+    }
+
     /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.
     pub(crate) fn has_sentinel_client(&self) -> bool {
         self.clients.cards.all().iter().any(|card| watched::is_sentinel(card))

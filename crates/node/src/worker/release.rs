@@ -28,6 +28,8 @@ pub(super) struct Held {
     /// The levels and the journal epoch at the last check.
     progress: Progress,
     epoch: u64,
+    /// How often the committed watermark had been lowered then.
+    resets: u64,
     /// For each level, the lowest offset at which the thread will be woken.
     armed: [Option<u64>; Level::ALL.len()],
     /// Ids of clients that wait for acknowledgements.
@@ -85,6 +87,7 @@ impl<'s> Worker<'s> {
         }
         // In this order, so that the levels of a new epoch are never applied to an old one.
         let (progress, epoch) = (self.executor.progress(), server.journal.epoch());
+        let resets = server.journal.committed.resets();
         let is_abandoned = std::mem::replace(&mut self.held.epoch, epoch) != epoch;
         if is_abandoned {
             self.held.armed = Default::default();
@@ -92,7 +95,11 @@ impl<'s> Worker<'s> {
                 server.clients.mailboxes[who.thread].post(Letter::Kill { client: who.client, after_reply: false });
             }
         }
-        let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned;
+        let was_lowered = std::mem::replace(&mut self.held.resets, resets) != resets;
+        if was_lowered {
+            self.held.armed[Level::Committed as usize] = None;
+        }
+        let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned || was_lowered;
         let deferred = if has_moved { std::mem::take(&mut self.held.deferred) } else { BTreeMap::new() };
         deferred.into_values().chain(owed).for_each(|who| self.deliver(who));
         if has_moved {
@@ -168,7 +175,9 @@ impl<'s> Worker<'s> {
         let server = self.executor.server;
         let mailbox = &server.clients.mailboxes[self.executor.me];
         let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
-        if wait.is_none() || server.journal.epoch() != self.held.epoch {
+        let is_outdated =
+            (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
+        if wait.is_none() || is_outdated {
             mailbox.post(Letter::Progress);
         }
     }

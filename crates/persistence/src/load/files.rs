@@ -25,13 +25,23 @@ pub struct Reader<'a> {
     pub(super) piece: usize,
     /// A command has failed, or a key was left out: the data are not those that the files' writer had.
     pub(super) is_incomplete: bool,
+    /// Startup has found an AOF manifest.
+    pub(super) found_aof: bool,
 }
 
 impl<'a> Reader<'a> {
     /// A reader for this server.
     pub fn new(server: &'a dyn Context, importer: &'a mut dyn Importer) -> Self {
         let persistence = server.persistence();
-        Reader { server, importer, persistence, platform: &persistence.platform, piece: READ, is_incomplete: false }
+        Reader {
+            server,
+            importer,
+            persistence,
+            platform: &persistence.platform,
+            piece: READ,
+            is_incomplete: false,
+            found_aof: false,
+        }
     }
 
     /// Loads the snapshot file of a running server.

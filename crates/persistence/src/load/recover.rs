@@ -41,6 +41,11 @@ impl Reader<'_> {
         }
         Ok(Recovery::Clean)
     }
+
+    /// Whether [`Reader::recover`] has loaded an existing AOF and left nothing out.
+    pub fn found_whole_aof(&self) -> bool {
+        self.found_aof && !self.is_incomplete
+    }
 }
 
 /// `resume_journal`: replicas may continue from the position in the file.
@@ -68,6 +73,7 @@ fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<R
     let old = disk::path(&config.aof.appendfilename);
     let manifest = match read_manifest(platform, &dir, &names)? {
         Some(manifest) => {
+            reader.found_aof = true;
             // An upgrade that a crash has interrupted between its two steps.
             let adopted = dir.join(disk::path(names.stem()));
             let unmoved =

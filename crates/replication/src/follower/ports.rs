@@ -106,7 +106,9 @@ pub struct Introduction {
     /// Its cluster node ID.
     pub node_id: Option<Vec<u8>>,
     /// The commands whose replies go to [`Local::verify`].
-    pub probes: Vec<&'static [&'static str]>,
+    pub probes: Vec<Vec<String>>,
+    /// Its data may differ from its history, so a partial resynchronization will not do.
+    pub needs_full_sync: bool,
 }
 
 /// The server that a link feeds. Its methods may block for locks.
@@ -121,6 +123,10 @@ pub trait Local {
     fn is_empty(&self) -> bool;
     /// The offset up to which the AOF is synced, if there is one.
     fn durable_offset(&self) -> Option<u64>;
+    /// Whether the primary's replies may be waiting for this server, which then acknowledges after every batch.
+    fn is_awaited(&self) -> bool;
+    /// What this server acknowledges under `durability replicated`, if anything. Called after [`Local::rest`].
+    fn roster_ack(&self) -> Option<roster::Ack>;
 
     /// A connection is established, and becomes the client `card`.
     fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction;

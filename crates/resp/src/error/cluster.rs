@@ -46,6 +46,10 @@ pub const REPLICATE_NOT_EMPTY: Error =
     Error::fixed("ERR To set a master the node must be empty and without assigned slots.");
 pub const FAILOVER_ON_PRIMARY: Error = Error::fixed("ERR You should send CLUSTER FAILOVER to a replica");
 pub const FAILOVER_UNKNOWN_PRIMARY: Error = Error::fixed("ERR I'm a replica but my master is unknown to me");
+pub const FAILOVER_NOT_MEMBER: Error =
+    Error::fixed("ERR This replica may lack committed writes: it is not a member of its shard's durability roster");
+pub const SETSLOT_NOT_DURABLE: Error =
+    Error::fixed("ERR This shard has durability replicated, and the shard of the target node does not");
 pub const FAILOVER_PRIMARY_DOWN: Error =
     Error::fixed("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE");
 pub const EPOCH_KNOWS_NODES: Error =

@@ -79,3 +79,24 @@ pub const STALE_PRIMARY: Error =
 /// Replicas of every make retry after this code.
 pub const SYNC_WHILE_STALE: Error =
     Error::fixed("NOMASTERLINK Can't SYNC while this restarted primary may have less data than its replicas");
+
+// --- durability replicated
+pub const DURABILITY_OFF: Error = Error::fixed("ERR durability is not set to replicated");
+pub const DURABILITY_MESSAGE: Error = Error::fixed("ERR Malformed durability message");
+pub const WITNESS_IN_CLUSTER: Error = Error::fixed("ERR DURABILITY WITNESS not allowed in cluster mode.");
+pub const FAILOVER_NOT_MEMBER: Error =
+    Error::fixed("ERR FAILOVER requires a target that is a member of the durability roster.");
+pub const MIGRATE_UNCOMMITTED: Error =
+    Error::fixed("ERR MIGRATE is not allowed in a transaction or script with durability replicated");
+
+pub fn cannot_commit(reason: &str) -> Error {
+    formatted(format_args!("NOREPLICAS Writes cannot be committed: {reason}"))
+}
+
+pub fn cannot_lead(reason: &str) -> Error {
+    formatted(format_args!("MASTERDOWN This primary cannot lead its group: {reason}"))
+}
+
+pub fn cannot_take_over(reason: &str) -> Error {
+    formatted(format_args!("ERR This server cannot become the primary: {reason}"))
+}

@@ -73,6 +73,7 @@ impl ProcessHost {
                 None => "",
             },
             system_memory: usage::system_memory(),
+            boot_id: usage::boot_id(),
         };
         let (lazy_free, elsewhere, migrator) = (Lane::new("lazyfree"), Lane::new("elsewhere"), Migrator::default());
         ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, control, outside, facts, migrator }

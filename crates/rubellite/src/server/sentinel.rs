@@ -233,6 +233,7 @@ impl SentinelThread<'_> {
             }
             // The rest is done where the machine is.
             Action::Save { .. }
+            | Action::SaveWitness { .. }
             | Action::Publish { .. }
             | Action::Log { .. }
             | Action::SetLogLevel { .. }

@@ -457,6 +457,7 @@ impl Universe {
                 Action::Log { text, .. } => {
                     self.nodes[node].logs.push(String::from_utf8_lossy(&text).into_owned());
                 }
+                Action::SaveWitness { .. } => panic!("no server here has a roster"),
                 Action::Exit { .. } => {
                     self.crash(node);
                     return all_saved;

@@ -103,7 +103,12 @@ pub struct SimHost {
 impl SimHost {
     fn new(desk: Arc<Desk>, disk: SimDisk, clock: Arc<Clock>) -> Self {
         let config_file = Some(CONFIG.into());
-        let facts = ProcessFacts { version: "0.0.0".to_owned(), config_file, ..ProcessFacts::default() };
+        let facts = ProcessFacts {
+            version: "0.0.0".to_owned(),
+            config_file,
+            boot_id: disk.boot_id(),
+            ..ProcessFacts::default()
+        };
         SimHost { desk, disk, clock, facts }
     }
 }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use command::registry::{Mode, Registry};
 use config::Config;
 
+pub mod appender;
 mod bus;
 pub mod client;
 pub mod host;

@@ -537,7 +537,17 @@ impl<'s> ServerProgram<'s> {
 
     /// The value of a string key, without a trace in the server.
     pub fn glance(&mut self, key: &[u8]) -> bool {
-        self.threads.has_key(key)
+        self.threads.length(key).is_some()
+    }
+
+    /// The length of a list, in the same way.
+    pub fn length(&mut self, key: &[u8]) -> usize {
+        self.threads.length(key).unwrap_or(0)
+    }
+
+    /// Whether it leads under a durability roster.
+    pub fn leads(&self) -> bool {
+        self.server.control.load().gate == node::control::Gate::Open
     }
 
     /// Whether it takes writes.

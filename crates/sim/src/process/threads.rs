@@ -126,8 +126,8 @@ impl<'s> Threads<'s> {
             && engine.gate.is_idle()
     }
 
-    /// Whether a key exists, without a trace in the server and whatever is locked.
-    pub fn has_key(&mut self, key: &[u8]) -> bool {
+    /// The length of a key's value, if it exists, without a trace in the server and whatever is locked.
+    pub fn length(&mut self, key: &[u8]) -> Option<usize> {
         let engine = &self.server.engine;
         let id = engine.map.of_key(key);
         let mut free = engine.shards.try_resume(&[id]);
@@ -136,6 +136,7 @@ impl<'s> Threads<'s> {
             None => self.slow.as_mut().and_then(|(executor, _)| executor.lease.shard_mut(id)),
         };
         let shards = [(id, shard.expect("only the slow command holds shards between events"))].into_iter().collect();
-        Space::new(engine.map, shards, DbIndex(0), engine.now()).glance(&engine.map.key(key)).is_some()
+        let space = Space::new(engine.map, shards, DbIndex(0), engine.now());
+        space.glance(&engine.map.key(key)).map(|view| view.collection::<value::List>().map_or(0, value::List::len))
     }
 }

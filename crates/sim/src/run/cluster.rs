@@ -273,6 +273,10 @@ impl World<'_> {
         watch.promotions += 1;
         self.choices += 1;
         self.u.trace.say(now, || format!("node {} is a primary now, in epoch {epoch}", pid.0));
+        if self.durable.is_some() {
+            // With a roster, an election only chooses who tries.
+            return Ok(());
+        }
         let name = me.id.to_string();
         let votes = watch.votes.iter().filter(|((e, _), whom)| *e == epoch && **whom == name).count();
         if votes < watch.shards / 2 + 1 {
@@ -405,7 +409,7 @@ impl World<'_> {
 
     /// Whether two nodes have taken writes for a slot for too long.
     pub(super) fn watch_writers(&mut self) -> Result<(), String> {
-        let Some(watch) = &mut self.cluster else { return Ok(()) };
+        let Some(watch) = self.cluster.as_mut().filter(|_| self.durable.is_none()) else { return Ok(()) };
         let views: Vec<(Pid, Arc<View>)> = self.processes[..self.servers]
             .iter()
             .filter(|process| process.is_up())

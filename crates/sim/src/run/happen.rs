@@ -100,16 +100,29 @@ impl World<'_> {
                     self.processes[who.index()].nudge(&mut self.u);
                 }
             }
+            Name::Promote if begins => self.order(Pid(who.0 % self.servers as u16), &["REPLICAOF", "NO", "ONE"]),
+            Name::Shutdown if begins => self.order(Pid(who.0 % self.servers as u16), &["SHUTDOWN", "SAVE"]),
             Name::Save if begins => self.begin_save(who),
             Name::Users if begins => self.add_user(who),
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover => {}
-            Name::Fuse | Name::Rewrite | Name::Save | Name::Users => {}
+            Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }
         Ok(())
     }
 }
 
 impl World<'_> {
+    /// An administrator sends a command to a server, if that runs.
+    pub(super) fn order(&mut self, pid: Pid, words: &[&str]) {
+        let process = &mut self.processes[pid.index()];
+        if process.is_up()
+            && let Some(server) = process.server_mut()
+        {
+            server.live(|server| drop(server.ask(words, &mut self.u)));
+            process.nudge(&mut self.u);
+        }
+    }
+
     fn reset(&mut self, who: Pid) {
         for (conn, end) in self.u.net.reset(who) {
             let pid = self.u.net.pid(conn, end);

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod cluster_restart;
+mod durable;
 mod files;
 mod happen;
 mod neighbor;
@@ -35,6 +36,8 @@ const SLICE: Micros = 100_000;
 const RESTART: Micros = 700_000;
 /// How long servers run before there are Sentinels.
 const HEAD_START: Micros = 1_000_000;
+/// After so long without agreement the operator looks for groups that have no complete copy.
+const OPERATOR: Micros = 4_000_000;
 /// Lives of servers and Sentinels in one universe.
 const LIVES: usize = 256;
 
@@ -88,6 +91,7 @@ impl Arena {
 
 /// Runs a universe.
 pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome {
+    roster::weaken::set(scenario.weakened);
     let arena = Arena { lives: (0..LIVES).map(|_| OnceCell::new()).collect() };
     let mut world = World::new(scenario, template, orders, &arena);
     let lived = catch_unwind(AssertUnwindSafe(|| world.live())).unwrap_or_else(|panic| {
@@ -95,6 +99,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         Err(text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default())
     });
     let violation = lived.err().map(|what| Violation { at: world.u.now, what });
+    let appends = world.durable.as_ref().map_or(0, |watch| watch.record.borrow().history.acknowledged);
     if let Some(watch) = &world.cluster {
         let (promises, waited) = watch.promises();
         return Outcome {
@@ -103,7 +108,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
             events: world.u.events,
             micros: world.u.now,
             faults: world.faults.len(),
-            promises: [promises, waited, watch.excused],
+            promises: [promises + appends, waited, watch.excused],
             choices: watch.promotions,
             healed_in: world.healed_in,
             moves: watch.bench.borrow().moved,
@@ -116,7 +121,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         events: world.u.events,
         micros: world.u.now,
         faults: world.faults.len(),
-        promises: [world.ledger.len(), world.ledger.with_replicas(1), world.ledger.excused],
+        promises: [world.ledger.len() + appends, world.ledger.with_replicas(1), world.ledger.excused],
         choices: world.choices,
         healed_in: world.healed_in,
         moves: 0,
@@ -152,6 +157,8 @@ struct World<'s> {
     healed_in: Micros,
     /// What is known of a cluster, where the servers are one.
     cluster: Option<cluster::Watch>,
+    /// What is known of rosters and the history, where that must be linearizable.
+    durable: Option<durable::Watch>,
 }
 
 impl<'s> World<'s> {
@@ -166,10 +173,9 @@ impl<'s> World<'s> {
         let mut chance = Random::new(orders.seed.rotate_left(32) ^ 0xfa17);
         let faults = plan(scenario, (servers + sentinels) as u64, &mut chance);
         let operators = usize::from(shards > 0);
-        let cluster = (shards > 0).then(|| {
-            let tags = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
-            cluster::Watch::new(tags, shards, servers, &template.config)
-        });
+        let tags: Vec<String> = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
+        let durable = scenario.linearizable.then(|| durable::Watch::new(tags.clone()));
+        let cluster = (shards > 0).then(|| cluster::Watch::new(tags, shards, servers, &template.config));
         let neighbors = if scenario.second_deployment { neighbor::PROCESSES } else { 0 };
         let processes = (0..servers + sentinels + operators + clients + neighbors)
             .map(|n| Process::new(Pid(n as u16), &mut u))
@@ -189,6 +195,7 @@ impl<'s> World<'s> {
             choices: 0,
             healed_in: 0,
             cluster,
+            durable,
             u,
             scenario,
             template,
@@ -268,6 +275,9 @@ impl<'s> World<'s> {
         if self.scenario.second_deployment {
             self.start_neighbor_sentinels();
         }
+        if self.durable.is_some() {
+            return self.begin_appending(self.servers + self.sentinels);
+        }
         for n in 0..self.own_processes() - self.servers - self.sentinels {
             let pid = Pid((self.servers + self.sentinels + n) as u16);
             let random = self.u.random.fork();
@@ -286,8 +296,7 @@ impl<'s> World<'s> {
                 self.watch_writers()?;
             }
             self.heal()?;
-            self.converge()?;
-            return self.last_checks_of_cluster();
+            return if self.converge()? { self.complete_history().and(self.last_checks_of_cluster()) } else { Ok(()) };
         }
         if self.sentinels > 0 {
             // Replicas that are there when a Sentinel first asks are known at once.
@@ -301,8 +310,7 @@ impl<'s> World<'s> {
             }
         }
         self.heal()?;
-        self.converge()?;
-        self.last_checks()
+        if self.converge()? { self.complete_history().and(self.last_checks()) } else { Ok(()) }
     }
 
     /// The operator makes a cluster of the nodes, and clients begin to use it.
@@ -315,7 +323,10 @@ impl<'s> World<'s> {
             }
             self.pass(self.u.now + SLICE)?;
         }
-        self.begin_roaming();
+        match self.durable {
+            Some(_) => self.begin_appending(self.servers + 1),
+            None => self.begin_roaming(),
+        }
         self.begin_second_cluster();
         Ok(())
     }
@@ -398,6 +409,7 @@ impl<'s> World<'s> {
         self.observe(pid)?;
         self.watch_node(pid)?;
         self.watch_save(pid);
+        self.watch_durability(pid)?;
         if self.processes[pid.index()].has_ended() {
             // The power has failed in the middle of something; or the server did not want to go on.
             let dark = self.processes[pid.index()].disk.is_dark();
@@ -443,6 +455,9 @@ impl<'s> World<'s> {
                 client.quiet = true;
             }
         }
+        if let Some(watch) = &self.durable {
+            watch.record.borrow_mut().quiet = true;
+        }
         if let Some(watch) = &self.cluster {
             watch.board.borrow_mut().quiet = true;
             watch.bench.borrow_mut().mends = true;
@@ -450,7 +465,8 @@ impl<'s> World<'s> {
         Ok(())
     }
 
-    fn converge(&mut self) -> Result<(), String> {
+    /// Returns false if a group has stopped, as it must, because its last complete copy is gone.
+    fn converge(&mut self) -> Result<bool, String> {
         let began = self.u.now;
         let limit = began + self.scenario.heal_ms * 1000;
         while self.u.now < limit {
@@ -460,13 +476,16 @@ impl<'s> World<'s> {
             } else if self.sentinels == 0 {
                 self.tend()?;
             }
-            let Some(why) = self.disagreement() else {
+            let Some(why) = self.roster_disagreement().or_else(|| self.disagreement()) else {
                 self.healed_in = self.u.now - began;
-                return Ok(());
+                return Ok(true);
             };
+            if self.u.now - began >= OPERATOR && self.has_stopped()? {
+                return Ok(false);
+            }
             self.u.trace.say(self.u.now, || format!("not yet: {why}"));
         }
-        let why = self.disagreement().unwrap_or_default();
+        let why = self.roster_disagreement().or_else(|| self.disagreement()).unwrap_or_default();
         Err(format!("no agreement {} ms after everything was healed: {why}", self.scenario.heal_ms))
     }
 

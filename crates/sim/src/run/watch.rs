@@ -108,7 +108,7 @@ impl World<'_> {
             }
         }
         // One that was a primary all the time, of old, is promoted without any change of its own.
-        match promoted {
+        match promoted.filter(|_| self.durable.is_none()) {
             Some(replica) if replica == self.chosen.0 => {
                 self.elections.is_known = true;
                 Ok(())
@@ -260,7 +260,8 @@ impl World<'_> {
             return Ok(());
         }
         self.hear(pid)?;
-        self.promotions(pid)
+        // With a roster, an election only chooses who tries.
+        if self.durable.is_some() { Ok(()) } else { self.promotions(pid) }
     }
 
     /// A server is about to lose its data. That excuses the writes of which no other running server has a copy.

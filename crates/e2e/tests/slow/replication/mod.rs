@@ -5,5 +5,6 @@ mod field_expiry;
 mod newer;
 mod peers;
 mod redis_8_8;
+mod replicated;
 mod vectors;
 mod way_back;

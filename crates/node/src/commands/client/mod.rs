@@ -24,6 +24,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("client|getredir", tracking::getredir),
     free("client|help", super::help::help),
     free("client|id", id),
+    free("client|durability", durability),
     free("client|import-source", import_source),
     free("client|info", info),
     free("client|kill", kill),
@@ -183,6 +184,17 @@ fn import_source(call: &mut Call<'_, '_>) -> Done {
         return Err(error::client::NOT_IMPORTING);
     }
     switch(call, Flag::ImportSource)
+}
+
+fn durability(call: &mut Call<'_, '_>) -> Done {
+    let is_async = match call.args.at(2).to_ascii_lowercase().as_slice() {
+        b"async" => true,
+        b"default" => false,
+        _ => return Err(error::common::SYNTAX),
+    };
+    call.client.replies.exempt = journal::Levels::NONE.with(journal::Level::Committed, is_async);
+    call.client.out.ok();
+    Ok(())
 }
 
 /// Capabilities that we do not know are passed over, so that newer clients can claim theirs.

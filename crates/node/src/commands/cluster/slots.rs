@@ -9,6 +9,7 @@ use session::{Flag, Waiting};
 use structures::number;
 
 use super::{Call, Done, change, node, slot_at, syntax};
+use crate::control::Gate;
 
 /// How long SETSLOT waits for replicas when it does not say.
 const SETSLOT_TIMEOUT_MS: i64 = 2000;
@@ -129,6 +130,9 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
         let keys = crate::run::slot_keys::HeldKeys::of(call.executor);
         node.ask(|machine| machine.check_set_slot(slot, what, &keys, from_primary))?;
     }
+    if !from_primary && matches!(what, SetSlot::Migrating(to) if node.ask(|machine| machine.would_downgrade(&to))) {
+        return Err(error::cluster::SETSLOT_NOT_DURABLE);
+    }
     let timeout = timeout(call, options)?;
     let replicated = std::mem::take(&mut call.client.replicated);
     if !from_primary && !replicated {
@@ -136,8 +140,10 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
         let words: Vec<&[u8]> = call.args.iter().collect();
         call.executor.log(call.client.db, &words, true);
         let server = call.executor.server;
-        let online = server.replication.with(|state| state.online().count());
-        if online > 0 && !call.executor.in_exec() {
+        // With a roster the wait is for the commit, which covers every replica that can be promoted.
+        let commits = call.executor.control().gate != Gate::Off;
+        let online = if commits { 0 } else { server.replication.with(|state| state.online().count()) };
+        if (online > 0 || commits) && !call.executor.in_exec() {
             call.executor.commit_control(call.client, call.row);
             let offset = server.journal.end().0;
             let deadline = (timeout > 0).then(|| keyspace::UnixMillis(server.engine.now().0.saturating_add(timeout)));

@@ -1,0 +1,229 @@
+//! `durability replicated` in a group without witnesses. Automatic failovers are in the slow tier.
+
+use std::time::Duration;
+
+use e2e::{Connection, Server, wait};
+
+const MODE: &[&str] = &["--durability", "replicated"];
+
+/// Long enough that no member is dropped, and no lease ends, unless a test waits for it.
+const PATIENT: &[&str] = &["--durability-timeout", "60000"];
+const HASTY: &[&str] = &["--durability-timeout", "200"];
+
+fn leader(arguments: &[&str]) -> Server {
+    let primary = Server::start(&[MODE, arguments].concat());
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.wait_for_info("durability_state", "leading");
+    primary
+}
+
+fn follower(primary: &Server, arguments: &[&str]) -> Server {
+    let replica = Server::start(&[arguments, &["--replicaof", "127.0.0.1", &primary.port().to_string()]].concat());
+    replica.wait_for_info("master_link_status", "up");
+    replica
+}
+
+fn pair(arguments: &[&str]) -> (Server, Server) {
+    let primary = leader(arguments);
+    let replica = follower(&primary, &[MODE, arguments].concat());
+    replica.wait_for_info("durability_member", "1");
+    (primary, replica)
+}
+
+fn send(server: &Server, line: &str) -> Connection {
+    let mut client = server.connect();
+    client.send(&line.split(' ').collect::<Vec<_>>()).unwrap();
+    client
+}
+
+fn refusal(server: &Server, line: &str) -> String {
+    let reply = server.run(line);
+    assert!(reply.is_error(), "{line}: {reply}");
+    reply.to_string()
+}
+
+#[test]
+fn whatever_reveals_a_write_waits_for_the_replica() {
+    let (primary, replica) = pair(PATIENT);
+    primary.connect().expect("SET settled 1", "OK");
+    let blocked = send(&primary, "BLPOP queue 0");
+    primary.wait_for_info("blocked_clients", "1");
+    replica.signal("STOP");
+
+    let mut hasty = primary.connect();
+    hasty.expect("CLIENT DURABILITY ASYNC", "OK");
+    hasty.expect("SET key value", "OK");
+    hasty.expect("DEL settled", "(integer) 1");
+    hasty.expect("RPUSH queue job", "(integer) 1");
+    let mut waiting = [
+        (blocked, "job"),
+        (send(&primary, "SET other 1"), "OK"),
+        (send(&primary, "GET key"), "value"),
+        (send(&primary, "GET settled"), "(nil)"),
+        (send(&primary, "LPOP key"), "WRONGTYPE"),
+        (send(&primary, "DBSIZE"), "(integer)"),
+        (send(&primary, "EVAL return(redis.call('GET','key')) 0"), "value"),
+    ];
+    // The reply to a blocked client waits elsewhere, and is not counted.
+    wait::until("the replies to be held", || primary.info("durability_held_clients").parse::<usize>().unwrap() >= 6);
+    for (client, expected) in &mut waiting {
+        let socket = client.reader().get_ref();
+        socket.set_nonblocking(true).unwrap();
+        assert!(socket.peek(&mut [0]).is_err(), "{expected} came early");
+        socket.set_nonblocking(false).unwrap();
+    }
+    primary.connect().expect("PING", "PONG");
+
+    replica.signal("CONT");
+    for (mut client, expected) in waiting {
+        let reply = client.receive().unwrap().to_string();
+        assert!(reply.contains(expected), "{reply}");
+    }
+    assert_eq!(primary.info("durability_drops"), "0");
+}
+
+#[test]
+fn a_late_replica_is_dropped_and_added_again() {
+    let (primary, replica) = pair(HASTY);
+    replica.signal("STOP");
+    primary.connect().expect("SET key value", "OK");
+    assert_eq!(primary.info("durability_copies"), "1");
+    replica.signal("CONT");
+    primary.wait_for_info("durability_copies", "2");
+    assert_eq!(replica.run("GET key").text(), "value");
+}
+
+#[test]
+fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
+    let (primary, replica) = pair(HASTY);
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    primary.wait_for_info("durability_copies", "2");
+    replica.signal("STOP");
+    let mut waiting = send(&primary, "SET key value");
+    primary.wait_for_info("durability_reason", "too-few-copies");
+    assert!(refusal(&primary, "SET refused 1").contains("NOREPLICAS"));
+    waiting.set_patience(Duration::from_secs(20)).unwrap();
+    assert!(waiting.receive().is_err(), "a command that has run gets no error");
+    assert_eq!(primary.info("durability_closed_clients"), "1");
+    replica.signal("CONT");
+    primary.wait_for_info("durability_state", "leading");
+    primary.connect().expect("EXISTS refused", "(integer) 0");
+}
+
+#[test]
+fn without_witnesses_nothing_is_acknowledged_until_forced() {
+    let primary = Server::start(&[MODE, HASTY].concat());
+    primary.wait_for_info("durability_reason", "too-few-witnesses");
+    assert!(refusal(&primary, "SET key value").contains("DURABILITY FORCE"));
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.connect().expect("SET key value", "OK");
+    assert!(primary.run("DURABILITY STATUS").to_string().contains("leading"));
+}
+
+#[test]
+fn a_planned_failover_keeps_both_members() {
+    let (primary, replica) = pair(&[]);
+    primary.connect().expect("SET key value", "OK");
+    assert!(refusal(&replica, "REPLICAOF NO ONE").contains("no witnesses"));
+    primary.connect().expect("FAILOVER", "OK");
+    replica.wait_for_info("durability_state", "leading");
+    replica.connect().expect("APPEND key s", "(integer) 6");
+    replica.wait_for_info("durability_copies", "2");
+    assert_eq!(primary.run("GET key").text(), "values");
+}
+
+#[test]
+fn a_primary_that_returns_empty_does_not_lead_or_wipe_its_replica() {
+    let (mut primary, replica) = pair(PATIENT);
+    primary.connect().expect("SET key value", "OK");
+    primary.kill_and_restart();
+    primary.wait_for_info("durability_reason", "not-a-member");
+    replica.wait_for_log("does not lead");
+    assert!(refusal(&primary, "GET key").contains("MASTERDOWN"));
+
+    replica.connect().expect("DURABILITY FORCE", "OK");
+    primary.run(&format!("REPLICAOF 127.0.0.1 {}", replica.port()));
+    primary.wait_for_info("durability_member", "1");
+    assert_eq!(primary.run("GET key").text(), "value");
+}
+
+#[test]
+fn a_copy_survives_a_restart_only_with_a_proof() {
+    let aof: &[&str] = &["--appendonly", "yes"];
+    for (arguments, shutdown, survives) in
+        [(aof, None, true), (&[][..], Some("SAVE"), true), (&[][..], Some("NOSAVE"), false), (&[][..], None, false)]
+    {
+        let mut primary = leader(&[HASTY, arguments].concat());
+        primary.connect().expect("SET key value", "OK");
+        if !arguments.is_empty() {
+            let file = primary.file(&format!("durability-{}.state", primary.port()));
+            wait::until("the proof", || std::fs::read_to_string(&file).unwrap().contains("written"));
+        }
+        match shutdown {
+            Some(words) => assert!(primary.shut_down(words).success()),
+            None => primary.kill(),
+        }
+        primary.boot();
+        primary.wait_for_info("durability_state", if survives { "leading" } else { "outside" });
+        assert_eq!(primary.run("GET key").is_error(), !survives, "{arguments:?} {shutdown:?}");
+    }
+}
+
+#[test]
+fn a_damaged_state_file_makes_a_newcomer() {
+    let (primary, mut replica) = pair(&[HASTY, &["--appendonly", "yes"]].concat());
+    let copy = replica.info("durability_copy");
+    replica.kill();
+    std::fs::write(replica.file(&format!("durability-{}.state", replica.port())), "nonsense\n").unwrap();
+    replica.boot();
+    replica.wait_for_log("damaged");
+    replica.wait_for_info("durability_member", "1");
+    assert_ne!(replica.info("durability_copy"), copy);
+    primary.wait_for_info("durability_copies", "2");
+}
+
+#[test]
+fn asynchronous_and_writable_replicas_are_no_members() {
+    let primary = leader(PATIENT);
+    let others = [follower(&primary, &[]), follower(&primary, &[MODE, &["--replica-read-only", "no"]].concat())];
+    primary.connect().expect("SET key value", "OK");
+    assert_eq!(primary.run("WAIT 2 0").integer(), 2);
+    assert_eq!(primary.info("durability_copies"), "1");
+    assert_eq!(others[1].info("durability_member"), "0");
+}
+
+#[test]
+fn the_mode_is_turned_on_and_off_in_a_running_group() {
+    let primary = Server::start(PATIENT);
+    let replica = follower(&primary, PATIENT);
+    for _ in 0..2 {
+        replica.connect().expect("CONFIG SET durability replicated", "OK");
+        primary.connect().expect("CONFIG SET durability replicated", "OK");
+        primary.connect().expect("DURABILITY FORCE", "OK");
+        replica.wait_for_info("durability_member", "1");
+        primary.connect().expect("CONFIG SET durability async", "OK");
+        primary.wait_for_info("durability_state", "off");
+        replica.connect().expect("CONFIG SET durability async", "OK");
+        replica.signal("STOP");
+        primary.connect().expect("SET key value", "OK");
+        replica.signal("CONT");
+    }
+}
+
+#[test]
+fn bad_input() {
+    let server = Server::start(&[]);
+    for (line, reason) in [
+        ("DURABILITY FORCE", "not set to replicated"),
+        ("DURABILITY WITNESS name 3 nonsense", "Malformed"),
+        ("REPLCONF durability nonsense", "Malformed"),
+        ("CLIENT DURABILITY SOMETIMES", "syntax error"),
+        ("CONFIG SET durability sometimes", "async, replicated"),
+        ("CONFIG SET durability-min-copies 0", "between 1 and 32"),
+        ("CONFIG SET durability-timeout 1", "between 200 and 600000"),
+    ] {
+        assert!(refusal(&server, line).contains(reason), "{line}: {}", server.run(line));
+    }
+    assert_eq!(server.info("durability_state"), "off");
+    assert!(!server.file(&format!("durability-{}.state", server.port())).exists());
+}

@@ -1,0 +1,103 @@
+//! `durability replicated` with witnesses: automatic failovers under Sentinel and in a cluster.
+
+use std::time::Duration;
+
+use e2e::cluster::{self, Client, Cluster};
+use e2e::{Program, Server, wait};
+
+use crate::support::sentinel::{QUICK, primary_of, sentinel_conf, server};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A primary, its replica and three Sentinels. The mode is turned on while they run.
+fn group() -> (Server, Server, Vec<Server>) {
+    let ours = Program::ours();
+    let primary = server(&ours, None);
+    let replica = server(&ours, Some(primary.port()));
+    let sentinels = (0..3).map(|_| Server::sentinel(&ours, &sentinel_conf(primary.port(), 2, QUICK))).collect();
+    for server in [&replica, &primary] {
+        server.connect().expect("CONFIG SET durability replicated", "OK");
+        server.connect().expect("CONFIG REWRITE", "OK");
+    }
+    replica.wait_for_info("durability_member", "1");
+    (primary, replica, sentinels)
+}
+
+#[test]
+fn a_primary_that_was_replaced_while_stopped_neither_writes_nor_reads() {
+    let (primary, replica, sentinels) = group();
+    let (mut writer, mut reader) = (primary.connect(), primary.connect());
+    writer.expect("SET key old", "OK");
+    reader.expect("GET key", "\"old\"");
+    primary.signal("STOP");
+    replica.wait_for_info("durability_state", "leading");
+    wait::until("the Sentinels to name the replica", || primary_of(&sentinels[0]) == replica.port());
+    replica.connect().expect("SET key new GET", "\"old\"");
+
+    writer.send(&["SET", "lost", "1"]).unwrap();
+    reader.send(&["GET", "key"]).unwrap();
+    primary.signal("CONT");
+    assert!(writer.receive().map_or(true, |reply| reply.is_error()));
+    assert!(reader.receive().map_or(true, |reply| reply.is_error() || reply.text() == "new"));
+    replica.wait_for_info("durability_copies", "2");
+    assert_eq!(primary.run("GET key").text(), "new");
+}
+
+#[test]
+fn a_dropped_replica_is_not_promoted() {
+    let (mut primary, replica, _sentinels) = group();
+    replica.signal("STOP");
+    primary.connect().expect("SET key value", "OK");
+    primary.kill();
+    replica.signal("CONT");
+    replica.run("REPLICAOF NO ONE");
+    replica.wait_for_info("durability_member", "0");
+    assert!(replica.run("REPLICAOF NO ONE").is_error());
+    assert_eq!(replica.info("role"), "slave");
+    replica.connect().expect("DURABILITY FORCE", "OK");
+    replica.wait_for_info("durability_witnesses", "3");
+    replica.connect().expect("SET key value", "OK");
+}
+
+#[test]
+fn witnesses_with_a_damaged_or_missing_file_are_replaced() {
+    let (primary, replica, mut sentinels) = group();
+    for (sentinel, content) in sentinels.iter_mut().zip([Some("nonsense"), None]) {
+        let version = primary.info("durability_version");
+        sentinel.kill();
+        let file = sentinel.file("sentinel.conf.witness");
+        content.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
+        sentinel.boot();
+        assert_eq!(sentinel.log().contains("damaged"), content.is_some(), "{}", sentinel.log());
+        wait::until("a new roster", || primary.info("durability_version") != version);
+        primary.wait_for_info("durability_witnesses_up", "3");
+    }
+    sentinels[2].kill();
+    replica.signal("STOP");
+    primary.connect().expect("SET key value", "OK");
+}
+
+#[test]
+fn a_cluster_keeps_its_writes_through_resharding_and_failovers() {
+    let nodes = (0..6).map(|_| cluster::node(&Program::ours(), None, Duration::from_secs(2))).collect();
+    let mut cluster = Cluster::create(nodes, 1);
+    cluster.nodes.iter().rev().for_each(|node| node.connect().expect("CONFIG SET durability replicated", "OK"));
+    cluster.nodes.iter().for_each(|node| node.wait_for_info("durability_copies", "2"));
+    let mut client = Client::of(&cluster.nodes).patient();
+    let keys: Vec<String> = (0..200).map(|n| format!("key:{n}")).collect();
+    keys.iter().for_each(|key| client.set(key, "value", PATIENCE));
+
+    let [from, to] = [0, 1].map(|at| cluster.nodes[at].run("CLUSTER MYID").text());
+    let address = cluster.nodes[0].address().to_string();
+    let words =
+        ["reshard", &address, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "200", "--cluster-yes"];
+    let moved = cluster::manage(&words);
+    assert!(moved.status.success(), "{}{}", moved.stdout, moved.stderr);
+
+    let [planned, unplanned] = [0, 1].map(|at| cluster.replica_of(&cluster.nodes[at]));
+    cluster.nodes[planned].connect().expect("CLUSTER FAILOVER", "OK");
+    cluster.nodes[planned].wait_for_info("durability_state", "leading");
+    cluster.nodes[1].kill();
+    cluster.nodes[unplanned].wait_for_info("durability_state", "leading");
+    keys.iter().for_each(|key| client.expect(key, "value", PATIENCE));
+}

@@ -1,0 +1,46 @@
+//! `# Durability`: this server's part in `durability replicated`. Sentinels read it.
+
+use config::directives::replication::Durability;
+use roster::Standing;
+
+use super::Page;
+
+pub(super) fn write(page: &mut Page<'_>) {
+    let (server, config) = (page.server, page.control.config.clone());
+    let is_replicated = config.replication.durability == Durability::Replicated;
+    page.field("durability_mode", if is_replicated { "replicated" } else { "async" });
+    let replicas = server.replication.replicas();
+    let Some((status, acks)) = server.durability.with(|state, at| {
+        (state.status(at), replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?))).collect::<Vec<_>>())
+    }) else {
+        // The data are not loaded yet.
+        page.field("durability_state", if is_replicated { "outside" } else { "off" });
+        return page.field("durability_version", 0u64);
+    };
+    let roster = status.roster.as_ref();
+    page.field("durability_state", status.standing.name());
+    page.field("durability_version", roster.map_or(0, |roster| roster.version));
+    if status.standing == Standing::Off {
+        return;
+    }
+    page.field("durability_generation", roster.map_or(0, |roster| roster.generation));
+    page.field("durability_reason", status.standing.reason().map_or("none", |reason| reason.name()));
+    page.flag("durability_member", status.is_member);
+    page.field("durability_copy", status.copy.to_string());
+    page.field("durability_copies", status.members.len());
+    page.field("durability_min_copies", u64::from(config.replication.durability_min_copies));
+    page.field("durability_witnesses", status.witnesses.len());
+    page.field("durability_witnesses_up", status.witnesses_up);
+    let committed =
+        if page.control.is_replica() { 0 } else { server.journal.committed.get().min(server.journal.end()).0 };
+    page.field("durability_committed_offset", committed);
+    page.field("durability_held_clients", server.clients.held());
+    page.field("durability_drops", status.drops);
+    page.field("durability_closed_clients", server.durability.closed_clients());
+    for (n, (replica, ack)) in acks.into_iter().enumerate() {
+        let (ip, port) = (replica.ip(), replica.announced().port);
+        let member = u8::from(status.members.iter().any(|(copy, _)| *copy == ack.copy));
+        let text = format!("ip={ip},port={port},copy={},member={member},offset={}", ack.copy, ack.offset);
+        page.field(&format!("durability_replica{n}"), text);
+    }
+}

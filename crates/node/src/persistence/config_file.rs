@@ -1,0 +1,21 @@
+//! Writes the running configuration into the file that the server was started with.
+
+use resp::error::{self, Error};
+
+use crate::control::Control;
+use crate::server::{LogLevel, Server};
+use crate::users::config_lines;
+
+/// Directives that have their default are written only where the file names them already, unless `every` one is wanted.
+pub(crate) fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Error> {
+    let Server { disk, host, registry, .. } = server;
+    let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
+    let users = [config_lines(&control.users, &control.config, registry)];
+    let new = |old: &[u8]| config::rewrite(old, &control.config, &users, config::Mode::Server, every);
+    if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
+        host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
+        return Err(error::config::rewrite_failed(&why.text));
+    }
+    host.log(LogLevel::Notice, log_text::config::REWRITTEN);
+    Ok(())
+}

@@ -1,0 +1,97 @@
+//! A primary's side of `durability replicated`: the gate for commands on data, giving up held replies, and heartbeats.
+//!
+//! A heartbeat is a `PING` in the stream. One that carries the roster tells the replicas which reign the stream belongs to.
+
+use journal::Kind;
+use resp::args::Args;
+use resp::encode;
+use roster::Roster;
+
+use crate::control::{Gate, Pause, PauseReason};
+use crate::run::Executor;
+use crate::server::{LogLevel, Server};
+use platform::replication_id;
+
+const ANNOUNCEMENT: &str = "durability ";
+
+/// Closes the connections whose replies or pushes wait for a commit. Their commands have run, so an error would be wrong too.
+pub(crate) fn abandon_replies(server: &Server) {
+    let committed = server.journal.committed.get().0;
+    let mut cards = server.clients.cards.all();
+    cards.retain(|card| card.line.first_after(committed).is_some() && server.kill(card));
+    server.durability.abandon(cards.len() + server.clients.held());
+}
+
+/// The gate that the roster asks for.
+pub(crate) fn wanted(server: &Server) -> Option<Gate> {
+    server.durability.with(|state, at| state.gate(at.now))
+}
+
+/// Publishes that gate. The executor holds the global lock.
+pub(crate) fn update(executor: &mut Executor<'_>) {
+    let (server, before) = (executor.server, executor.control().gate);
+    let Some(gate) = wanted(server) else { return };
+    if gate != Gate::Off {
+        server.journal.wake(replication_id(&*server.host));
+    }
+    heartbeat(executor);
+    if gate == before {
+        return;
+    }
+    if gate == Gate::Open {
+        // Every read now reveals an offset, even of a key that was loaded or inherited.
+        let end = server.journal.end().0.max(1);
+        executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
+    }
+    match gate {
+        Gate::Stalled(reason) | Gate::Deposed(reason) => {
+            server.host.log(LogLevel::Warning, &format!("Durability: commands on data are refused: {}", reason.text()));
+        }
+        Gate::Open => server.host.log(LogLevel::Notice, "Durability: this server leads its group"),
+        Gate::Off | Gate::Waits => {}
+    }
+    if matches!(gate, Gate::Deposed(_)) {
+        abandon_replies(server);
+    }
+    executor.publish_control(|control| control.gate = gate);
+}
+
+/// Whether a heartbeat is due. During a planned failover the stream stands still, so that the successor can reach its end.
+pub(crate) fn wants_heartbeat(executor: &mut Executor<'_>) -> bool {
+    let control = executor.control();
+    let may_append = !control.is_replica() && control.pauses[PauseReason::Failover as usize].what == Pause::None;
+    may_append && executor.server.durability.with(|state, _| state.member.wants_heartbeat()) == Some(true)
+}
+
+/// Appends a heartbeat if one is due. The executor is inside the barrier.
+pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
+    if !wants_heartbeat(executor) {
+        return;
+    }
+    let journal = &executor.server.journal;
+    executor.server.durability.with(|state, at| {
+        let text = state.member.heartbeat(at).map(|roster| format!("{ANNOUNCEMENT}{roster}"));
+        let words: Vec<&str> = ["PING"].into_iter().chain(text.as_deref()).collect();
+        let (mut bytes, mut unit) = (Vec::new(), journal::Unit::new());
+        encode::command(&mut bytes, &words);
+        unit.raw(None, Kind::StreamOnly, &bytes);
+        journal.append(&unit);
+    });
+}
+
+/// The roster that a command of the stream announces, if it is such a heartbeat.
+pub(crate) fn announced(args: &Args<'_>) -> Option<Roster> {
+    let text = args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?;
+    std::str::from_utf8(text).ok()?.strip_prefix(ANNOUNCEMENT)?.parse().ok()
+}
+
+/// A client begins to sync.
+pub(crate) fn replica_attached(server: &Server, client: u64, name: &str) {
+    if server.durability.is_on() && server.durability.with(|state, _| state.attach(client)) == Some(false) {
+        let text = format!(
+            "Durability: replica {name} follows asynchronously and must not be promoted. It is not a Rubellite server with \
+             durability replicated"
+        );
+        server.host.log(LogLevel::Warning, &text);
+    }
+}

@@ -1,0 +1,140 @@
+//! The control thread's part in `durability replicated`: timers, heartbeats, the gate, and promotions that the witnesses have
+//! agreed to.
+
+use std::sync::atomic::Ordering;
+
+use command::registry::RowId;
+use engine::lease::{Attempt, Taken};
+use resp::error::{self, Error};
+use roster::Promotion;
+use session::Flag;
+
+use crate::cluster_bus::carry_out;
+use crate::control::{Gate, Role};
+use crate::persistence::config_file;
+use crate::replication::gate;
+use crate::replication::role::change_role;
+use crate::run::{Executor, OwnTask, hooks};
+use crate::server::{LogLevel, Server};
+
+/// A command wants this server to be the primary. Returns false if the role is to change later, when the witnesses have agreed.
+pub(crate) fn request(server: &Server, is_planned: bool) -> Result<bool, Error> {
+    match server.durability.with(|state, at| state.member.take_over(at, is_planned)) {
+        None | Some(Promotion::Now) => Ok(true),
+        Some(Promotion::Pending) => {
+            server.host.log(LogLevel::Notice, "Durability: asking the witnesses to make this server the primary");
+            Ok(false)
+        }
+        Some(Promotion::Refused(reason)) => Err(error::replication::cannot_take_over(reason.text())),
+    }
+}
+
+/// The periodic work.
+pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
+    let (server, control) = (executor.server, executor.control());
+    let (aof, is_on) = (&server.persistence.aof, server.durability.is_on());
+    let is_recovering = server.cluster.as_ref().is_some_and(|node| node.data_arrived() || node.view().is_recovering());
+    let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
+    let is_sound = works && aof.trouble(&control.config).is_none();
+    server.durability.tick(!is_recovering && control.guard.is_none(), is_sound, || aof.is_on() && !aof.is_incomplete());
+    if is_on {
+        let is_overdue = server.durability.with(|state, at| state.member.is_overdue(at.now)) == Some(true);
+        if is_overdue && server.clients.held() > 0 {
+            server.host.log(LogLevel::Warning, "Durability: closing the connections that wait for a commit");
+            gate::abandon_replies(server);
+        }
+        // A decision of the witnesses can commit what CLUSTER SETSLOT waits for.
+        server.clients.acknowledged();
+    }
+    work(executor, attempt);
+}
+
+/// Does what is due.
+pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
+    let server = executor.server;
+    let is_standalone = server.cluster.is_none();
+    let Some((has_won, gate, summons)) = server.durability.with(|state, at| {
+        (state.member.has_won(), state.gate(at.now), is_standalone && state.member.take_summons(at.now))
+    }) else {
+        return attempt.reset();
+    };
+    if summons {
+        summon_sentinels(executor);
+    }
+    let has_changed = has_won || gate != executor.control().gate;
+    if !has_changed && !gate::wants_heartbeat(executor) {
+        return attempt.reset();
+    }
+    if !has_changed && !attempt.is_queued() && !server.engine.gate.world_wanted() {
+        let mut in_passing = executor.new_attempt(OwnTask::InPassing);
+        if executor.lease.enter(&mut in_passing) == Taken::Yes {
+            gate::heartbeat(executor);
+            return executor.lease.release();
+        }
+    }
+    if executor.lease.take_world(attempt) == Taken::Yes {
+        apply(executor);
+        executor.lease.release();
+        attempt.reset();
+    }
+}
+
+/// Asks the Sentinels to call with `DURABILITY WITNESS`.
+pub(crate) fn summon_sentinels(executor: &Executor<'_>) {
+    hooks::publish(executor.server, executor.counters, sentinel::HELLO_CHANNEL, sentinel::SUMMONS, 0);
+}
+
+/// Brings the role and the gate in line with the roster. The executor holds the global lock.
+pub(crate) fn apply(executor: &mut Executor<'_>) {
+    if executor.server.durability.with(|state, _| state.member.has_won()) == Some(true) {
+        promote(executor);
+    }
+    gate::update(executor);
+}
+
+fn promote(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    if let Some(node) = &server.cluster {
+        // An action that is still queued may make this node the replica of another winner.
+        carry_out(executor);
+        if server.durability.with(|state, _| state.member.has_won()) == Some(true) {
+            node.with(|machine, out| machine.promote(server.engine.now(), out));
+            carry_out(executor);
+        }
+        return;
+    }
+    change_role(executor, Role::Primary);
+    server.host.log(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
+    if server.durability.with(|state, _| std::mem::take(&mut state.rewrites_config)) == Some(true) {
+        // The failure is logged.
+        let _ = config_file::rewrite(server, &executor.control(), false);
+    }
+    // A primary that hands over has been waiting in PSYNC FAILOVER.
+    let psync = server.registry.by_fullname(b"psync");
+    for card in server.clients.cards.all() {
+        if card.is(Flag::Blocked) && psync == Some(RowId(card.last_command.load(Ordering::Relaxed) as u16)) {
+            server.unblock(&card, Some(error::client::UNBLOCKED_ROLE_CHANGE));
+        }
+    }
+}
+
+/// `CONFIG SET` is about to publish this configuration. Returns the gate to publish with it.
+pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) -> Gate {
+    let (server, control) = (executor.server, executor.control());
+    let was_on = server.durability.is_on();
+    server.durability.configure(config, || {
+        if control.gate != Gate::Off {
+            gate::abandon_replies(server);
+        }
+    });
+    let has_entered = !was_on && server.durability.is_on();
+    if has_entered && server.cluster.is_none() {
+        summon_sentinels(executor);
+    }
+    let is_online = matches!(control.role, Role::Replica { online: true, .. });
+    if is_online && (has_entered || server.durability.with(|state, _| state.needs_full_sync()) == Some(true)) {
+        // The next link begins with the handshake.
+        server.replication.close_link();
+    }
+    if has_entered && !control.is_replica() { Gate::Waits } else { control.gate }
+}

@@ -1,0 +1,394 @@
+//! Shares a server's [`Member`] between threads, and keeps the contract that the machine sets for its driver.
+//!
+//! ```text
+//!   event ─► lock ─► Member ─► its file ─► the committed watermark and the lease ─► unlock ─► wake the control thread
+//! ```
+//!
+//! Safety rests on the watermark and the lease alone, which change before the lock is released. The [`Gate`] follows later, under the
+//! global lock. It only spares clients a command whose reply could never be sent.
+
+mod member_file;
+mod witness_file;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use config::Config;
+use config::directives::aof::AppendFsync;
+use config::directives::replication::Durability as Mode;
+use journal::{Journal, ReplOffset};
+use parking_lot::Mutex;
+use platform::Platform;
+use roster::{Ack, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status};
+
+use self::member_file::MemberFile;
+pub use self::witness_file::WitnessFile;
+
+/// For how long the clients of a deposed primary wait before they get errors. It is usually made a replica within that time.
+const GRACE_MS: u64 = 500;
+
+/// What a server does with commands on data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Gate {
+    /// It is a replica, or not in the mode.
+    #[default]
+    Off,
+    /// They run, and their replies wait for the commit.
+    Open,
+    /// They wait until the server leads.
+    Waits,
+    /// They get `NOREPLICAS`.
+    Stalled(Reason),
+    /// They get `MASTERDOWN`.
+    Deposed(Reason),
+}
+
+/// A server's part in `durability replicated`.
+pub struct Durability {
+    platform: Platform,
+    journal: Arc<Journal>,
+    started: u64,
+    /// `None` until the data are loaded, and after the shutdown.
+    state: Mutex<Option<State>>,
+    /// Copies of values of the member, updated before its lock is released.
+    is_on: AtomicBool,
+    has_proof: AtomicBool,
+    lease_until: AtomicU64,
+    /// The journal epoch that began when this server last gave up its held replies.
+    fence: AtomicU64,
+    closed_clients: AtomicU64,
+}
+
+/// What the lock protects.
+pub struct State {
+    /// The machine.
+    pub member: Member,
+    /// The configuration was rewritten during a takeover, and so has the old role.
+    pub rewrites_config: bool,
+    settings: Settings,
+    file: MemberFile,
+    is_primary: bool,
+    /// The proof that the configuration aims at.
+    aim: Proof,
+    /// The configuration lets this server's data differ from its primary's.
+    may_diverge: bool,
+    /// They do, until the next full sync.
+    has_diverged: bool,
+    /// The snapshot of the shutdown is being written, and the proof that it will be.
+    final_snapshot: Option<Proof>,
+    /// The clients that have made the handshake, and their last acknowledgements.
+    replicas: BTreeMap<u64, Option<Ack>>,
+    deposed_since: Option<u64>,
+    /// What the control thread was last woken for.
+    due: (Gate, [bool; 3]),
+}
+
+fn settings_of(config: &Config, may_found: bool) -> Settings {
+    let it = &config.replication;
+    let (min_copies, timeout_ms) = (it.durability_min_copies as usize, it.durability_timeout);
+    Settings { is_replicated: it.durability == Mode::Replicated, min_copies, timeout_ms, may_found }
+}
+
+impl Durability {
+    /// Inert until [`Durability::start`].
+    pub fn new(platform: Platform, journal: Arc<Journal>) -> Self {
+        Durability {
+            started: platform.micros() / 1000,
+            platform,
+            journal,
+            state: Mutex::new(None),
+            is_on: AtomicBool::new(false),
+            has_proof: AtomicBool::new(false),
+            lease_until: AtomicU64::new(0),
+            fence: AtomicU64::new(0),
+            closed_clients: AtomicU64::new(0),
+        }
+    }
+
+    /// The data are loaded. `has_aof`: from an existing AOF, and all of it.
+    pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool) {
+        let (file, stored) = MemberFile::open(&self.platform, config);
+        let history = self.journal.history();
+        let (id, offset) = history.second.unwrap_or((history.id, self.journal.end()));
+        let id = id.to_string();
+        let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
+        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot };
+        let settings = settings_of(config, false);
+        *self.state.lock() = Some(State {
+            member: Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started),
+            rewrites_config: false,
+            settings,
+            file,
+            is_primary,
+            aim: Proof::None,
+            may_diverge: false,
+            has_diverged: false,
+            final_snapshot: None,
+            replicas: BTreeMap::new(),
+            deposed_since: None,
+            due: Default::default(),
+        });
+        self.with(|state, at| self.apply_storage(state, at, config));
+    }
+
+    /// Calls the machine, and carries out what follows. `step` must not use `self` again.
+    pub fn with<R>(&self, step: impl FnOnce(&mut State, Moment) -> R) -> Option<R> {
+        let mut state = self.state.lock();
+        let state = state.as_mut()?;
+        let at = Moment { now: self.now(), end: self.journal.end().0 };
+        let result = step(state, at);
+        self.publish(state, at);
+        Some(result)
+    }
+
+    fn now(&self) -> u64 {
+        self.platform.micros() / 1000
+    }
+
+    fn publish(&self, state: &mut State, at: Moment) {
+        let State { member, file, .. } = state;
+        if member.unsaved().is_some() || file.wants_retry(at.now) {
+            file.save(&self.platform, member.stored(), at.now);
+            member.saved();
+        }
+        member.take_log().iter().for_each(|(level, text)| self.platform.host.log(*level, text));
+        self.is_on.store(member.is_on(), Ordering::SeqCst);
+        let has_proof = member.stored().proof != Proof::None || file.is_outdated();
+        if self.has_proof.swap(has_proof, Ordering::SeqCst) && !has_proof {
+            self.journal.written.wake_all();
+        }
+        self.lease_until.store(member.lease_until(), Ordering::SeqCst);
+        let before = self.journal.committed.get().0;
+        let limit = if file.is_outdated() && member.is_on() { before.min(at.end) } else { u64::MAX };
+        match member.committed().min(limit) {
+            committed if committed < before => self.journal.committed.reset(ReplOffset(committed)),
+            committed if committed > before => self.journal.committed.advance(ReplOffset(committed)),
+            _ => {}
+        }
+        let tasks = [member.has_won(), member.wants_heartbeat(), member.has_new_requests()];
+        let gate = state.gate(at.now);
+        let (old_gate, old_tasks) = std::mem::replace(&mut state.due, (gate, tasks));
+        if gate != old_gate || tasks.iter().zip(old_tasks).any(|(is_due, was_due)| *is_due && !was_due) {
+            self.platform.host.wake_control();
+        }
+    }
+
+    /// Whether the server takes part.
+    #[inline]
+    pub fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
+    /// Whether the next start would rely on the AOF holding every acknowledged write.
+    pub fn relies_on_aof(&self) -> bool {
+        self.has_proof.load(Ordering::SeqCst)
+    }
+
+    /// The offset that must be committed before something that was just read up to `offset` may be shown. Without a lease that is a
+    /// byte which has yet to be appended: its commit shows that no other server led at the time of the read.
+    #[inline]
+    pub fn needed_for(&self, offset: u64) -> u64 {
+        // In this order, because the heartbeat that follows a new lease has to come after `end`.
+        let end = self.journal.end().0;
+        if self.now() < self.lease_until.load(Ordering::SeqCst) { offset.min(end) } else { end + 1 }
+    }
+
+    /// Gives up all held replies. `clients` is the number of connections that this closes.
+    pub fn abandon(&self, clients: usize) {
+        self.closed_clients.fetch_add(clients as u64, Ordering::Relaxed);
+        self.fence.store(self.journal.epoch() + 1, Ordering::SeqCst);
+        self.journal.abandon_waits();
+    }
+
+    /// Whether held replies have been given up since the journal was in this epoch.
+    #[inline]
+    pub fn has_abandoned(&self, epoch: u64) -> bool {
+        epoch < self.fence.load(Ordering::SeqCst)
+    }
+
+    /// How many connections were closed for want of a commit.
+    pub fn closed_clients(&self) -> u64 {
+        self.closed_clients.load(Ordering::Relaxed)
+    }
+
+    /// Applies a configuration before it takes effect. `abandon` is called if the server leaves the mode on its own.
+    pub fn configure(&self, config: &Config, abandon: impl FnOnce()) {
+        self.with(|state, at| {
+            self.apply_storage(state, at, config);
+            state.file.relocate(&self.platform, config, state.member.stored(), at.now);
+            state.settings = settings_of(config, state.settings.may_found);
+            if state.member.configure(at, state.settings) {
+                abandon();
+            }
+        });
+    }
+
+    fn apply_storage(&self, state: &mut State, at: Moment, config: &Config) {
+        let boot = &self.platform.host.process().boot_id;
+        state.aim = match config.aof.appendfsync {
+            _ if !config.aof.appendonly => Proof::None,
+            AppendFsync::Always => Proof::Synced,
+            _ if boot.is_empty() => Proof::None,
+            _ => Proof::Written { boot: boot.clone() },
+        };
+        state.member.limit_proof(&state.aim);
+        let it = &config.replication;
+        state.may_diverge = !it.replica_read_only || !it.replica_ignore_maxmemory && config.memory.maxmemory > 0;
+        state.check_fitness(at);
+    }
+
+    /// The offset up to which the AOF satisfies a proof.
+    fn level(&self, proof: &Proof) -> u64 {
+        match proof {
+            Proof::Synced => self.journal.fsynced.get().0,
+            Proof::Written { .. } => self.journal.written.get().0,
+            Proof::None | Proof::Saved { .. } => u64::MAX,
+        }
+    }
+
+    /// The periodic work. `aof_is_sound`: it has no fault, and is where a start looks. `aof_is_complete` is asked under the lock, so
+    /// that its answer cannot be from before a full sync.
+    pub fn tick(&self, may_found: bool, aof_is_sound: bool, aof_is_complete: impl FnOnce() -> bool) {
+        self.with(|state, at| {
+            if std::mem::replace(&mut state.settings.may_found, may_found) != may_found {
+                state.member.configure(at, state.settings);
+            }
+            state.member.tick(at);
+            if !aof_is_sound {
+                state.member.limit_proof(&Proof::None);
+            } else if state.member.stored().proof != state.aim && state.member.roster().is_some() && aof_is_complete() {
+                state.member.stores(at, &state.aim, self.level(&state.aim));
+            }
+        });
+    }
+
+    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on, and its last write succeeded.
+    pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
+        let mut state = self.state.lock();
+        let state = state.as_mut().filter(|state| state.is_fit() && state.final_snapshot.is_none())?;
+        let at = Moment { now: self.now(), end: self.journal.end().0 };
+        if !aof_works {
+            state.member.limit_proof(&Proof::None);
+        }
+        let level = if aof_works { self.level(&state.aim) } else { u64::MAX };
+        let ack = state.member.acknowledge(at.now, at.end.min(level));
+        self.publish(state, at);
+        ack.filter(|_| !state.file.is_outdated())
+    }
+
+    /// The snapshot of the shutdown is about to be cut, or has been given up. A replica acknowledges nothing that it would lack.
+    pub fn begin_final_snapshot(&self, begins: bool) {
+        let history = self.journal.history().id.to_string();
+        self.with(|state, at| state.final_snapshot = begins.then_some(Proof::Saved { history, offset: at.end }));
+    }
+
+    /// The process ends, after its final snapshot if one was begun. `sync_aof` returns whether the AOF now holds everything up to an offset, durably.
+    pub fn shut_down(&self, sync_aof: impl FnOnce(u64) -> bool) {
+        let Some(mut state) = self.state.lock().take_if(|state| state.member.is_on()) else { return };
+        let now = self.now();
+        // A sole copy stops releasing replies before the end is read for the last time.
+        state.member.shut_down(Moment { now, end: self.journal.end().0 }, None);
+        self.publish(&mut state, Moment { now, end: self.journal.end().0 });
+        let at = Moment { now, end: self.journal.end().0 };
+        let proof = if sync_aof(at.end) { Some(Proof::Synced) } else { state.final_snapshot.take() };
+        state.member.shut_down(at, proof);
+        self.publish(&mut state, at);
+    }
+}
+
+impl State {
+    /// What the server is to do with commands on data.
+    pub fn gate(&mut self, now: u64) -> Gate {
+        let standing = if self.is_primary { self.member.standing(now) } else { Standing::Off };
+        self.deposed_since = matches!(standing, Standing::Outside(_)).then(|| self.deposed_since.unwrap_or(now));
+        match standing {
+            Standing::Off | Standing::Following => Gate::Off,
+            Standing::Leading => Gate::Open,
+            Standing::Stalled(reason) => Gate::Stalled(reason),
+            Standing::Outside(reason) if self.deposed_since.is_some_and(|since| now >= since + GRACE_MS) => {
+                Gate::Deposed(reason)
+            }
+            Standing::Outside(_) | Standing::TakingOver => Gate::Waits,
+        }
+    }
+
+    /// The server has become a primary, or has been pointed at one.
+    pub fn role_changed(&mut self, at: Moment, is_primary: bool) {
+        self.is_primary = is_primary;
+        self.has_diverged &= !is_primary;
+        self.replicas.values_mut().for_each(|ack| *ack = None);
+        self.member.role_changed(at, is_primary);
+        self.check_fitness(at);
+    }
+
+    /// Whether a replica's data are exactly what its stream gives.
+    fn is_fit(&self) -> bool {
+        !self.may_diverge && !self.has_diverged
+    }
+
+    fn check_fitness(&mut self, at: Moment) {
+        if !self.is_primary && self.may_diverge {
+            self.diverge(at);
+        }
+    }
+
+    /// This replica's data may differ from its stream, until the next full sync.
+    pub fn diverge(&mut self, at: Moment) {
+        if !std::mem::replace(&mut self.has_diverged, true) {
+            self.member.discard_copy(at.now);
+        }
+    }
+
+    /// A snapshot of the primary has replaced the data, and the AOF has begun anew.
+    pub fn snapshot_installed(&mut self) {
+        self.has_diverged = self.may_diverge;
+        self.member.limit_proof(&Proof::None);
+    }
+
+    /// Whether a replica must load a full sync before it can be a member.
+    pub fn needs_full_sync(&self) -> bool {
+        self.has_diverged && !self.may_diverge && self.member.is_on()
+    }
+
+    /// A client makes the handshake of a replica. Returns the answer.
+    pub fn greet(&mut self, at: Moment, client: u64, greeting: &Greeting) -> Greeting {
+        self.replicas.insert(client, None);
+        self.member.greeted(at, greeting);
+        self.member.greeting()
+    }
+
+    /// A client begins to sync. Returns false if it can never be a member of this server's roster.
+    pub fn attach(&mut self, client: u64) -> bool {
+        self.member.replica_attached();
+        self.replicas.contains_key(&client) || !self.is_primary
+    }
+
+    /// A client has disconnected. Its copy stays a member until it is late.
+    pub fn detach(&mut self, client: u64) {
+        self.replicas.remove(&client);
+    }
+
+    /// A replica has acknowledged.
+    pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Ack) {
+        self.replicas.insert(client, Some(ack));
+        self.member.acknowledged(at, ack);
+    }
+
+    /// The last acknowledgement of a client.
+    pub fn ack_of(&self, client: u64) -> Option<Ack> {
+        *self.replicas.get(&client)?
+    }
+
+    /// The copy of a client, if that is a member.
+    pub fn member_copy(&self, client: u64) -> Option<CopyId> {
+        self.ack_of(client)
+            .map(|ack| ack.copy)
+            .filter(|copy| self.member.roster().is_some_and(|it| it.members.contains(copy)))
+    }
+
+    /// For `INFO` and `DURABILITY STATUS`.
+    pub fn status(&self, at: Moment) -> Status {
+        self.member.status(at.now)
+    }
+}

@@ -1,0 +1,88 @@
+//! `durability-<port>.state`: a server's copy ID, the newest roster that it knows, and its proof for the next start.
+//!
+//! An outdated file could vouch for writes that the server no longer has. No file is always safe, so one that cannot be replaced is
+//! removed.
+
+use std::path::{Path, PathBuf};
+
+use config::Config;
+use platform::{Platform, disk};
+use roster::Stored;
+
+/// How soon a write that has failed is tried again.
+const RETRY_MS: u64 = 1_000;
+
+pub(super) struct MemberFile {
+    path: PathBuf,
+    /// When it was last found impossible to write.
+    failed_at: Option<u64>,
+    /// It could not be removed either.
+    is_outdated: bool,
+}
+
+fn path_of(config: &Config) -> PathBuf {
+    let name = format!("durability-{}.state", config.main_port());
+    match disk::path(&config.general.dir) {
+        dir if dir.is_absolute() => dir.join(name),
+        _ => name.into(),
+    }
+}
+
+impl MemberFile {
+    /// The file of a server with this configuration, and what it holds.
+    pub fn open(platform: &Platform, config: &Config) -> (MemberFile, Option<Stored>) {
+        let file = MemberFile { path: path_of(config), failed_at: None, is_outdated: false };
+        let why = match platform.disk.read(&file.path).map(|bytes| bytes.map(|bytes| Stored::from_file(&bytes))) {
+            Ok(None) => return (file, None),
+            Ok(Some(Ok(stored))) => return (file, Some(stored)),
+            Ok(Some(Err(_))) => "it is damaged".to_owned(),
+            Err(error) => error.text,
+        };
+        let name = file.path.display();
+        platform.warning(format!("Durability: cannot use {name}: {why}. This server is no member until it has synced"));
+        (file, None)
+    }
+
+    /// Whether the disk may hold a proof or roster that is no longer true. Nothing may be acknowledged then.
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
+    pub fn wants_retry(&self, now: u64) -> bool {
+        self.failed_at.is_some_and(|at| now.saturating_sub(at) >= RETRY_MS)
+    }
+
+    pub fn save(&mut self, platform: &Platform, stored: &Stored, now: u64) {
+        let Err(error) = platform.disk.replace(&self.path, &stored.to_file()) else {
+            (self.failed_at, self.is_outdated) = (None, false);
+            return;
+        };
+        self.is_outdated = !self.remove(platform);
+        if self.failed_at.replace(now).is_none() {
+            let result = match self.is_outdated {
+                true => "This server acknowledges nothing until it can",
+                false => "After a restart this server will not count as a complete copy",
+            };
+            platform.warning(format!("Durability: cannot write {}: {error}. {result}", self.path.display()));
+        }
+    }
+
+    /// Follows a change of `dir` or `port`.
+    pub fn relocate(&mut self, platform: &Platform, config: &Config, stored: &Stored, now: u64) {
+        let path = path_of(config);
+        if path != self.path && self.remove(platform) {
+            self.path = path;
+            if stored.roster.is_some() {
+                self.save(platform, stored, now);
+            }
+        }
+    }
+
+    /// Returns whether it is gone for good.
+    fn remove(&self, platform: &Platform) -> bool {
+        let existed = self.is_outdated || platform.disk.len(&self.path).is_some();
+        platform.disk.remove(&self.path);
+        let dir = self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        platform.disk.len(&self.path).is_none() && (!existed || platform.disk.sync_folder(dir).is_ok())
+    }
+}

@@ -1,0 +1,291 @@
+//! One reign of a primary: what is committed, until when it may answer reads, and which members it wants.
+//!
+//! ```text
+//!   newcomer ── nearly level ──► awaited ── has a byte appended since ──► proposed ── decided ──► member
+//!   member ── owes an acknowledgement for a timeout ──► removal proposed ── decided ──► no longer awaited
+//! ```
+//!
+//! Invariant: the awaited copies include the members of the decided roster and of the open proposal (rules 3 and 4).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::str::FromStr;
+
+use crate::id::{CopyId, Reign};
+use crate::member::Moment;
+use crate::roster::{MOST_MEMBERS, Roster};
+use crate::text::{Fields, Malformed};
+use crate::weaken::{Rule, is_weak};
+
+/// How many copies' acknowledgements are remembered.
+const MOST_COPIES: usize = 4 * MOST_MEMBERS;
+/// How many marks wait for their commit. Later ones are not needed for safety.
+const MOST_MARKS: usize = 64;
+
+/// A replica's statement that its copy holds the stream of a reign up to an offset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ack {
+    pub copy: CopyId,
+    pub reign: Reign,
+    pub offset: u64,
+}
+
+/// Until when earlier primaries may answer reads, by what this server has acknowledged to them (rule 8).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Leases {
+    /// The last primary, and when it was last sent a new offset.
+    pub last: Option<(CopyId, u64)>,
+    /// The same time for all before it.
+    pub earlier: u64,
+}
+
+#[derive(Default, Debug)]
+struct Progress {
+    offset: u64,
+    heard: Option<u64>,
+    /// The oldest moment whose bytes it has not acknowledged.
+    owes: Option<Moment>,
+    /// It was late, and is not added again before this time.
+    barred_until: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Newcomer {
+    copy: CopyId,
+    /// It is proposed once it has acknowledged more than this. Unknown until the driver has published that it is awaited.
+    target: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Leader {
+    pub reign: Reign,
+    pub since: u64,
+    /// `u64::MAX` while no other copy is awaited.
+    pub committed: u64,
+    /// The end of the stream at the last call.
+    pub end: u64,
+    /// When the committed offset last moved, or had nothing to wait for.
+    pub progress_at: u64,
+    /// The stream needs a byte, for the lease or to show that a replica is alive.
+    pub wants_heartbeat: bool,
+    /// `None` once they have all ended. Until then nothing is committed.
+    leases: Option<Leases>,
+    copies: BTreeMap<CopyId, Progress>,
+    newcomer: Option<Newcomer>,
+    /// Every byte after a mark's offset was appended after its time.
+    marks: VecDeque<Moment>,
+    /// The time of the newest mark that the committed offset has passed.
+    lease_from: Option<u64>,
+    last_tick: Moment,
+    /// When the end of the stream last moved.
+    grew_at: u64,
+}
+
+/// What a leader decides by.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms<'a> {
+    pub roster: &'a Roster,
+    pub proposal: Option<&'a Roster>,
+    pub min_copies: usize,
+}
+
+impl Terms<'_> {
+    fn timeout(&self) -> u64 {
+        self.roster.timeout_ms.into()
+    }
+}
+
+impl Leader {
+    /// The member that has `failed` counts as late from the start.
+    pub fn new(reign: Reign, at: Moment, leases: Option<Leases>, failed: Option<CopyId>) -> Self {
+        let late = |copy| (copy, Progress { owes: Some(Moment { now: 0, ..at }), ..Progress::default() });
+        Leader {
+            reign,
+            since: at.now,
+            committed: 0,
+            progress_at: at.now,
+            wants_heartbeat: true,
+            leases,
+            copies: failed.map(late).into_iter().collect(),
+            end: at.end,
+            newcomer: None,
+            marks: [at].into(),
+            lease_from: None,
+            last_tick: at,
+            grew_at: at.now,
+        }
+    }
+
+    /// Whether no earlier primary can answer reads any more.
+    pub fn is_established(&self) -> bool {
+        self.leases.is_none()
+    }
+
+    fn awaited<'a>(&self, terms: Terms<'a>) -> impl Iterator<Item = CopyId> + use<'a> {
+        let is_dropped = move |copy: &CopyId| terms.proposal.is_some_and(|next| !next.members.contains(copy));
+        let members =
+            terms.roster.members.iter().copied().filter(move |copy| !(is_dropped(copy) && is_weak(Rule::Drop)));
+        let newcomer = self.newcomer.map(|newcomer| newcomer.copy).filter(|_| !is_weak(Rule::Add));
+        members.chain(newcomer).filter(move |copy| *copy != terms.roster.primary)
+    }
+
+    /// The offset that a copy has acknowledged in this reign.
+    pub fn offset_of(&self, copy: CopyId) -> Option<u64> {
+        self.copies.get(&copy).filter(|progress| progress.heard.is_some()).map(|progress| progress.offset)
+    }
+
+    /// Until when reads need no confirmation. A tenth of the timeout is left for clocks that run at different rates.
+    pub fn lease_until(&self, terms: Terms<'_>) -> u64 {
+        // A successor may know the timeout of the proposal only.
+        let timeout = terms.proposal.map_or(u64::MAX, |next| next.timeout_ms.into()).min(terms.timeout());
+        match self.lease_from {
+            _ if self.committed == u64::MAX => u64::MAX,
+            Some(_) if is_weak(Rule::Lease) => u64::MAX,
+            Some(from) => from + timeout - timeout / 10,
+            None => 0,
+        }
+    }
+
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack, terms: Terms<'_>) {
+        let is_member = terms.roster.members.contains(&ack.copy);
+        let has_room = is_member || self.copies.len() < MOST_COPIES || self.copies.contains_key(&ack.copy);
+        if ack.reign != self.reign || ack.offset > at.end || !has_room {
+            return;
+        }
+        // A server that acknowledges does not lead, so its lease is over.
+        if let Some(leases) = &mut self.leases {
+            leases.last.take_if(|(primary, _)| *primary == ack.copy);
+        }
+        let progress = self.copies.entry(ack.copy).or_default();
+        (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
+        progress.owes.take_if(|owed| owed.end <= progress.offset);
+        let is_level = progress.offset >= self.last_tick.end && at.now >= progress.barred_until || is_weak(Rule::Add);
+        let is_free = self.newcomer.is_none() && terms.proposal.is_none() && terms.roster.members.len() < MOST_MEMBERS;
+        if !is_member && is_level && is_free && self.is_established() {
+            self.newcomer = Some(Newcomer { copy: ack.copy, target: None });
+            self.wants_heartbeat = true;
+        }
+    }
+
+    /// Fixes what a newcomer has to reach. `at` must have been read after the driver published the last committed offset: replies up
+    /// to `at.end` may have left without the newcomer.
+    pub fn observe(&mut self, at: Moment) {
+        if let Some(Newcomer { target: target @ None, .. }) = &mut self.newcomer {
+            *target = Some(at.end);
+            self.wants_heartbeat = true;
+        }
+    }
+
+    /// Whether a newcomer waits for [`Leader::observe`].
+    pub fn wants_observation(&self) -> bool {
+        self.newcomer.is_some_and(|newcomer| newcomer.target.is_none())
+    }
+
+    /// Recomputes the committed offset (rule 2) and the lease.
+    pub fn commit(&mut self, at: Moment, terms: Terms<'_>) {
+        self.leases.take_if(|it| at.now > it.last.map_or(0, |(_, acked)| acked).max(it.earlier) + terms.timeout());
+        self.end = at.end;
+        let had_expired = self.lease_until(terms) <= at.now;
+        let may_commit = self.is_established() && terms.roster.members.len() >= terms.min_copies;
+        let offsets = self.awaited(terms).map(|copy| self.offset_of(copy).unwrap_or(0));
+        let least = offsets.skip(usize::from(is_weak(Rule::Commit))).min().unwrap_or(u64::MAX);
+        if self.committed == u64::MAX && (least != u64::MAX || !may_commit) {
+            // No other copy can take over before it has acknowledged a later byte.
+            (self.committed, self.lease_from, self.marks) = (at.end, Some(at.now), [at].into());
+        }
+        if !may_commit {
+            return;
+        }
+        if least > self.committed || self.committed >= at.end {
+            self.progress_at = at.now;
+        }
+        self.committed = self.committed.max(least);
+        while let Some(mark) = self.marks.pop_front_if(|mark| mark.end < self.committed) {
+            self.lease_from = Some(mark.now);
+        }
+        // Reads that found the lease expired wait for the next byte.
+        self.wants_heartbeat |= had_expired && self.lease_until(terms) > at.now;
+    }
+
+    /// The periodic work.
+    pub fn tick(&mut self, at: Moment, terms: Terms<'_>) {
+        let timeout = terms.timeout();
+        let last = std::mem::replace(&mut self.last_tick, at);
+        if at.end != last.end {
+            self.grew_at = at.now;
+        }
+        self.marks.pop_back_if(|mark| mark.end == at.end);
+        if self.marks.len() < MOST_MARKS {
+            self.marks.push_back(at);
+        }
+        // This process has not been running, so acknowledgements may be waiting in its sockets.
+        let was_paused = at.now.saturating_sub(last.now) > (timeout / 2).max(300);
+        let awaited: BTreeSet<CopyId> = self.awaited(terms).collect();
+        for copy in &awaited {
+            let progress = self.copies.entry(*copy).or_default();
+            progress.owes.take_if(|_| was_paused);
+            if progress.offset < at.end {
+                progress.owes.get_or_insert(at);
+            }
+        }
+        self.copies.retain(|copy, progress| {
+            progress.owes.take_if(|_| !awaited.contains(copy));
+            awaited.contains(copy) || progress.heard.is_some_and(|heard| at.now.saturating_sub(heard) < 10 * timeout)
+        });
+        self.wants_heartbeat |= !awaited.is_empty() && at.now.saturating_sub(self.grew_at) >= timeout / 8;
+        if let Some(newcomer) =
+            self.newcomer.filter(|it| terms.proposal.is_none() && self.is_late(at.now, it.copy, timeout))
+        {
+            self.newcomer = None;
+            self.bar(at.now, newcomer.copy, timeout);
+        }
+    }
+
+    pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {
+        self.copies.get(&copy).and_then(|it| it.owes).is_some_and(|owed| now.saturating_sub(owed.now) >= timeout)
+    }
+
+    /// Keeps a slow replica from stalling the writers again at once.
+    fn bar(&mut self, now: u64, copy: CopyId, timeout: u64) {
+        if let Some(progress) = self.copies.get_mut(&copy) {
+            (progress.barred_until, progress.owes) = (now + 2 * timeout, None);
+        }
+    }
+
+    /// The members for the next version, if they differ.
+    pub fn wanted_members(&self, now: u64, terms: Terms<'_>) -> Option<BTreeSet<CopyId>> {
+        let is_ready = |newcomer: &Newcomer| {
+            is_weak(Rule::Add) || newcomer.target.is_some_and(|target| self.offset_of(newcomer.copy) > Some(target))
+        };
+        let newcomer = self.newcomer.filter(is_ready).map(|newcomer| newcomer.copy);
+        let is_late = |copy: &&CopyId| self.is_late(now, **copy, terms.timeout());
+        let spare = (terms.roster.members.len() + usize::from(newcomer.is_some())).saturating_sub(terms.min_copies);
+        let late: Vec<&CopyId> = terms.roster.members.iter().filter(is_late).take(spare).collect();
+        let kept = terms.roster.members.iter().filter(|copy| !late.contains(copy)).copied();
+        (newcomer.is_some() || !late.is_empty()).then(|| kept.chain(newcomer).collect())
+    }
+
+    /// A version of this reign is decided.
+    pub fn decided(&mut self, now: u64, before: &Roster, roster: &Roster) {
+        self.newcomer.take_if(|newcomer| roster.members.contains(&newcomer.copy));
+        for copy in before.members.difference(&roster.members) {
+            self.bar(now, *copy, roster.timeout_ms.into());
+        }
+    }
+}
+
+impl fmt::Display for Ack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.copy, self.reign, self.offset)
+    }
+}
+
+impl FromStr for Ack {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Ack, Malformed> {
+        let mut fields = Fields::of(text, '/');
+        let ack = Ack { copy: fields.value()?, reign: fields.value()?, offset: fields.value()? };
+        fields.end(ack)
+    }
+}

@@ -1,0 +1,43 @@
+//! The protocol of `durability replicated`, as state machines without I/O.
+//!
+//! ```text
+//!   Member (primary) ── stream ──► Member (replica)      a reply waits until every member of the roster has acknowledged
+//!          │  ◄── Ack ──────────────┘  │
+//!          └── Request ─► Witnesses ◄──┘                 each version of the roster is one instance of Paxos
+//! ```
+//!
+//! The claim is that every member of the newest [`Roster`] holds every committed write. `docs/internals/durability.md` has the
+//! numbered rules that the comments here refer to, and the argument.
+//!
+//! | Topic | File |
+//! |---|---|
+//! | The roster | `roster.rs` |
+//! | Rule 1: deciding a version | `witness.rs`, `proposer.rs`, `peers.rs` |
+//! | Rules 2 to 4 and 8: committing, dropping, adding, the read lease | `leader.rs` |
+//! | Rules 5 and 6: taking over, following | `member.rs`, `member/follow.rs` |
+//! | Rule 7: restarts | `stored.rs` |
+//!
+//! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
+
+#![forbid(unsafe_code)]
+
+mod id;
+mod leader;
+mod member;
+mod peers;
+mod proposer;
+mod roster;
+mod stored;
+mod text;
+pub mod weaken;
+mod witness;
+
+pub use id::{CopyId, GroupId, Reign, WitnessId};
+pub use leader::Ack;
+pub use member::follow::{Greeting, Refusal, Upstream};
+pub use member::status::{Reason, Standing, Status};
+pub use member::{Member, Moment, Promotion, Settings};
+pub use roster::{Roster, Seat};
+pub use stored::{Found, Proof, Stored};
+pub use text::{Malformed, is_name};
+pub use witness::{Record, Request, Witnesses};

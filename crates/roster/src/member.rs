@@ -1,0 +1,691 @@
+//! One server's part in the protocol: its copy, the newest roster that it knows, and whether it leads.
+//!
+//! ```text
+//!   Idle ── promoted, or restarted as the roster's primary ──► Candidate ── its version is decided ──► Won
+//!    ▲                                                            │                                     │ the role is primary
+//!    ├──────────── not a member, or another server has won ◄──────┘                                     ▼
+//!    └──────────── learns another reign's version, or becomes a replica ◄──────────────────────────── Leading
+//! ```
+//!
+//! # The contract with a driver
+//!
+//! 1. Calls are serialised, and the [`Moment`] of each is read inside that lock, its time before its offset.
+//! 2. After each call, [`Member::unsaved`] is made durable (or the file removed) before anything else that the call has produced
+//!    takes effect. Then [`Member::committed`] and [`Member::lease_until`] are published, before the lock is released.
+//! 3. While [`Member::is_on`] and the server is a primary, a reply leaves only when the offset that it reveals is committed. If the
+//!    lease has expired, it reveals the next byte of the stream too.
+//! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
+//! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream.
+
+pub(crate) mod follow;
+pub(crate) mod status;
+
+use newtypes::LogLevel;
+
+use crate::id::{CopyId, GroupId, Random, Reign};
+use crate::leader::{Ack, Leader, Leases, Terms};
+use crate::peers::Peers;
+use crate::proposer::{Outcome, Proposer};
+use crate::roster::Roster;
+use crate::stored::{Found, Proof, Stored};
+use crate::weaken::{Rule, is_weak};
+use crate::witness::{Record, Request};
+use status::Reason;
+
+/// After so many timeouts a replica gives up a takeover. Whoever asked for it has moved on by then.
+const CANDIDACY_TIMEOUTS: u64 = 10;
+/// After so many timeouts a deposed primary that is still a member takes over again: its successor would have dropped it.
+const RETURN_TIMEOUTS: u64 = 5;
+
+/// The time and the end of the stream.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Moment {
+    pub now: u64,
+    pub end: u64,
+}
+
+/// The directives, and what else the server permits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Settings {
+    pub is_replicated: bool,
+    pub min_copies: usize,
+    pub timeout_ms: u32,
+    /// False while a restarted primary has yet to show that no replica has newer data. A first roster would declare it complete.
+    pub may_found: bool,
+}
+
+/// The answer to a request to become the primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Promotion {
+    /// No roster stands in the way.
+    Now,
+    /// The witnesses are asked. The role changes when [`Member::has_won`].
+    Pending,
+    Refused(Reason),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Candidacy {
+    reign: Reign,
+    /// The primary to be replaced, if a roster is known.
+    replaces: Option<CopyId>,
+    /// That primary is alive, and is given a timeout to follow.
+    is_planned: bool,
+}
+
+#[derive(Debug)]
+enum State {
+    Idle,
+    Candidate(Candidacy),
+    /// With the former primary, if that is to be dropped at once.
+    Won {
+        reign: Reign,
+        is_forced: bool,
+        failed: Option<CopyId>,
+    },
+    Leading(Box<Leader>),
+}
+
+/// See the head of this file.
+#[derive(Debug)]
+pub struct Member {
+    settings: Settings,
+    random: Random,
+    stored: Stored,
+    is_unsaved: bool,
+    /// A stronger proof, and the offset up to which the disk has to satisfy it first.
+    next_proof: Option<(Proof, u64)>,
+    /// In a cluster the group is given by the shard.
+    shard: Option<GroupId>,
+    /// The last roster of another group that a witness or replica has shown.
+    foreign: Option<Roster>,
+    is_primary: bool,
+    /// This primary has been replaced. It stays so even if its successor switches the mode off.
+    is_deposed: bool,
+    state: State,
+    state_since: u64,
+    /// What was committed when the last reign ended.
+    last_committed: u64,
+    proposer: Option<Proposer>,
+    /// Since when a witness has shown an accepted proposal that would make this copy a member.
+    unfinished_since: Option<u64>,
+    peers: Peers,
+    link: follow::Link,
+    leases: Leases,
+    wants_announcement: bool,
+    drops: u64,
+    log: Vec<(LogLevel, String)>,
+}
+
+impl Member {
+    /// A server that has loaded its data. `seed` must be fresh entropy, and `started` no earlier than the end of the previous
+    /// process.
+    pub fn new(
+        stored: Option<Stored>,
+        found: &Found<'_>,
+        settings: Settings,
+        is_primary: bool,
+        seed: u64,
+        started: u64,
+    ) -> Member {
+        let mut random = Random(seed);
+        let fresh = Stored { copy: CopyId(random.next()), roster: None, proof: Proof::None };
+        let mut member = Member {
+            settings,
+            random,
+            is_unsaved: false,
+            stored: stored.unwrap_or(fresh),
+            next_proof: None,
+            shard: None,
+            foreign: None,
+            is_primary,
+            is_deposed: false,
+            state: State::Idle,
+            state_since: started,
+            last_committed: 0,
+            proposer: None,
+            unfinished_since: None,
+            peers: Peers::default(),
+            link: follow::Link::default(),
+            leases: Leases { last: None, earlier: started },
+            wants_announcement: false,
+            drops: 0,
+            log: Vec::new(),
+        };
+        if member.stored.roster.is_some() && !member.stored.proof.holds(found) {
+            if member.is_member() {
+                member.warn("this server may have lost acknowledged writes in its restart, and is no longer a member");
+            }
+            member.discard_copy(started);
+        }
+        if matches!(member.stored.proof, Proof::Saved { .. }) {
+            member.set_proof(Proof::None);
+        }
+        member
+    }
+
+    /// The newest roster known, unless it has switched the mode off.
+    pub fn roster(&self) -> Option<&Roster> {
+        self.stored.roster.as_ref().filter(|roster| roster.is_active)
+    }
+
+    /// Whether the server takes part. A roster binds it whatever its directive says.
+    pub fn is_on(&self) -> bool {
+        self.settings.is_replicated || self.roster().is_some() || self.is_deposed
+    }
+
+    /// Whether this copy holds every committed write, by the newest roster known.
+    pub fn is_member(&self) -> bool {
+        self.roster().is_some_and(|roster| roster.members.contains(&self.stored.copy))
+    }
+
+    /// Whether a replica is to change its role now.
+    pub fn has_won(&self) -> bool {
+        matches!(self.state, State::Won { .. })
+    }
+
+    /// The offset up to which replies may leave. It can go down.
+    pub fn committed(&self) -> u64 {
+        match &self.state {
+            State::Leading(leader) => leader.committed,
+            _ if self.is_on() => self.last_committed,
+            _ => u64::MAX,
+        }
+    }
+
+    /// Until when no other server can have committed a write.
+    pub fn lease_until(&self) -> u64 {
+        match (&self.state, self.terms()) {
+            (State::Leading(leader), Some(terms)) => leader.lease_until(terms),
+            _ if self.is_on() => 0,
+            _ => u64::MAX,
+        }
+    }
+
+    fn terms(&self) -> Option<Terms<'_>> {
+        terms(&self.stored, &self.proposer, self.settings)
+    }
+
+    fn timeout(&self) -> u64 {
+        self.roster().map_or(self.settings.timeout_ms, |roster| roster.timeout_ms).into()
+    }
+
+    // --- what the driver takes
+
+    /// What has to be on disk, if it has changed since [`Member::saved`].
+    pub fn unsaved(&self) -> Option<&Stored> {
+        self.is_unsaved.then_some(&self.stored)
+    }
+
+    pub fn stored(&self) -> &Stored {
+        &self.stored
+    }
+
+    /// Whether this replica waits for the witnesses to make it the primary.
+    pub fn is_taking_over(&self) -> bool {
+        !self.is_primary && !matches!(self.state, State::Idle)
+    }
+
+    pub fn saved(&mut self) {
+        self.is_unsaved = false;
+    }
+
+    pub fn take_log(&mut self) -> Vec<(LogLevel, String)> {
+        std::mem::take(&mut self.log)
+    }
+
+    /// The requests for all cluster nodes, by node ID.
+    pub fn take_requests(&mut self) -> Vec<(String, Request)> {
+        self.peers.take_requests()
+    }
+
+    /// The request for one Sentinel.
+    pub fn take_request(&mut self, name: &str) -> Option<Request> {
+        self.peers.take_request(name)
+    }
+
+    /// Whether a request has been queued since [`Member::take_summons`].
+    pub fn has_new_requests(&self) -> bool {
+        self.peers.has_news
+    }
+
+    /// Whether the Sentinels are to be asked to call.
+    pub fn take_summons(&mut self, now: u64) -> bool {
+        std::mem::take(&mut self.peers.has_news) && self.peers.has_requests(now)
+    }
+
+    /// Whether the stream needs a heartbeat.
+    pub fn wants_heartbeat(&self) -> bool {
+        self.wants_announcement || matches!(&self.state, State::Leading(leader) if leader.wants_heartbeat)
+    }
+
+    /// The driver appends a heartbeat now. It is to carry the roster that is returned.
+    pub fn heartbeat(&mut self, at: Moment) -> Option<&Roster> {
+        if let State::Leading(leader) = &mut self.state {
+            leader.observe(at);
+            leader.wants_heartbeat = false;
+        }
+        self.stored.roster.as_ref().filter(|_| std::mem::take(&mut self.wants_announcement))
+    }
+
+    // --- events
+
+    /// The periodic work, about ten times a second.
+    pub fn tick(&mut self, at: Moment) {
+        if let (State::Leading(leader), Some(terms)) =
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+        {
+            leader.tick(at, terms);
+        }
+        let waited = at.now.saturating_sub(self.state_since);
+        if matches!(self.state, State::Candidate(_)) && !self.is_primary && waited > CANDIDACY_TIMEOUTS * self.timeout()
+        {
+            self.warn("takeover given up: no majority of the witnesses has answered");
+            self.enter(at.now, State::Idle);
+        }
+        self.advance(at);
+        self.review(at);
+    }
+
+    /// Applies changed directives. Returns true if the server has left the mode without a last version.
+    pub fn configure(&mut self, at: Moment, settings: Settings) -> bool {
+        let before = std::mem::replace(&mut self.settings, settings);
+        let leaves = before.is_replicated && !settings.is_replicated && !matches!(self.state, State::Leading(_));
+        if leaves {
+            if self.roster().is_some() {
+                self.warn("this server has left its group; writes to it are no longer protected");
+            }
+            self.leave(at.now);
+        }
+        self.advance(at);
+        self.review(at);
+        leaves
+    }
+
+    /// The cluster shard of this node, and the ID and host of every node. A node that has changed its shard starts anew.
+    pub fn set_cluster(&mut self, now: u64, shard: GroupId, nodes: Vec<(String, String)>) {
+        self.peers.set_nodes(nodes);
+        let known = self.shard.replace(shard).or(self.stored.roster.as_ref().map(|roster| roster.group));
+        if known.is_some_and(|known| known != shard) {
+            self.leave(now);
+        }
+    }
+
+    /// The group that [`Member::set_cluster`] has named.
+    pub fn shard(&self) -> Option<GroupId> {
+        self.shard
+    }
+
+    /// A Sentinel calls. It knows `electorate` Sentinels in its group, itself included.
+    pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
+        self.peers.add_sentinel(now, name, electorate);
+    }
+
+    /// A witness has answered.
+    pub fn hear(&mut self, at: Moment, name: &str, record: &Record) {
+        if !self.peers.heard(at.now, name, record) {
+            return;
+        }
+        if let Some(roster) = &record.newest {
+            self.learn(at, roster);
+        }
+        let adds_me = record.accepted.as_ref().is_some_and(|(_, next)| next.members.contains(&self.stored.copy));
+        if adds_me && !self.is_member() && record.newest == self.stored.roster {
+            self.unfinished_since.get_or_insert(at.now);
+        }
+        let electorate = self.peers.electorate(at.now);
+        match self.proposer.as_mut().and_then(|it| it.hear(at.now, name, record, electorate, &mut self.random)) {
+            Some(Outcome::Decided(roster)) => {
+                self.proposer = None;
+                self.learn(at, &roster);
+            }
+            Some(Outcome::Nothing) => (self.proposer, self.unfinished_since) = (None, None),
+            None => {}
+        }
+        self.advance(at);
+        self.review(at);
+    }
+
+    /// A replica has acknowledged.
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack) {
+        if let (State::Leading(leader), Some(terms)) =
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+        {
+            if leader.wants_observation() {
+                leader.observe(at);
+            }
+            leader.acknowledged(at, ack, terms);
+            self.advance(at);
+        }
+    }
+
+    /// The server has become a primary, or has been pointed at a primary.
+    pub fn role_changed(&mut self, at: Moment, is_primary: bool) {
+        if let State::Leading(leader) = &mut self.state {
+            leader.end = at.end;
+        }
+        if !(is_primary && self.has_won()) {
+            self.enter(at.now, State::Idle);
+        }
+        (self.is_primary, self.is_deposed) = (is_primary, false);
+        if is_primary {
+            self.last_committed = 0;
+        }
+        self.link.redirect();
+        self.advance(at);
+    }
+
+    /// Somebody wants this server to be the primary (rule 5).
+    pub fn take_over(&mut self, at: Moment, is_planned: bool) -> Promotion {
+        let Some(roster) = self.roster() else {
+            self.is_deposed = false;
+            return Promotion::Now;
+        };
+        match self.state {
+            State::Leading(_) => return Promotion::Now,
+            State::Candidate(_) | State::Won { .. } => return Promotion::Pending,
+            State::Idle if !self.is_member() => return Promotion::Refused(Reason::NotMember),
+            State::Idle if roster.witnesses.is_empty() && roster.primary != self.stored.copy => {
+                return Promotion::Refused(Reason::NoWitnesses);
+            }
+            State::Idle => self.stand(at.now, is_planned),
+        }
+        self.advance(at);
+        Promotion::Pending
+    }
+
+    /// This primary is about to hand over to a member. A roster without witnesses has to name the successor itself.
+    pub fn hand_over(&mut self, at: Moment, to: CopyId) {
+        let Some(roster) = self.roster().filter(|roster| roster.witnesses.is_empty() && roster.members.contains(&to))
+        else {
+            return;
+        };
+        if matches!(self.state, State::Leading(_)) {
+            let next = Roster { primary: to, ..roster.next() };
+            let reign = Reign(self.random.next());
+            self.enter(at.now, State::Idle);
+            self.is_primary = false;
+            self.learn(at, &Roster { reign, ..next });
+        }
+    }
+
+    /// `DURABILITY FORCE`: this copy becomes the only member, in a generation that outranks all known ones. The wall clock orders
+    /// it after those that this server has never heard of. Witnesses are added as they answer.
+    pub fn force(&mut self, at: Moment, unix_ms: u64) {
+        let own = self.stored.roster.as_ref();
+        let is_confirmed = own.is_some_and(|own| self.peers.confirm(at.now, own));
+        let known = self.foreign.as_ref().filter(|_| !is_confirmed).or(own);
+        let group = self.shard.or(known.map(|known| known.group)).unwrap_or(GroupId(self.random.next()));
+        let generation = known.map_or(0, |known| known.generation + 1).max(unix_ms);
+        let reign = Reign(self.random.next());
+        let roster = Roster { generation, ..self.first_roster(group, reign) };
+        self.warn(&format!("this copy is declared complete by DURABILITY FORCE, in generation {generation}"));
+        self.enter(at.now, State::Won { reign, is_forced: true, failed: None });
+        (self.stored.roster, self.foreign, self.is_unsaved) = (Some(roster), None, true);
+        self.peers.restart_requests();
+        self.advance(at);
+    }
+
+    /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
+    pub fn discard_copy(&mut self, now: u64) {
+        (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.next()), Proof::None, None);
+        self.is_unsaved |= self.stored.roster.is_some();
+        self.link.acked = None;
+        self.enter(now, State::Idle);
+    }
+
+    /// A full sync is about to replace the data. False if that would destroy a member's copy for a leader that is no longer one.
+    pub fn replace_data(&mut self, now: u64) -> bool {
+        let is_current = self.roster().is_some_and(|roster| self.link.reign == Some(roster.reign));
+        let may = !self.is_member() || is_current && matches!(self.state, State::Idle) || is_weak(Rule::Follow);
+        if may {
+            self.discard_copy(now);
+        }
+        may
+    }
+
+    /// From now on writes may be stored no better than this.
+    pub fn limit_proof(&mut self, limit: &Proof) {
+        if self.stored.proof != *limit {
+            self.next_proof.take_if(|(proof, _)| proof != limit);
+            self.set_proof(self.stored.proof.weaker(limit));
+        }
+    }
+
+    /// Says how writes are stored from now on, and up to which offset the disk already satisfies that.
+    pub fn stores(&mut self, at: Moment, wanted: &Proof, level: u64) {
+        if self.stored.proof == *wanted || self.roster().is_none() {
+            self.next_proof = None;
+            return;
+        }
+        self.next_proof.take_if(|(proof, _)| proof != wanted);
+        let (_, needed) = self.next_proof.get_or_insert_with(|| (wanted.clone(), at.end));
+        let proof = if level >= *needed { wanted.clone() } else { self.stored.proof.weaker(wanted) };
+        self.set_proof(proof);
+    }
+
+    /// The process is ending, and will acknowledge nothing more.
+    pub fn shut_down(&mut self, at: Moment, proof: Option<Proof>) {
+        if let State::Leading(leader) = &mut self.state {
+            leader.end = at.end;
+        }
+        self.enter(at.now, State::Idle);
+        if let Some(proof) = proof.filter(|_| self.roster().is_some()) {
+            self.set_proof(proof);
+        }
+    }
+
+    // --- transitions
+
+    fn set_proof(&mut self, proof: Proof) {
+        self.is_unsaved |= self.stored.proof != proof;
+        self.stored.proof = proof;
+    }
+
+    fn warn(&mut self, text: &str) {
+        self.log.push((LogLevel::Warning, format!("Durability: {text}")));
+    }
+
+    fn enter(&mut self, now: u64, state: State) {
+        if let State::Leading(leader) = &self.state {
+            self.last_committed = leader.committed.min(leader.end);
+        }
+        (self.state, self.state_since, self.proposer, self.wants_announcement) = (state, now, None, false);
+    }
+
+    /// Forgets the group.
+    fn leave(&mut self, now: u64) {
+        self.discard_copy(now);
+        (self.stored.roster, self.foreign, self.is_deposed, self.last_committed) = (None, None, false, 0);
+        self.link.reign = None;
+        self.peers.forget_answers();
+    }
+
+    fn stand(&mut self, now: u64, is_planned: bool) {
+        let (reign, replaces) = (Reign(self.random.next()), self.roster().map(|roster| roster.primary));
+        self.enter(now, State::Candidate(Candidacy { reign, replaces, is_planned }));
+    }
+
+    fn first_roster(&self, group: GroupId, reign: Reign) -> Roster {
+        Roster {
+            group,
+            generation: 1,
+            version: 1,
+            reign,
+            primary: self.stored.copy,
+            timeout_ms: self.settings.timeout_ms,
+            members: [self.stored.copy].into(),
+            witnesses: [].into(),
+            is_active: true,
+        }
+    }
+
+    /// Takes note of a decided roster.
+    fn learn(&mut self, at: Moment, roster: &Roster) {
+        if !self.is_on() || self.shard.is_some_and(|shard| shard != roster.group) {
+            return;
+        }
+        if !roster.supersedes(self.stored.roster.as_ref()) {
+            if self.stored.roster.as_ref().is_some_and(|own| own.group != roster.group) {
+                self.foreign = Some(roster.clone());
+            }
+            return;
+        }
+        let before = self.stored.roster.replace(roster.clone());
+        (self.is_unsaved, self.proposer, self.unfinished_since) = (true, None, None);
+        self.peers.restart_requests();
+        self.log_change(before.as_ref(), roster);
+        let (me, was_active) = (self.stored.copy, before.as_ref().is_some_and(|before| before.is_active));
+        let is_member = self.is_member();
+        match &mut self.state {
+            State::Leading(leader) if leader.reign == roster.reign => {
+                if let Some(before) = &before {
+                    leader.decided(at.now, before, roster);
+                    self.drops += before.members.difference(&roster.members).count() as u64;
+                }
+                if !roster.is_active {
+                    self.enter(at.now, State::Idle);
+                }
+                self.wants_announcement = true;
+            }
+            State::Candidate(it) if it.reign == roster.reign => {
+                let failed = it.replaces.filter(|primary| *primary != me && !it.is_planned);
+                let won = State::Won { reign: it.reign, is_forced: false, failed };
+                self.enter(at.now, won);
+            }
+            State::Candidate(it) if is_member && (roster.primary == me || Some(roster.primary) == it.replaces) => {}
+            State::Candidate(_) if !roster.is_active && !was_active => {}
+            _ => {
+                let is_replaced = self.is_primary && roster.primary != me && (roster.is_active || was_active);
+                if is_replaced && !self.is_deposed {
+                    self.warn("another copy has been made the primary; this server refuses commands on data");
+                } else if !self.is_primary && !matches!(self.state, State::Idle) {
+                    self.warn("takeover refused: this copy is no member, or another has taken over");
+                }
+                self.is_deposed |= is_replaced;
+                self.enter(at.now, State::Idle);
+            }
+        }
+        if !roster.is_active {
+            self.last_committed = 0;
+            self.set_proof(Proof::None);
+        }
+    }
+
+    fn log_change(&mut self, before: Option<&Roster>, roster: &Roster) {
+        let Roster { version, primary, .. } = roster;
+        let (copies, witnesses) = (roster.members.len(), roster.witnesses.len());
+        let has_shrunk = before.is_some_and(|before| before.members.len() > copies);
+        let me = if self.is_member() { "a member" } else { "no member" };
+        let text = match roster.is_active {
+            true => format!("primary {primary}, {copies} in-sync copies, {witnesses} witnesses; this copy is {me}"),
+            false => "the mode is switched off, and replication is asynchronous".to_owned(),
+        };
+        let level = if has_shrunk || !roster.is_active { LogLevel::Warning } else { LogLevel::Notice };
+        self.log.push((level, format!("Durability: roster version {version}: {text}")));
+    }
+
+    /// Proposes the next version. Without witnesses, the roster's primary decides it by writing its own file.
+    fn propose(&mut self, at: Moment, next: Roster) {
+        match self.roster() {
+            Some(roster) if roster.witnesses.is_empty() && roster.primary == self.stored.copy => self.learn(at, &next),
+            _ => self.proposer = Some(Proposer::new(self.stored.roster.clone(), Some(next), &mut self.random)),
+        }
+    }
+
+    /// Makes the transitions that are due. It runs for every acknowledgement, so a leader's path is short.
+    fn advance(&mut self, at: Moment) {
+        if matches!(self.state, State::Idle) {
+            self.advance_idle(at.now);
+        }
+        if let State::Candidate(candidacy) = self.state
+            && self.proposer.is_none()
+            && let Some(next) = self.candidate_roster(at.now, candidacy)
+        {
+            if is_weak(Rule::TakeOver) && self.roster().is_some() {
+                self.learn(at, &Roster { witnesses: [].into(), ..next });
+            } else {
+                self.propose(at, next);
+            }
+        }
+        if let (State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
+            let has_predecessor = !is_forced && self.roster().is_some_and(|roster| roster.version > 1);
+            let leader = Leader::new(*reign, at, has_predecessor.then_some(self.leases), *failed);
+            self.enter(at.now, State::Leading(Box::new(leader)));
+            (self.is_deposed, self.wants_announcement) = (false, true);
+        }
+        if let (State::Leading(leader), Some(terms)) = (&self.state, self.terms())
+            && terms.proposal.is_none()
+            && let Some(members) = leader.wanted_members(at.now, terms)
+        {
+            self.propose(at, Roster { members, ..terms.roster.next() });
+        }
+        if let (State::Leading(leader), Some(terms)) =
+            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
+        {
+            leader.commit(at, terms);
+        }
+        if let Some(proposer) = &mut self.proposer {
+            self.peers.ask_for_votes(at.now, proposer);
+        }
+    }
+
+    fn advance_idle(&mut self, now: u64) {
+        let has_waited = |since: u64, timeouts: u64| now.saturating_sub(since) >= timeouts * self.timeout();
+        let stands = match self.roster() {
+            None => self.settings.is_replicated && !self.is_deposed,
+            Some(roster) if roster.primary == self.stored.copy => true,
+            Some(roster) => {
+                self.is_member() && !roster.witnesses.is_empty() && has_waited(self.state_since, RETURN_TIMEOUTS)
+            }
+        };
+        if self.is_primary && stands {
+            self.stand(now, false);
+        } else if self.proposer.is_none() && self.unfinished_since.is_some_and(|since| has_waited(since, 1)) {
+            // The primary may have died after it had added this copy, and before it told anybody.
+            self.proposer = Some(Proposer::new(self.stored.roster.clone(), None, &mut self.random));
+        }
+    }
+
+    /// The version that makes this candidate the primary; `None` while there are too few witnesses for a first one.
+    fn candidate_roster(&mut self, now: u64, candidacy: Candidacy) -> Option<Roster> {
+        let (me, reign) = (self.stored.copy, candidacy.reign);
+        if let Some(roster) = self.roster() {
+            // The old primary stays until this one leads. Another proposer may complete this version after this copy is gone.
+            return Some(Roster { reign, primary: me, ..roster.next() });
+        }
+        if !self.settings.may_found {
+            return None;
+        }
+        let group = self.shard.unwrap_or(GroupId(self.random.next()));
+        let mut first = self.first_roster(group, reign);
+        if let Some(last) = &self.stored.roster {
+            (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);
+        }
+        first.witnesses = self.peers.choose(now, &first, now);
+        (!first.witnesses.is_empty()).then_some(first)
+    }
+
+    /// Brings the witnesses, the timeout and the mode of the roster up to date, and keeps in touch with the peers.
+    fn review(&mut self, at: Moment) {
+        if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer) {
+            let mut next = Roster { witnesses: self.peers.choose(at.now, roster, leader.since), ..roster.clone() };
+            if leader.is_established() {
+                (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, self.settings.is_replicated);
+            }
+            if next != *roster {
+                self.propose(at, next.next());
+                self.advance(at);
+            }
+        }
+        let has_closed = self.stored.roster.as_ref().is_some_and(|it| !it.is_active && it.primary == self.stored.copy);
+        let responsible = self.is_primary && (has_closed || !matches!(self.state, State::Idle));
+        self.peers.probe(at.now, self.stored.roster.as_ref(), responsible, self.settings.is_replicated);
+    }
+}
+
+/// A free function, so that the leader can be borrowed beside it.
+fn terms<'a>(stored: &'a Stored, proposer: &'a Option<Proposer>, settings: Settings) -> Option<Terms<'a>> {
+    let proposal = proposer.as_ref().and_then(Proposer::own);
+    stored.roster.as_ref().map(|roster| Terms { roster, proposal, min_copies: settings.min_copies })
+}

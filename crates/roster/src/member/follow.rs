@@ -1,0 +1,194 @@
+//! A replica's side: whom it may follow, and what it acknowledges (rule 6).
+//!
+//! | The server at the other end | A member | Another replica that knows the roster |
+//! |---|---|---|
+//! | leads under the newest roster known | follows | follows |
+//! | is a primary of the group that does not | refuses | refuses |
+//! | is a replica, or not in the mode | refuses | follows, as a newcomer |
+//! | leads another group | follows if it was sent there, as a newcomer | follows, as a newcomer |
+
+use std::fmt;
+use std::str::FromStr;
+
+use super::{Member, Moment, State};
+use crate::id::Reign;
+use crate::leader::Ack;
+use crate::roster::Roster;
+use crate::text::{Fields, Malformed, Optional};
+use crate::weaken::{Rule, is_weak};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Role {
+    Leader,
+    /// A primary that does not lead.
+    Primary,
+    Replica,
+}
+
+/// What each end shows in the handshake of a replication link.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Greeting {
+    role: Role,
+    roster: Option<Roster>,
+}
+
+/// What a replica may follow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Upstream {
+    /// It holds every committed write, so no other check of its data is needed.
+    Leader,
+    /// It is outside the protocol.
+    Unverified,
+}
+
+/// Why a replica keeps its data instead.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    NotLeader,
+    OtherGroup,
+}
+
+#[derive(Default, Debug)]
+pub(super) struct Link {
+    /// The reign whose stream this replica receives.
+    pub reign: Option<Reign>,
+    /// The highest acknowledgement of this copy.
+    pub acked: Option<(Reign, u64)>,
+    /// A command has named the primary since the last handshake that succeeded.
+    is_ordered: bool,
+}
+
+impl Link {
+    pub fn redirect(&mut self) {
+        (self.reign, self.is_ordered) = (None, true);
+    }
+}
+
+impl Member {
+    pub fn greeting(&self) -> Greeting {
+        let role = match self.state {
+            State::Leading(_) => Role::Leader,
+            _ if self.is_primary => Role::Primary,
+            _ => Role::Replica,
+        };
+        Greeting { role, roster: self.stored.roster.clone() }
+    }
+
+    /// A replica has shown its roster. A primary that was replaced or wiped learns so here at the latest.
+    pub fn greeted(&mut self, at: Moment, greeting: &Greeting) {
+        if let Some(roster) = &greeting.roster {
+            self.learn(at, roster);
+            self.advance(at);
+        }
+    }
+
+    /// A replica begins to sync. It may have been greeted before the current roster was decided.
+    pub fn replica_attached(&mut self) {
+        self.wants_announcement |= matches!(self.state, State::Leading(_));
+    }
+
+    /// Judges the server at the other end of a new link. `greeting` is `None` if it does not know the handshake. A primary that
+    /// `hands_over` asks that server to take over, so it cannot lead yet.
+    pub fn judge(&mut self, at: Moment, greeting: Option<&Greeting>, hands_over: bool) -> Result<Upstream, Refusal> {
+        self.link.reign = None;
+        let role = greeting.map(|greeting| greeting.role);
+        let theirs = greeting.and_then(|greeting| greeting.roster.as_ref());
+        if let (Some(theirs), Some(own)) = (theirs, &self.stored.roster)
+            && theirs.group != own.group
+        {
+            let was_sent = self.link.is_ordered && role == Some(Role::Leader);
+            if self.is_member() && !was_sent || own.is_active && self.shard.is_some() {
+                return Err(Refusal::OtherGroup);
+            }
+            self.leave(at.now);
+        }
+        if let Some(theirs) = theirs {
+            self.learn(at, theirs);
+            if role == Some(Role::Leader) && theirs.primary == self.stored.copy {
+                // This server was started from a copy of the primary's directory.
+                self.discard_copy(at.now);
+            }
+        }
+        let upstream = match (self.roster(), theirs) {
+            (None, _) => Upstream::Unverified,
+            (Some(own), Some(theirs)) if role == Some(Role::Leader) && theirs.reign == own.reign => Upstream::Leader,
+            _ if is_weak(Rule::Follow) => Upstream::Leader,
+            (Some(_), Some(_)) if hands_over && role == Some(Role::Replica) => return Ok(Upstream::Leader),
+            (Some(_), Some(_)) if role != Some(Role::Replica) => return Err(Refusal::NotLeader),
+            _ if self.is_member() => return Err(Refusal::NotLeader),
+            (Some(_), None) if self.link.is_ordered => {
+                self.leave(at.now);
+                Upstream::Unverified
+            }
+            (Some(_), _) => {
+                // It may have been added without knowing it.
+                self.discard_copy(at.now);
+                Upstream::Unverified
+            }
+        };
+        self.link.reign = theirs.map(|theirs| theirs.reign).filter(|_| upstream == Upstream::Leader);
+        self.link.is_ordered = false;
+        Ok(upstream)
+    }
+
+    /// The stream has brought a roster. Only the leader of its reign appends one, so what follows is that reign's stream.
+    pub fn announced(&mut self, at: Moment, roster: &Roster) {
+        self.learn(at, roster);
+        if self.roster().is_some_and(|own| own.reign == roster.reign) {
+            self.link.reign = Some(roster.reign);
+        }
+    }
+
+    /// The acknowledgement for a copy that holds the stream up to `offset`, unless the stream's reign is over. That refusal is the
+    /// fence: a deposed primary waits for its successor.
+    pub fn acknowledge(&mut self, now: u64, offset: u64) -> Option<Ack> {
+        let (roster, reign) = (self.roster()?, self.link.reign?);
+        if reign != roster.reign && !is_weak(Rule::Follow) {
+            return None;
+        }
+        let primary = roster.primary;
+        if self.link.acked.is_none_or(|(before, acked)| before != reign || acked < offset) {
+            self.link.acked = Some((reign, offset));
+            if let Some((_, at)) = self.leases.last.replace((primary, now)).filter(|(before, _)| *before != primary) {
+                self.leases.earlier = self.leases.earlier.max(at);
+            }
+        }
+        Some(Ack { copy: self.stored.copy, reign, offset })
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Refusal::NotLeader => "it does not lead under the newest roster of this group",
+            Refusal::OtherGroup => "it belongs to another group",
+        })
+    }
+}
+
+impl fmt::Display for Greeting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = match self.role {
+            Role::Leader => "leader",
+            Role::Primary => "primary",
+            Role::Replica => "replica",
+        };
+        write!(f, "{role} {}", Optional(self.roster.as_ref()))
+    }
+}
+
+impl FromStr for Greeting {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Greeting, Malformed> {
+        let mut fields = Fields::of(text, ' ');
+        let role = match fields.word()? {
+            "leader" => Role::Leader,
+            "primary" => Role::Primary,
+            "replica" => Role::Replica,
+            _ => return Err(Malformed),
+        };
+        let roster = fields.optional()?;
+        fields.end(Greeting { role, roster })
+    }
+}

@@ -1,0 +1,173 @@
+//! What a server reports about itself, and what it does with new commands on data.
+
+use super::{Member, State};
+use crate::id::CopyId;
+use crate::roster::{Roster, Seat};
+
+/// After so many timeouts without a commit, new commands are refused.
+const STALL_TIMEOUTS: u64 = 3;
+/// After so many, the connections that wait for a reply are closed.
+const CLOSE_TIMEOUTS: u64 = 10;
+
+/// Why a server does not commit, or cannot take over.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reason {
+    TooFewWitnesses,
+    NoMajority,
+    TooFewCopies,
+    NotMember,
+    Replaced,
+    NoWitnesses,
+    OtherGroup,
+}
+
+impl Reason {
+    /// The name in INFO.
+    pub fn name(self) -> &'static str {
+        match self {
+            Reason::TooFewWitnesses => "too-few-witnesses",
+            Reason::NoMajority => "no-witness-majority",
+            Reason::TooFewCopies => "too-few-copies",
+            Reason::NotMember => "not-a-member",
+            Reason::Replaced => "replaced",
+            Reason::NoWitnesses => "no-witnesses",
+            Reason::OtherGroup => "other-group",
+        }
+    }
+
+    /// The explanation in errors and log lines.
+    pub fn text(self) -> &'static str {
+        match self {
+            Reason::TooFewWitnesses => {
+                "a first roster needs at least three Rubellite Sentinels or cluster nodes, and a majority of all. \
+                 Without them, use DURABILITY FORCE"
+            }
+            Reason::NoMajority => "no majority of the witnesses answers",
+            Reason::TooFewCopies => "fewer copies are in sync than durability-min-copies requires",
+            Reason::NotMember => {
+                "this copy may lack committed writes. If no complete copy is left, use DURABILITY FORCE on the best one"
+            }
+            Reason::Replaced => "another copy has been made the primary",
+            Reason::NoWitnesses => "the group has no witnesses. Use FAILOVER on the primary, or DURABILITY FORCE",
+            Reason::OtherGroup => {
+                "the witnesses know another group under this name. Use DURABILITY FORCE to replace it"
+            }
+        }
+    }
+}
+
+/// `durability_state`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Standing {
+    Off,
+    Leading,
+    /// A primary that has committed nothing for three timeouts.
+    Stalled(Reason),
+    TakingOver,
+    Following,
+    /// A primary that cannot lead, or a replica that is neither a member nor on its way to being one.
+    Outside(Reason),
+}
+
+impl Standing {
+    pub fn name(self) -> &'static str {
+        match self {
+            Standing::Off => "off",
+            Standing::Leading => "leading",
+            Standing::Stalled(_) => "stalled",
+            Standing::TakingOver => "taking-over",
+            Standing::Following => "following",
+            Standing::Outside(_) => "outside",
+        }
+    }
+
+    pub fn reason(self) -> Option<Reason> {
+        match self {
+            Standing::Stalled(reason) | Standing::Outside(reason) => Some(reason),
+            _ => None,
+        }
+    }
+}
+
+/// For `INFO durability` and `DURABILITY STATUS`.
+#[derive(Clone, Debug)]
+pub struct Status {
+    pub standing: Standing,
+    pub copy: CopyId,
+    pub is_member: bool,
+    pub roster: Option<Roster>,
+    /// On the leader, the offset that each other member has acknowledged.
+    pub members: Vec<(CopyId, Option<u64>)>,
+    /// Each witness, and whether it has answered lately.
+    pub witnesses: Vec<(Seat, bool)>,
+    /// Without a roster, the number of possible witnesses that have answered lately.
+    pub witnesses_up: usize,
+    /// How many members this process has removed.
+    pub drops: u64,
+}
+
+impl Member {
+    pub fn standing(&self, now: u64) -> Standing {
+        let is_stalled = self.stood_still(now, STALL_TIMEOUTS);
+        match (&self.state, self.roster()) {
+            _ if !self.is_on() => Standing::Off,
+            (State::Leading(leader), Some(roster)) if is_stalled => {
+                let in_time = roster.members.iter().filter(|copy| !leader.is_late(now, **copy, self.timeout())).count();
+                Standing::Stalled(if in_time < self.settings.min_copies {
+                    Reason::TooFewCopies
+                } else {
+                    Reason::NoMajority
+                })
+            }
+            (State::Leading(_), _) => Standing::Leading,
+            (State::Candidate(_), roster) if is_stalled => Standing::Stalled(match roster {
+                Some(_) => Reason::NoMajority,
+                None if self.foreign.is_some() => Reason::OtherGroup,
+                None => Reason::TooFewWitnesses,
+            }),
+            (State::Candidate(_) | State::Won { .. }, _) => Standing::TakingOver,
+            (State::Idle, Some(_)) if self.is_primary && !self.is_member() => Standing::Outside(Reason::NotMember),
+            (State::Idle, Some(roster)) if self.is_primary && roster.primary == self.stored.copy => {
+                Standing::TakingOver
+            }
+            (State::Idle, None) if self.is_primary && !self.is_deposed => Standing::TakingOver,
+            (State::Idle, _) if self.is_primary => Standing::Outside(Reason::Replaced),
+            (State::Idle, Some(roster)) if self.is_member() || self.link.reign == Some(roster.reign) => {
+                Standing::Following
+            }
+            (State::Idle, _) => Standing::Outside(Reason::NotMember),
+        }
+    }
+
+    /// Whether the clients that wait for a commit have waited long enough.
+    pub fn is_overdue(&self, now: u64) -> bool {
+        self.is_on() && self.stood_still(now, CLOSE_TIMEOUTS)
+    }
+
+    fn stood_still(&self, now: u64, timeouts: u64) -> bool {
+        let since = match &self.state {
+            State::Leading(leader) => leader.progress_at,
+            _ => self.state_since,
+        };
+        self.is_primary && now.saturating_sub(since) >= timeouts * self.timeout()
+    }
+
+    pub fn status(&self, now: u64) -> Status {
+        let offset = |copy: CopyId| match &self.state {
+            State::Leading(leader) => leader.offset_of(copy),
+            _ => None,
+        };
+        let members = self.roster().iter().flat_map(|it| &it.members).map(|copy| (*copy, offset(*copy))).collect();
+        let seats = self.roster().into_iter().flat_map(|roster| &roster.witnesses);
+        Status {
+            standing: self.standing(now),
+            copy: self.stored.copy,
+            is_member: self.is_member(),
+            roster: self.stored.roster.clone(),
+            members,
+            witnesses: seats.map(|seat| (seat.clone(), self.peers.is_up(now, seat))).collect(),
+            witnesses_up: self.peers.up(now, self.roster()),
+            drops: self.drops,
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! The Sentinels or cluster nodes that can be witnesses: what they last answered, what they are asked next, and which of them
+//! the next roster names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use structures::crc64::crc64;
+
+use crate::id::WitnessId;
+use crate::proposer::Proposer;
+use crate::roster::{MOST_WITNESSES, Roster, Seat};
+use crate::witness::{Record, Request, Step};
+
+/// With fewer, the failure of one would stop every decision.
+pub(crate) const LEAST_WITNESSES: usize = 3;
+/// A cluster can have many more nodes than a decision needs.
+const CLUSTER_WITNESSES: usize = 5;
+/// How many Sentinels are remembered.
+const MOST_SENTINELS: usize = 256;
+/// How long a witness may be silent before it is asked. Sentinels call more often than this on their own.
+const PROBE_MS: u64 = 1_500;
+/// The same for other cluster nodes, which only need to know that the roster exists.
+const SLOW_PROBE_MS: u64 = 30_000;
+/// How soon an unanswered announcement is repeated.
+const REPEAT_MS: u64 = 500;
+/// A peer that has answered within this time is up.
+const UP_MS: u64 = 3_000;
+/// A witness is replaced after this much silence.
+const SILENCE_MS: u64 = 60_000;
+
+#[derive(Default, Debug)]
+struct Peer {
+    host: String,
+    answer: Option<Answer>,
+    asked: Option<u64>,
+    /// A later request supersedes an earlier one, so one is enough.
+    request: Option<Request>,
+    /// How many Sentinels it knows, itself included.
+    electorate: usize,
+}
+
+#[derive(Debug)]
+struct Answer {
+    at: u64,
+    id: WitnessId,
+    newest: Option<Roster>,
+}
+
+impl Peer {
+    fn fresh(&self, now: u64) -> Option<&Answer> {
+        self.answer.as_ref().filter(|answer| now.saturating_sub(answer.at) <= UP_MS)
+    }
+}
+
+#[derive(Default, Debug)]
+pub(crate) struct Peers {
+    peers: BTreeMap<String, Peer>,
+    /// The number of nodes, in a cluster. There the peers are given; Sentinels are known only by their calls.
+    cluster_size: Option<usize>,
+    /// A request has been queued.
+    pub has_news: bool,
+}
+
+impl Peers {
+    pub fn set_nodes(&mut self, nodes: Vec<(String, String)>) {
+        self.cluster_size = Some(nodes.len());
+        let mut before = std::mem::take(&mut self.peers);
+        for (name, host) in nodes {
+            let peer = Peer { host, ..before.remove(&name).unwrap_or_default() };
+            self.peers.insert(name, peer);
+        }
+    }
+
+    pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
+        self.peers.retain(|_, peer| peer.answer.as_ref().is_some_and(|it| now.saturating_sub(it.at) <= 2 * SILENCE_MS));
+        if self.peers.len() < MOST_SENTINELS || self.peers.contains_key(name) {
+            let peer = self.peers.entry(name.to_owned()).or_default();
+            (peer.host, peer.electorate) = (name.to_owned(), electorate);
+        }
+    }
+
+    /// Notes an answer. False if the peer is unknown.
+    pub fn heard(&mut self, now: u64, name: &str, record: &Record) -> bool {
+        let Some(peer) = self.peers.get_mut(name) else { return false };
+        peer.answer = Some(Answer { at: now, id: record.id, newest: record.newest.clone() });
+        true
+    }
+
+    /// Drops what is known about another group.
+    pub fn forget_answers(&mut self) {
+        self.peers.values_mut().for_each(|peer| (peer.answer, peer.asked, peer.request) = (None, None, None));
+    }
+
+    /// The number of all Sentinels or cluster nodes, including those that cannot be witnesses.
+    pub fn electorate(&self, now: u64) -> usize {
+        let up = || self.peers.values().filter(|peer| peer.fresh(now).is_some());
+        self.cluster_size.unwrap_or_else(|| up().map(|peer| peer.electorate).max().unwrap_or(0).max(up().count()))
+    }
+
+    /// How many witnesses of a roster are up; without one, how many peers are.
+    pub fn up(&self, now: u64, roster: Option<&Roster>) -> usize {
+        match roster {
+            Some(roster) => roster.witnesses.iter().filter(|seat| self.is_up(now, seat)).count(),
+            None => self.peers.values().filter(|peer| peer.fresh(now).is_some()).count(),
+        }
+    }
+
+    pub fn is_up(&self, now: u64, seat: &Seat) -> bool {
+        self.peers.get(&seat.name).and_then(|peer| peer.fresh(now)).is_some_and(|answer| answer.id == seat.id)
+    }
+
+    /// Whether a peer that is up knows a roster of this group.
+    pub fn confirm(&self, now: u64, roster: &Roster) -> bool {
+        let mut known = self.peers.values().filter_map(|peer| peer.fresh(now)?.newest.as_ref());
+        known.any(|known| known.group == roster.group)
+    }
+
+    /// Queues the proposer's request, if it is due, for those who have yet to vote.
+    pub fn ask_for_votes(&mut self, now: u64, proposer: &mut Proposer) {
+        let Some(request) = proposer.poll(now) else { return };
+        for (_, peer) in self.peers.iter_mut().filter(|(name, _)| proposer.awaits(name)) {
+            (peer.request, peer.asked) = (Some(request.clone()), Some(now));
+            self.has_news = true;
+        }
+    }
+
+    /// Queues an announcement of `roster` for the witnesses that have been silent. The server that is `responsible` for the
+    /// roster also tells every peer that lacks it, and looks for further witnesses when it `is_founding` or needs some.
+    pub fn probe(&mut self, now: u64, roster: Option<&Roster>, responsible: bool, is_founding: bool) {
+        let active = roster.filter(|roster| roster.is_active);
+        let is_short = active.map_or(is_founding, |roster| self.up(now, Some(roster)) < self.wanted());
+        for (name, peer) in &mut self.peers {
+            let is_witness = active.is_some_and(|roster| roster.witnesses.iter().any(|seat| seat.name == *name));
+            let silence = peer.answer.as_ref().map_or(u64::MAX, |answer| now.saturating_sub(answer.at));
+            let known = peer.answer.as_ref().and_then(|answer| answer.newest.as_ref());
+            let lacks = roster.is_some_and(|roster| roster.supersedes(known));
+            let is_due = match responsible {
+                true => lacks || silence > if is_witness || is_short { PROBE_MS } else { SLOW_PROBE_MS },
+                false => is_witness && silence > PROBE_MS,
+            };
+            if is_due && peer.asked.is_none_or(|asked| now.saturating_sub(asked) >= REPEAT_MS) {
+                peer.request.get_or_insert_with(|| Request { base: roster.cloned(), step: Step::Learn });
+                peer.asked = Some(now);
+                self.has_news |= self.cluster_size.is_some() || peer.fresh(now).is_some();
+            }
+        }
+    }
+
+    /// A version is decided: the requests about it are obsolete, and it is announced without delay.
+    pub fn restart_requests(&mut self) {
+        self.peers.values_mut().for_each(|peer| (peer.asked, peer.request) = (None, None));
+    }
+
+    pub fn take_request(&mut self, name: &str) -> Option<Request> {
+        self.peers.get_mut(name)?.request.take()
+    }
+
+    pub fn take_requests(&mut self) -> Vec<(String, Request)> {
+        self.has_news = false;
+        self.peers.iter_mut().filter_map(|(name, peer)| Some((name.clone(), peer.request.take()?))).collect()
+    }
+
+    /// Whether a request waits for a peer that is up.
+    pub fn has_requests(&self, now: u64) -> bool {
+        self.peers.values().any(|peer| peer.request.is_some() && peer.fresh(now).is_some())
+    }
+
+    fn wanted(&self) -> usize {
+        self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES))
+    }
+
+    /// The witnesses for the version after `roster`, in which this server has led since `since`.
+    pub fn choose(&self, now: u64, roster: &Roster, since: u64) -> BTreeSet<Seat> {
+        let host = |seat: &Seat| self.peers.get(&seat.name).map(|peer| peer.host.as_str());
+        let is_gone = |seat: &&Seat| match self.peers.get(&seat.name).map(|peer| &peer.answer) {
+            None if self.cluster_size.is_some() => true,
+            Some(Some(answer)) => answer.id != seat.id || now.saturating_sub(answer.at.max(since)) > SILENCE_MS,
+            _ => now.saturating_sub(since) > SILENCE_MS,
+        };
+        let (gone, mut seats): (Vec<&Seat>, Vec<&Seat>) = roster.witnesses.iter().partition(is_gone);
+        let spare = |(name, peer): (&String, &Peer)| {
+            let answer = peer.fresh(now).filter(|_| seats.iter().all(|seat| seat.name != *name))?;
+            let is_ours = answer.newest.as_ref().is_none_or(|known| known.group == roster.group);
+            is_ours.then(|| Seat { name: name.clone(), id: answer.id })
+        };
+        let mut spares: Vec<Seat> = self.peers.iter().filter_map(spare).collect();
+        // The order differs from shard to shard, which spreads the work.
+        spares.sort_by_cached_key(|seat| crc64(0, seat.name.as_bytes()).wrapping_mul(roster.group.0 | 1));
+        for spare in &spares {
+            if seats.iter().any(|seat| host(seat) == host(spare)) {
+                continue;
+            }
+            let shares = |at: &usize| seats[..*at].iter().any(|other| host(other) == host(seats[*at]));
+            if seats.len() < self.wanted() {
+                seats.push(spare);
+            } else if let Some(at) = (0..seats.len()).find(shares) {
+                seats[at] = spare;
+                break;
+            }
+        }
+        for spare in &spares {
+            if seats.len() < self.wanted() && !seats.contains(&spare) {
+                seats.push(spare);
+            }
+        }
+        for seat in gone {
+            if seats.len() < LEAST_WITNESSES && seats.iter().all(|other| other.name != seat.name) {
+                seats.push(seat);
+            }
+        }
+        let up = seats.iter().filter(|seat| self.is_up(now, seat)).count();
+        match seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 {
+            true => seats.into_iter().cloned().collect(),
+            false => roster.witnesses.clone(),
+        }
+    }
+}

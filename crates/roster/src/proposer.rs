@@ -1,0 +1,131 @@
+//! The proposer of single-decree Paxos for the version after one roster (rule 1).
+//!
+//! ```text
+//!   Prepare ── a majority has promised ──► Accept ── a majority has accepted ──► decided
+//!      ▲                                     │
+//!      └───── a random pause ◄── outbid ─────┘
+//! ```
+//!
+//! The voters are the witnesses of the base. The first roster, and the first after the mode was off, has no such witnesses: it
+//! needs a majority of all Sentinels or cluster nodes, and at least three.
+
+use std::collections::BTreeSet;
+
+use crate::id::Random;
+use crate::peers::LEAST_WITNESSES;
+use crate::roster::{Roster, Seat};
+use crate::witness::{Ballot, Record, Request, Step};
+
+/// How soon an unanswered request is repeated.
+const REPEAT_MS: u64 = 200;
+/// The longest pause after being outbid.
+const PAUSE_MS: u64 = 300;
+
+#[derive(Debug)]
+enum Phase {
+    /// With the accepted proposal of the highest ballot that a voter has reported.
+    Prepare(Option<(Ballot, Roster)>),
+    Accept(Roster),
+}
+
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Decided(Roster),
+    /// There was no proposal to complete, and this proposer has none of its own.
+    Nothing,
+}
+
+#[derive(Debug)]
+pub(crate) struct Proposer {
+    base: Option<Roster>,
+    /// Without one, it only completes a proposal that another proposer has left.
+    own: Option<Roster>,
+    ballot: Ballot,
+    phase: Phase,
+    /// The names of those who have answered in this phase.
+    votes: BTreeSet<String>,
+    due: u64,
+}
+
+impl Proposer {
+    pub fn new(base: Option<Roster>, own: Option<Roster>, random: &mut Random) -> Self {
+        let ballot = Ballot { round: 1, proposer: random.next() };
+        Proposer { base, own, ballot, phase: Phase::Prepare(None), votes: BTreeSet::new(), due: 0 }
+    }
+
+    pub fn own(&self) -> Option<&Roster> {
+        self.own.as_ref()
+    }
+
+    fn voters(&self) -> Option<&BTreeSet<Seat>> {
+        self.base.as_ref().filter(|base| base.is_active).map(|base| &base.witnesses)
+    }
+
+    /// Whether the peer of this name has yet to vote in this phase.
+    pub fn awaits(&self, name: &str) -> bool {
+        !self.votes.contains(name) && self.voters().is_none_or(|seats| seats.iter().any(|seat| seat.name == name))
+    }
+
+    /// The request to send now, if one is due.
+    pub fn poll(&mut self, now: u64) -> Option<Request> {
+        if now < self.due {
+            return None;
+        }
+        self.due = now + REPEAT_MS;
+        let step = match &self.phase {
+            Phase::Prepare(_) => Step::Prepare(self.ballot),
+            Phase::Accept(roster) => Step::Accept(self.ballot, roster.clone()),
+        };
+        Some(Request { base: self.base.clone(), step })
+    }
+
+    /// Counts an answer. `electorate` is the number of all Sentinels or cluster nodes.
+    pub fn hear(
+        &mut self,
+        now: u64,
+        name: &str,
+        record: &Record,
+        electorate: usize,
+        random: &mut Random,
+    ) -> Option<Outcome> {
+        let quorum = match self.voters() {
+            Some(seats) if seats.iter().any(|seat| seat.name == name && seat.id == record.id) => seats.len() / 2 + 1,
+            Some(_) => return None,
+            None => (electorate / 2 + 1).max(LEAST_WITNESSES),
+        };
+        if record.newest != self.base {
+            return None;
+        }
+        if record.promised > self.ballot {
+            self.ballot.round = record.promised.round + 1;
+            self.begin(Phase::Prepare(None), now + random.next() % PAUSE_MS);
+            return None;
+        }
+        match &mut self.phase {
+            Phase::Prepare(highest) if record.promised == self.ballot => {
+                let ballot = |accepted: &Option<(Ballot, Roster)>| accepted.as_ref().map(|(ballot, _)| *ballot);
+                if ballot(&record.accepted) > ballot(highest) {
+                    highest.clone_from(&record.accepted);
+                }
+                self.votes.insert(name.to_owned());
+                if self.votes.len() >= quorum {
+                    let Some(roster) = highest.take().map(|(_, roster)| roster).or_else(|| self.own.clone()) else {
+                        return Some(Outcome::Nothing);
+                    };
+                    self.begin(Phase::Accept(roster), now);
+                }
+                None
+            }
+            Phase::Accept(roster) if record.accepted.as_ref().is_some_and(|(ballot, _)| *ballot == self.ballot) => {
+                self.votes.insert(name.to_owned());
+                (self.votes.len() >= quorum).then(|| Outcome::Decided(roster.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    fn begin(&mut self, phase: Phase, due: u64) {
+        (self.phase, self.due) = (phase, due);
+        self.votes.clear();
+    }
+}

@@ -1,0 +1,109 @@
+//! The roster: who leads a group, which copies hold every committed write, and who decides the next version.
+//!
+//! ```text
+//!   group/generation/version/reign/primary/timeout/member,member/name=witness,name=witness/on
+//! ```
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::id::{CopyId, GroupId, Reign, WitnessId};
+use crate::text::{Fields, Malformed, is_name};
+
+/// The most members of a roster. Further replicas follow asynchronously.
+pub(crate) const MOST_MEMBERS: usize = 32;
+/// The most witnesses of a roster.
+pub(crate) const MOST_WITNESSES: usize = 15;
+/// Larger numbers are refused, so that counting on from one never overflows.
+pub(crate) const LARGEST: u64 = 1 << 62;
+
+/// A witness of a roster. Both parts must match for its vote to count: a name can outlive a disk, and a file can be copied.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Seat {
+    /// The ID of the Sentinel or cluster node.
+    pub name: String,
+    pub id: WitnessId,
+}
+
+/// One decided or proposed version.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Roster {
+    pub group: GroupId,
+    /// Raised by `DURABILITY FORCE`. It outranks the version.
+    pub generation: u64,
+    pub version: u64,
+    pub reign: Reign,
+    pub primary: CopyId,
+    /// The length of the primary's read lease.
+    pub timeout_ms: u32,
+    /// Includes the primary.
+    pub members: BTreeSet<CopyId>,
+    /// Without any, the primary alone decides the next version.
+    pub witnesses: BTreeSet<Seat>,
+    /// False in the last version, which switches the mode off.
+    pub is_active: bool,
+}
+
+impl Roster {
+    /// Orders the rosters of one group.
+    pub fn rank(&self) -> (u64, u64) {
+        (self.generation, self.version)
+    }
+
+    /// Whether it is a later roster of the same group, or `known` is none.
+    pub(crate) fn supersedes(&self, known: Option<&Roster>) -> bool {
+        known.is_none_or(|known| known.group == self.group && known.rank() < self.rank())
+    }
+
+    /// The next version, without changes.
+    pub(crate) fn next(&self) -> Roster {
+        Roster { version: self.version + 1, ..self.clone() }
+    }
+}
+
+impl fmt::Display for Roster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Roster { group, generation, version, reign, primary, timeout_ms, .. } = self;
+        let members: Vec<String> = self.members.iter().map(CopyId::to_string).collect();
+        let witnesses: Vec<String> = self.witnesses.iter().map(|seat| format!("{}={}", seat.name, seat.id)).collect();
+        let (members, witnesses) = (members.join(","), witnesses.join(","));
+        let mode = if self.is_active { "on" } else { "off" };
+        write!(f, "{group}/{generation}/{version}/{reign}/{primary}/{timeout_ms}/{members}/{witnesses}/{mode}")
+    }
+}
+
+impl FromStr for Roster {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Roster, Malformed> {
+        let mut fields = Fields::of(text, '/');
+        let roster = Roster {
+            group: fields.value()?,
+            generation: fields.value()?,
+            version: fields.value()?,
+            reign: fields.value()?,
+            primary: fields.value()?,
+            timeout_ms: fields.value()?,
+            members: list(fields.word()?, MOST_MEMBERS, str::parse)?,
+            witnesses: list(fields.word()?, MOST_WITNESSES, seat)?,
+            is_active: match fields.word()? {
+                "on" => true,
+                "off" => false,
+                _ => return Err(Malformed),
+            },
+        };
+        let is_sound = roster.members.contains(&roster.primary) && roster.generation.max(roster.version) < LARGEST;
+        if is_sound { fields.end(roster) } else { Err(Malformed) }
+    }
+}
+
+fn seat(text: &str) -> Result<Seat, Malformed> {
+    let (name, id) = text.split_once('=').filter(|(name, _)| is_name(name)).ok_or(Malformed)?;
+    Ok(Seat { name: name.to_owned(), id: id.parse()? })
+}
+
+fn list<T: Ord>(text: &str, most: usize, item: fn(&str) -> Result<T, Malformed>) -> Result<BTreeSet<T>, Malformed> {
+    let items = text.split_terminator(',');
+    if items.clone().count() > most { Err(Malformed) } else { items.map(item).collect() }
+}

@@ -1,0 +1,92 @@
+//! What a server keeps on disk, and when its copy ID survives a restart (rule 7).
+//!
+//! A copy ID promises that the server holds everything that it has acknowledged. So the file names a [`Proof`]: the condition
+//! under which the next process finds all of that. The proof on disk is weakened before a write is acknowledged under weaker
+//! terms, and strengthened only when the earlier writes satisfy it too.
+
+use crate::id::CopyId;
+use crate::roster::Roster;
+use crate::text::{Fields, Malformed, Optional, seal, unseal};
+use crate::weaken::{Rule, is_weak};
+
+const FORMAT: &str = "rubellite-durability 1";
+
+/// Why nothing acknowledged will be missing after a restart.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Proof {
+    #[default]
+    None,
+    /// It is written to the AOF, and survives for as long as the kernel with this boot ID runs.
+    Written { boot: String },
+    /// It is synced to the AOF.
+    Synced,
+    /// It is in the snapshot of the shutdown, which is at this offset of this replication ID or later.
+    Saved { history: String, offset: u64 },
+}
+
+/// What a process has loaded at its start.
+#[derive(Clone, Copy, Debug)]
+pub struct Found<'a> {
+    /// The kernel's boot ID; empty if unknown.
+    pub boot: &'a str,
+    /// An existing AOF was loaded.
+    pub aof: bool,
+    /// The replication ID and offset of the snapshot that was loaded instead.
+    pub snapshot: Option<(&'a str, u64)>,
+}
+
+impl Proof {
+    pub(crate) fn holds(&self, found: &Found<'_>) -> bool {
+        match self {
+            _ if is_weak(Rule::Restart) => true,
+            Proof::None => false,
+            Proof::Written { boot } => found.aof && !boot.is_empty() && boot == found.boot,
+            Proof::Synced => found.aof,
+            Proof::Saved { history, offset } => found.snapshot.is_some_and(|(id, at)| id == history && at >= *offset),
+        }
+    }
+
+    /// The strongest proof that follows from both.
+    pub(crate) fn weaker(&self, other: &Proof) -> Proof {
+        match (self, other) {
+            (one, other) if one == other => one.clone(),
+            (Proof::Synced, written @ Proof::Written { .. }) | (written @ Proof::Written { .. }, Proof::Synced) => {
+                written.clone()
+            }
+            _ => Proof::None,
+        }
+    }
+}
+
+/// The content of a server's file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stored {
+    pub copy: CopyId,
+    pub roster: Option<Roster>,
+    pub proof: Proof,
+}
+
+impl Stored {
+    pub fn to_file(&self) -> Vec<u8> {
+        let proof = match &self.proof {
+            Proof::None => "none".to_owned(),
+            Proof::Written { boot } => format!("written {boot}"),
+            Proof::Synced => "synced".to_owned(),
+            Proof::Saved { history, offset } => format!("saved {history} {offset}"),
+        };
+        seal(FORMAT, &format!("{} {} {proof}\n", self.copy, Optional(self.roster.as_ref())))
+    }
+
+    pub fn from_file(file: &[u8]) -> Result<Stored, Malformed> {
+        let mut fields = Fields::of(unseal(FORMAT, file)?.trim_end_matches('\n'), ' ');
+        let (copy, roster) = (fields.value()?, fields.optional()?);
+        let proof = match fields.word()? {
+            "none" => Proof::None,
+            "written" => Proof::Written { boot: fields.value()? },
+            "synced" => Proof::Synced,
+            "saved" => Proof::Saved { history: fields.value()?, offset: fields.value()? },
+            _ => return Err(Malformed),
+        };
+        fields.end(Stored { copy, roster, proof })
+    }
+}

@@ -1,0 +1,55 @@
+//! Switches off one rule of the protocol on the current thread, so that tests can show that they would notice its absence.
+//!
+//! The switch exists only with the feature `weaken`, and only tests and the simulator use it.
+
+/// A rule, by what happens without it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Rule {
+    /// Rule 2: the slowest member is not waited for.
+    Commit,
+    /// Rule 3: a late member is no longer waited for when its removal is proposed.
+    Drop,
+    /// Rule 4: a newcomer is not waited for until it is a member.
+    Add,
+    /// Rule 5: a candidate leads without a decision.
+    TakeOver,
+    /// Rule 6: a member follows any server.
+    Follow,
+    /// Rule 7: a copy ID survives every restart.
+    Restart,
+    /// Rule 8: the read lease never expires.
+    Lease,
+}
+
+#[cfg(feature = "weaken")]
+impl Rule {
+    /// Every rule with its number.
+    pub const NUMBERED: [(u8, Rule); 7] = [
+        (2, Rule::Commit),
+        (3, Rule::Drop),
+        (4, Rule::Add),
+        (5, Rule::TakeOver),
+        (6, Rule::Follow),
+        (7, Rule::Restart),
+        (8, Rule::Lease),
+    ];
+}
+
+#[cfg(feature = "weaken")]
+thread_local!(static WEAKENED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) });
+
+/// Switches a rule off for all machines that run on this thread, or all rules on.
+#[cfg(feature = "weaken")]
+pub fn set(rule: Option<Rule>) {
+    WEAKENED.set(rule);
+}
+
+#[cfg(feature = "weaken")]
+pub(crate) fn is_weak(rule: Rule) -> bool {
+    WEAKENED.get() == Some(rule)
+}
+
+#[cfg(not(feature = "weaken"))]
+pub(crate) const fn is_weak(_: Rule) -> bool {
+    false
+}

@@ -1,0 +1,197 @@
+//! A witness: the acceptor of single-decree Paxos for the version after the newest roster that it knows.
+//!
+//! Every request carries the roster that it builds on, and every answer is the witness's whole [`Record`]. So messages may be
+//! lost, repeated or reordered, and a witness that has missed versions catches up with the first request that reaches it.
+//!
+//! The driver must make [`Witnesses::unsaved`] durable before an answer leaves.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::id::{Random, WitnessId};
+use crate::roster::{LARGEST, Roster};
+use crate::text::{Fields, Malformed, Optional, is_name, seal, unseal};
+
+const FORMAT: &str = "rubellite-witness 1";
+
+/// A Paxos ballot. The random part makes it unique to one proposer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct Ballot {
+    pub round: u64,
+    pub proposer: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Step {
+    /// Only announces the base, and asks for the record.
+    Learn,
+    Prepare(Ballot),
+    Accept(Ballot, Roster),
+}
+
+/// What a server asks of a witness.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Request {
+    /// The newest decided roster that the sender knows.
+    pub(crate) base: Option<Roster>,
+    pub(crate) step: Step,
+}
+
+/// What a witness remembers about one group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Record {
+    pub(crate) id: WitnessId,
+    pub(crate) newest: Option<Roster>,
+    pub(crate) promised: Ballot,
+    pub(crate) accepted: Option<(Ballot, Roster)>,
+}
+
+impl Record {
+    /// Whether the group is in the mode, as far as this witness knows.
+    pub fn is_active(&self) -> bool {
+        self.newest.as_ref().is_some_and(|roster| roster.is_active)
+    }
+
+    fn apply(&mut self, request: &Request) {
+        if let Some(base) = request.base.as_ref().filter(|base| base.supersedes(self.newest.as_ref())) {
+            *self = Record { id: self.id, newest: Some(base.clone()), promised: Ballot::default(), accepted: None };
+        }
+        if self.newest != request.base {
+            return;
+        }
+        match &request.step {
+            Step::Learn => {}
+            Step::Prepare(ballot) => self.promised = self.promised.max(*ballot),
+            Step::Accept(ballot, roster) => {
+                if *ballot >= self.promised && roster.supersedes(self.newest.as_ref()) {
+                    (self.promised, self.accepted) = (*ballot, Some((*ballot, roster.clone())));
+                }
+            }
+        }
+    }
+}
+
+/// The records of one Sentinel or cluster node, by the name of their group.
+#[derive(Debug)]
+pub struct Witnesses {
+    records: BTreeMap<String, Record>,
+    random: Random,
+    is_unsaved: bool,
+}
+
+impl Witnesses {
+    /// A witness that remembers nothing. `seed` must be fresh entropy.
+    pub fn new(seed: u64) -> Self {
+        Witnesses { records: BTreeMap::new(), random: Random(seed), is_unsaved: false }
+    }
+
+    /// Reads the file that [`Witnesses::unsaved`] has made.
+    pub fn load(file: &[u8], seed: u64) -> Result<Self, Malformed> {
+        let line = |line: &str| {
+            let (group, record) = line.split_once(' ').filter(|(group, _)| is_name(group)).ok_or(Malformed)?;
+            Ok((group.to_owned(), record.parse()?))
+        };
+        let records = unseal(FORMAT, file)?.lines().map(line).collect::<Result<_, _>>()?;
+        Ok(Witnesses { records, ..Witnesses::new(seed) })
+    }
+
+    pub fn get(&self, group: &str) -> Option<&Record> {
+        self.records.get(group)
+    }
+
+    /// Applies a request, if there is one, and returns the answer. `group` must satisfy [`is_name`].
+    pub fn answer(&mut self, group: &str, request: Option<&Request>) -> &Record {
+        debug_assert!(is_name(group));
+        let record = self.records.entry(group.to_owned()).or_insert_with(|| {
+            self.is_unsaved = true;
+            Record { id: WitnessId(self.random.next()), newest: None, promised: Ballot::default(), accepted: None }
+        });
+        if let Some(request) = request {
+            let before = record.clone();
+            record.apply(request);
+            self.is_unsaved |= *record != before;
+        }
+        record
+    }
+
+    /// Forgets groups that no longer exist, once there are more than `most` records. For a group that returns, this witness has a
+    /// new ID.
+    pub fn prune(&mut self, most: usize, mut exists: impl FnMut(&str) -> bool) {
+        if self.records.len() > most {
+            self.records.retain(|group, _| exists(group));
+        }
+    }
+
+    /// The content of the file, if it has changed since [`Witnesses::saved`].
+    pub fn unsaved(&self) -> Option<Vec<u8>> {
+        let lines = self.records.iter().map(|(group, record)| format!("{group} {record}\n"));
+        self.is_unsaved.then(|| seal(FORMAT, &lines.collect::<String>()))
+    }
+
+    pub fn saved(&mut self) {
+        self.is_unsaved = false;
+    }
+}
+
+impl fmt::Display for Ballot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.round, self.proposer)
+    }
+}
+
+impl FromStr for Ballot {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Ballot, Malformed> {
+        let mut fields = Fields::of(text, '.');
+        let ballot = Ballot { round: fields.value()?, proposer: fields.value()? };
+        if ballot.round < LARGEST { fields.end(ballot) } else { Err(Malformed) }
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let base = Optional(self.base.as_ref());
+        match &self.step {
+            Step::Learn => write!(f, "{base} learn"),
+            Step::Prepare(ballot) => write!(f, "{base} prepare {ballot}"),
+            Step::Accept(ballot, roster) => write!(f, "{base} accept {ballot} {roster}"),
+        }
+    }
+}
+
+impl FromStr for Request {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Request, Malformed> {
+        let mut fields = Fields::of(text, ' ');
+        let base = fields.optional()?;
+        let step = match fields.word()? {
+            "learn" => Step::Learn,
+            "prepare" => Step::Prepare(fields.value()?),
+            "accept" => Step::Accept(fields.value()?, fields.value()?),
+            _ => return Err(Malformed),
+        };
+        fields.end(Request { base, step })
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (ballot, roster) = self.accepted.as_ref().map(|(ballot, roster)| (ballot, roster)).unzip();
+        let newest = Optional(self.newest.as_ref());
+        write!(f, "{} {newest} {} {} {}", self.id, self.promised, Optional(ballot), Optional(roster))
+    }
+}
+
+impl FromStr for Record {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Record, Malformed> {
+        let mut fields = Fields::of(text, ' ');
+        let (id, newest, promised) = (fields.value()?, fields.optional()?, fields.value()?);
+        let accepted = fields.optional()?.zip(fields.optional()?);
+        fields.end(Record { id, newest, promised, accepted })
+    }
+}

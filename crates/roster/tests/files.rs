@@ -1,0 +1,70 @@
+//! The files of witnesses and servers.
+
+use roster::{Found, Member, Proof, Roster, Settings, Stored, Witnesses};
+
+const ROSTER: &str = "000000000000000a/1/7/000000000000000b/000000000000000c/1000/000000000000000c,000000000000000d/\
+                      w0=0000000000000001,w1=0000000000000002,w2=0000000000000003/on";
+
+fn stored(proof: Proof) -> Stored {
+    let roster: Roster = ROSTER.parse().unwrap();
+    Stored { copy: roster.primary, roster: Some(roster), proof }
+}
+
+/// Every truncation of a file, and every change of one bit.
+fn damaged(file: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let flip = |bit: usize| {
+        let mut file = file.to_vec();
+        file[bit / 8] ^= 1 << (bit % 8);
+        file
+    };
+    (0..file.len()).map(|len| file[..len].to_vec()).chain((0..file.len() * 8).map(flip))
+}
+
+#[test]
+fn a_witness_keeps_its_promises_and_refuses_a_damaged_file() {
+    let mut witness = Witnesses::new(1);
+    let next = ROSTER.replace("/7/", "/8/");
+    let record = witness.answer("group", Some(&format!("{ROSTER} accept 2.5 {next}").parse().unwrap())).clone();
+    let file = witness.unsaved().unwrap();
+    let mut loaded = Witnesses::load(&file, 2).unwrap();
+    let outbid = format!("{ROSTER} accept 1.9 {}", ROSTER.replace("/7/", "/9/")).parse().unwrap();
+    assert_eq!(*loaded.answer("group", Some(&outbid)), record);
+    assert_eq!(loaded.unsaved(), None);
+    assert!(damaged(&file).all(|file| Witnesses::load(&file, 2).is_err()));
+}
+
+#[test]
+fn the_file_of_a_server_has_a_stable_format_and_refuses_damage() {
+    let stored = stored(Proof::Written { boot: "b-1".to_owned() });
+    let file = stored.to_file();
+    let text = format!("rubellite-durability 1\n000000000000000c {ROSTER} written b-1\ncrc64 ");
+    assert!(file.starts_with(text.as_bytes()));
+    assert_eq!(Stored::from_file(&file), Ok(stored));
+    assert!(damaged(&file).all(|file| Stored::from_file(&file).is_err()));
+}
+
+#[test]
+fn a_copy_id_survives_a_restart_only_with_proof() {
+    let written = |boot: &str| Proof::Written { boot: boot.to_owned() };
+    let saved = Proof::Saved { history: "h".to_owned(), offset: 9 };
+    let aof = Found { boot: "now", aof: true, snapshot: None };
+    let snapshot = |id, offset| Found { aof: false, snapshot: Some((id, offset)), ..aof };
+    for (proof, found, survives) in [
+        (Proof::None, aof, false),
+        (Proof::Synced, aof, true),
+        (Proof::Synced, snapshot("h", 9), false),
+        (written("now"), aof, true),
+        (written("before"), aof, false),
+        (written(""), Found { boot: "", ..aof }, false),
+        (saved.clone(), snapshot("h", 9), true),
+        (saved.clone(), snapshot("h", 8), false),
+        (saved.clone(), snapshot("other", 9), false),
+    ] {
+        let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+        let member = Member::new(Some(stored(proof.clone())), &found, settings, true, 1, 0);
+        assert_eq!(member.is_member(), survives, "{proof:?} {found:?}");
+        if proof == saved {
+            assert_eq!(member.unsaved().map(|it| &it.proof), Some(&Proof::None), "the mark counts for one start");
+        }
+    }
+}

@@ -1,0 +1,4 @@
+mod files;
+mod model;
+mod safety;
+mod scenes;

@@ -1,0 +1,341 @@
+//! Servers and witnesses around the real machines, with a stream of numbered writes in place of data.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use roster::{Ack, Found, Member, Moment, Promotion, Proof, Roster, Settings, Standing, Stored, Witnesses};
+
+pub const TIMEOUT: u64 = 1000;
+const GROUP: &str = "group";
+
+#[derive(Clone, PartialEq, Debug)]
+pub enum Entry {
+    Write(u64),
+    /// With a number of its own, so that two histories never agree by chance.
+    Heartbeat(u64, Option<Box<Roster>>),
+}
+
+pub struct Server {
+    pub member: Member,
+    pub settings: Settings,
+    pub is_up: bool,
+    /// Whether its stream survives a crash.
+    pub has_aof: bool,
+    pub follows: Option<usize>,
+    /// Set while its link is up.
+    is_linked: bool,
+    pub stream: Vec<Entry>,
+    file: Option<Vec<u8>>,
+    /// Writes whose reply is held, with the offset that each needs.
+    held: Vec<(u64, u64)>,
+    acks: VecDeque<Ack>,
+}
+
+enum Packet {
+    Request { from: usize, to: usize, text: String },
+    Answer { from: usize, to: usize, text: String },
+}
+
+pub struct Model {
+    pub now: u64,
+    random: u64,
+    pub servers: Vec<Server>,
+    pub witnesses: Vec<Witnesses>,
+    packets: Vec<Packet>,
+    /// Servers, then witnesses. Two can talk if they are on the same side.
+    pub sides: Vec<u64>,
+    /// Writes whose reply has left.
+    pub acknowledged: Vec<u64>,
+    numbers: u64,
+    decided: BTreeMap<(u64, u64), Roster>,
+}
+
+pub type Verdict = Result<(), String>;
+
+impl Model {
+    /// Server 0 is the primary of the others.
+    pub fn new(seed: u64, servers: usize, witnesses: usize, min_copies: usize) -> Model {
+        let mut model = Model {
+            now: 10 * TIMEOUT,
+            random: seed,
+            servers: Vec::new(),
+            witnesses: Vec::new(),
+            packets: Vec::new(),
+            sides: vec![0; servers + witnesses],
+            acknowledged: Vec::new(),
+            numbers: 0,
+            decided: BTreeMap::new(),
+        };
+        model.witnesses = (0..witnesses).map(|_| Witnesses::new(model.draw())).collect();
+        let settings = Settings { is_replicated: true, min_copies, timeout_ms: TIMEOUT as u32, may_found: true };
+        for n in 0..servers {
+            let server = Server {
+                member: model.start(None, settings, n == 0),
+                settings,
+                is_up: true,
+                has_aof: true,
+                follows: (n > 0).then_some(0),
+                is_linked: false,
+                stream: Vec::new(),
+                file: None,
+                held: Vec::new(),
+                acks: VecDeque::new(),
+            };
+            model.servers.push(server);
+        }
+        model
+    }
+
+    pub fn draw(&mut self) -> u64 {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.random ^ self.random >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 8
+    }
+
+    pub fn below(&mut self, bound: usize) -> usize {
+        (self.draw() >> 16) as usize % bound
+    }
+
+    fn start(&mut self, file: Option<&[u8]>, settings: Settings, is_primary: bool) -> Member {
+        let stored = file.map(|file| Stored::from_file(file).expect("the file is intact"));
+        let found = Found { boot: "boot", aof: true, snapshot: None };
+        let mut member = Member::new(stored, &found, settings, is_primary, self.draw(), self.now);
+        let nodes = (0..self.witnesses.len()).map(|n| (format!("w{n}"), format!("host{n}")));
+        member.set_cluster(self.now, roster::GroupId::named(GROUP.as_bytes()), nodes.collect());
+        member
+    }
+
+    pub fn standing(&self, n: usize) -> Standing {
+        self.servers[n].member.standing(self.now)
+    }
+
+    /// Calls a server's machine as its contract demands.
+    pub fn call<R>(&mut self, n: usize, event: impl FnOnce(&mut Member, Moment) -> R) -> Result<R, String> {
+        let server = &mut self.servers[n];
+        let at = Moment { now: self.now, end: server.stream.len() as u64 };
+        let result = event(&mut server.member, at);
+        if server.member.has_won() {
+            (server.follows, server.is_linked) = (None, false);
+            server.member.role_changed(at, true);
+        }
+        server.member.stores(at, &if server.has_aof { Proof::Synced } else { Proof::None }, at.end);
+        if let Some(stored) = server.member.unsaved() {
+            server.file = Some(stored.to_file());
+            if let Some(roster) = &stored.roster {
+                let known = self.decided.entry((roster.generation, roster.version)).or_insert_with(|| roster.clone());
+                if known != roster {
+                    return Err(format!("two rosters of one version: {known} and {roster}"));
+                }
+            }
+            server.member.saved();
+        }
+        server.member.take_log();
+        let committed = server.member.committed();
+        self.acknowledged
+            .extend(server.held.extract_if(.., |(_, offset)| *offset <= committed).map(|(write, _)| write));
+        if server.member.wants_heartbeat() {
+            self.numbers += 1;
+            let roster = server.member.heartbeat(at).cloned().map(Box::new);
+            server.stream.push(Entry::Heartbeat(self.numbers, roster));
+        }
+        for (name, request) in server.member.take_requests() {
+            let to = name[1..].parse().expect("a witness has a number");
+            self.packets.push(Packet::Request { from: n, to, text: request.to_string() });
+        }
+        Ok(result)
+    }
+
+    /// The first acknowledged write that a stream lacks.
+    fn missing(&self, stream: &[Entry]) -> Option<u64> {
+        let mut writes =
+            stream.iter().filter_map(|entry| if let Entry::Write(write) = entry { Some(*write) } else { None });
+        // Replies leave in the order of the stream.
+        self.acknowledged.iter().copied().find(|write| !writes.any(|other| other == *write))
+    }
+
+    /// The claim: every member of the newest roster holds every acknowledged write.
+    pub fn check(&self) -> Verdict {
+        let Some(newest) = self.decided.values().next_back().filter(|roster| roster.is_active) else { return Ok(()) };
+        for (n, server) in self.servers.iter().enumerate().filter(|(_, server)| server.is_up) {
+            let is_member = newest.members.contains(&server.member.status(self.now).copy);
+            if let Some(write) = self.missing(&server.stream).filter(|_| is_member) {
+                return Err(format!("server {n} is a member of {newest} and lacks write {write}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a member of the newest roster is left.
+    pub fn complete_copy(&self) -> Option<usize> {
+        let newest = self.decided.values().next_back()?;
+        self.servers.iter().position(|server| newest.members.contains(&server.member.status(self.now).copy))
+    }
+
+    /// A client writes to any primary: refusing early is a courtesy that safety must not need.
+    pub fn write(&mut self, n: usize) -> Verdict {
+        let server = &mut self.servers[n];
+        if !server.is_up || server.follows.is_some() {
+            return Ok(());
+        }
+        self.numbers += 1;
+        server.stream.push(Entry::Write(self.numbers));
+        server.held.push((self.numbers, server.stream.len() as u64));
+        self.call(n, |_, _| ())
+    }
+
+    /// A primary that holds its lease answers at once.
+    pub fn read(&self, n: usize) -> Verdict {
+        let server = &self.servers[n];
+        let answers = server.is_up && server.follows.is_none() && self.now < server.member.lease_until();
+        match self.missing(&server.stream).filter(|_| answers) {
+            Some(write) => Err(format!("server {n} answers a read without write {write}")),
+            None => Ok(()),
+        }
+    }
+
+    fn reaches(&self, one: usize, other: usize) -> bool {
+        let is_up = |n: usize| self.servers.get(n).is_none_or(|server| server.is_up);
+        is_up(one) && is_up(other) && self.sides[one] == self.sides[other]
+    }
+
+    /// Delivers any packet that is on its way. False if there is none.
+    pub fn deliver(&mut self) -> Result<bool, String> {
+        if self.packets.is_empty() {
+            return Ok(false);
+        }
+        let (at, first_witness) = (self.below(self.packets.len()), self.servers.len());
+        match self.packets.swap_remove(at) {
+            Packet::Request { from, to, text } if self.reaches(from, first_witness + to) => {
+                let request = text.parse().expect("a request can be parsed");
+                let text = self.witnesses[to].answer(GROUP, Some(&request)).to_string();
+                self.packets.push(Packet::Answer { from: to, to: from, text });
+            }
+            Packet::Answer { from, to, text } if self.reaches(first_witness + from, to) => {
+                let record = text.parse().expect("a record can be parsed");
+                self.call(to, |member, at| member.hear(at, &format!("w{from}"), &record))?;
+            }
+            _ => {}
+        }
+        Ok(true)
+    }
+
+    /// A replica connects, or applies up to `most` entries and acknowledges them.
+    pub fn replicate(&mut self, n: usize, most: usize) -> Verdict {
+        let Some(primary) = self.servers[n].follows.filter(|primary| self.reaches(n, *primary)) else { return Ok(()) };
+        if !self.servers[n].is_linked {
+            return self.connect(n, primary);
+        }
+        let from = self.servers[n].stream.len();
+        let entries: Vec<Entry> = self.servers[primary].stream[from..].iter().take(most).cloned().collect();
+        for entry in entries {
+            self.servers[n].stream.push(entry.clone());
+            if let Entry::Heartbeat(_, Some(roster)) = entry {
+                self.call(n, |member, at| member.announced(at, &roster))?;
+            }
+        }
+        let ack = self.call(n, |member, at| member.acknowledge(at.now, at.end))?;
+        self.servers[n].acks.extend(ack);
+        Ok(())
+    }
+
+    fn connect(&mut self, n: usize, primary: usize) -> Verdict {
+        let greeting = self.servers[n].member.greeting();
+        self.call(primary, |member, at| member.greeted(at, &greeting))?;
+        let answer = self.servers[primary].member.greeting().to_string().parse().expect("a greeting can be parsed");
+        if self.call(n, |member, at| member.judge(at, Some(&answer), false))?.is_err() {
+            return Ok(());
+        }
+        self.call(primary, |member, _| member.replica_attached())?;
+        let theirs = self.servers[primary].stream.clone();
+        if !theirs.starts_with(&self.servers[n].stream) {
+            if let Some(write) = self.missing(&theirs).filter(|_| self.complete_copy() == Some(n)) {
+                return Err(format!("member {n} loads a snapshot without write {write}"));
+            }
+            if !self.call(n, |member, at| member.replace_data(at.now))? {
+                return Ok(());
+            }
+            self.servers[n].stream = theirs;
+            self.disconnect_replicas(n);
+        }
+        self.servers[n].is_linked = true;
+        self.servers[n].acks.clear();
+        Ok(())
+    }
+
+    /// The oldest acknowledgement of a replica arrives.
+    pub fn acknowledge(&mut self, n: usize) -> Verdict {
+        let Some(primary) = self.servers[n].follows.filter(|primary| self.reaches(n, *primary)) else { return Ok(()) };
+        let Some(ack) = self.servers[n].acks.pop_front() else { return Ok(()) };
+        let ack = ack.to_string().parse().expect("an acknowledgement can be parsed");
+        self.call(primary, |member, at| member.acknowledged(at, ack))
+    }
+
+    fn disconnect_replicas(&mut self, n: usize) {
+        self.servers.iter_mut().filter(|server| server.follows == Some(n)).for_each(|server| server.is_linked = false);
+    }
+
+    pub fn follow(&mut self, n: usize, primary: usize) -> Verdict {
+        let server = &mut self.servers[n];
+        if !server.is_up || n == primary || server.follows == Some(primary) {
+            return Ok(());
+        }
+        (server.follows, server.is_linked) = (Some(primary), false);
+        server.held.clear();
+        self.call(n, |member, at| member.role_changed(at, false))
+    }
+
+    pub fn promote(&mut self, n: usize, is_planned: bool) -> Result<Promotion, String> {
+        let promotion = self.call(n, |member, at| member.take_over(at, is_planned))?;
+        if promotion == Promotion::Now && self.servers[n].follows.take().is_some() {
+            self.call(n, |member, at| member.role_changed(at, true))?;
+        }
+        Ok(promotion)
+    }
+
+    /// Kills a server. Without an AOF it keeps only an old part of its stream.
+    pub fn crash(&mut self, n: usize) {
+        let kept = self.below(self.servers[n].stream.len() + 1);
+        let server = &mut self.servers[n];
+        (server.is_up, server.is_linked) = (false, false);
+        server.held.clear();
+        if !server.has_aof {
+            server.stream.truncate(kept);
+        }
+        self.disconnect_replicas(n);
+    }
+
+    pub fn wipe(&mut self, n: usize) {
+        self.crash(n);
+        (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
+    }
+
+    pub fn restart(&mut self, n: usize) -> Verdict {
+        if self.servers[n].is_up {
+            return Ok(());
+        }
+        let Server { ref file, settings, follows, .. } = self.servers[n];
+        self.servers[n].member = self.start(file.clone().as_deref(), settings, follows.is_none());
+        self.servers[n].is_up = true;
+        self.call(n, |_, _| ())
+    }
+
+    pub fn tick(&mut self, n: usize) -> Verdict {
+        if self.servers[n].is_up { self.call(n, Member::tick) } else { Ok(()) }
+    }
+
+    /// Lets time pass with a network that is fast, and cut only between the sides.
+    pub fn run(&mut self, ms: u64) -> Verdict {
+        for _ in 0..ms / 100 {
+            self.now += 100;
+            for n in 0..self.servers.len() {
+                self.tick(n)?;
+            }
+            while self.deliver()? {}
+            for n in 0..self.servers.len() {
+                self.replicate(n, usize::MAX)?;
+                for _ in 0..self.servers[n].acks.len() {
+                    self.acknowledge(n)?;
+                }
+            }
+        }
+        self.check()
+    }
+}

@@ -1,0 +1,98 @@
+//! Random histories in which an operator promotes and repoints servers at will, while everything else fails too.
+
+use roster::Standing;
+use roster::weaken::{self, Rule};
+
+use crate::model::{Model, TIMEOUT, Verdict};
+
+const STEPS: usize = 1500;
+
+/// Returns the number of acknowledged writes.
+fn history(seed: u64) -> Result<usize, String> {
+    let (servers, witnesses) = (2 + seed as usize % 3, 3 + seed as usize / 3 % 3);
+    let mut model = Model::new(seed, servers, witnesses, if seed % 7 == 6 { 2 } else { 1 });
+    for n in 0..servers {
+        model.servers[n].has_aof = model.below(3) > 0;
+    }
+    model.run(TIMEOUT)?;
+    let mut may_wipe_witness = true;
+    for _ in 0..STEPS {
+        let (n, other) = (model.below(servers), model.below(servers));
+        let before = model.acknowledged.len();
+        match model.below(1000) {
+            0..300 => drop(model.deliver()?),
+            300..480 => model.replicate(n, 1 + other * other * other)?,
+            480..660 => model.acknowledge(n)?,
+            660..720 => model.write(n)?,
+            720..770 => model.read(n)?,
+            770..930 => {
+                model.now += model.below(60) as u64;
+                model.tick(n)?;
+            }
+            930..934 => model.run(TIMEOUT / 2)?,
+            934..940 if model.servers[n].is_up => drop(model.promote(n, other == 0)?),
+            940..943 => model.follow(n, other)?,
+            943..960 if model.standing(other) == Standing::Leading => model.follow(n, other)?,
+            960..962 => model.crash(n),
+            962 if other == 0 => model.wipe(n),
+            963 if std::mem::take(&mut may_wipe_witness) => model.witnesses[0] = roster::Witnesses::new(model.draw()),
+            964..985 => model.restart(n)?,
+            985..990 => model.sides = (0..servers + witnesses).map(|_| u64::from(model.below(3) == 0)).collect(),
+            990..997 => model.sides.fill(0),
+            _ => {}
+        }
+        if model.acknowledged.len() > before || other == 0 && n == 0 {
+            model.check()?;
+        }
+    }
+    recovers(&mut model)?;
+    Ok(model.acknowledged.len())
+}
+
+/// With all faults over, a complete copy can lead and gather the others. Without one, nobody leads.
+fn recovers(model: &mut Model) -> Verdict {
+    model.sides.fill(0);
+    let all = 0..model.servers.len();
+    all.clone().try_for_each(|n| model.restart(n))?;
+    model.run(4 * TIMEOUT)?;
+    let Some(primary) = model.complete_copy() else {
+        all.clone().try_for_each(|n| model.promote(n, false).map(drop))?;
+        model.run(TIMEOUT)?;
+        return all.clone().try_for_each(|n| model.read(n));
+    };
+    all.clone().try_for_each(|n| model.follow(n, primary))?;
+    model.promote(primary, false)?;
+    model.run(6 * TIMEOUT)?;
+    if !model.servers[primary].member.is_member() {
+        // Its attempt has completed a version that an earlier proposer had left unfinished.
+        return recovers(model);
+    }
+    let status = model.servers[primary].member.status(model.now);
+    if status.standing != Standing::Leading || status.members.len() != all.len() {
+        return Err(format!("no recovery: {status:?}"));
+    }
+    model.read(primary)
+}
+
+fn number(name: &str, default: u64) -> u64 {
+    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+}
+
+#[test]
+fn members_hold_every_acknowledged_write_and_reads_are_never_stale() {
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 100 * number("RUBELLITE_SCALE", 1));
+    let run = |seed| history(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+    let acknowledged: usize = (first..first + count).map(run).sum();
+    assert!(acknowledged as u64 > 5 * count, "only {acknowledged} writes were acknowledged");
+}
+
+#[test]
+fn each_weakened_rule_is_caught() {
+    for (number, rule) in Rule::NUMBERED {
+        weaken::set(Some(rule));
+        let is_unsafe = |why: &String| !why.starts_with("no recovery");
+        let caught = (0..2000).find_map(|seed| Some((seed, history(seed).err().filter(is_unsafe)?)));
+        let (seed, why) = caught.unwrap_or_else(|| panic!("rule {number} can be weakened unnoticed"));
+        println!("rule {number}, seed {seed}: {why}");
+    }
+}

@@ -1,0 +1,121 @@
+//! What the guide promises for particular failures.
+
+use roster::{Promotion, Reason, Settings, Standing, Witnesses};
+
+use crate::model::{Model, TIMEOUT, Verdict};
+
+fn settled(servers: usize, witnesses: usize, min_copies: usize) -> Result<Model, String> {
+    let mut model = Model::new(1, servers, witnesses, min_copies);
+    model.run(2 * TIMEOUT)?;
+    Ok(model)
+}
+
+fn copies(model: &Model, n: usize) -> usize {
+    model.servers[n].member.status(model.now).members.len()
+}
+
+/// Whether a write to this server is acknowledged within `ms`.
+fn commits(model: &mut Model, n: usize, ms: u64) -> Result<bool, String> {
+    let before = model.acknowledged.len();
+    model.write(n)?;
+    model.run(ms)?;
+    Ok(model.acknowledged.len() > before)
+}
+
+#[test]
+fn a_dead_replica_is_dropped_after_the_timeout_and_cannot_take_over() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.crash(1);
+    assert!(!commits(&mut model, 0, TIMEOUT - 200)?);
+    model.run(500)?;
+    assert_eq!((model.acknowledged.len(), copies(&model, 0)), (1, 1));
+    model.crash(0);
+    model.restart(1)?;
+    assert_eq!(model.promote(1, false)?, Promotion::Pending);
+    model.run(TIMEOUT)?;
+    assert_eq!(model.standing(1), Standing::Outside(Reason::NotMember));
+    model.restart(0)?;
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    Ok(())
+}
+
+#[test]
+fn the_minimum_of_copies_stops_writes_until_a_newcomer_replaces_the_dead_member() -> Verdict {
+    let mut model = settled(2, 3, 2)?;
+    model.wipe(1);
+    assert!(!commits(&mut model, 0, 4 * TIMEOUT)?);
+    assert_eq!((model.standing(0), copies(&model, 0)), (Standing::Stalled(Reason::TooFewCopies), 2));
+    model.restart(1)?;
+    model.run(TIMEOUT)?;
+    assert_eq!((model.standing(0), model.acknowledged.len()), (Standing::Leading, 1));
+    Ok(())
+}
+
+#[test]
+fn a_wiped_primary_cannot_found_the_group_again() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    assert!(commits(&mut model, 0, 200)?);
+    model.wipe(0);
+    model.restart(0)?;
+    assert!(!commits(&mut model, 0, 2 * TIMEOUT)?);
+    assert_eq!(model.standing(0), Standing::Outside(Reason::NotMember));
+    assert!(model.servers[1].member.is_member());
+    Ok(())
+}
+
+#[test]
+fn a_planned_failover_does_not_wait_for_the_lease() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.promote(1, true)?;
+    model.follow(0, 1)?;
+    model.run(100)?;
+    assert!(commits(&mut model, 1, 300)?);
+    assert_eq!(copies(&model, 1), 2);
+    Ok(())
+}
+
+#[test]
+fn witnesses_that_are_wiped_one_after_the_other_are_replaced() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    for n in 0..3 {
+        model.witnesses[n] = Witnesses::new(model.draw());
+        model.run(3 * TIMEOUT)?;
+    }
+    model.crash(0);
+    model.promote(1, false)?;
+    model.run(200)?;
+    assert!(commits(&mut model, 1, 2 * TIMEOUT)?);
+    Ok(())
+}
+
+#[test]
+fn without_three_witnesses_only_force_founds_a_roster() -> Verdict {
+    let mut model = settled(2, 2, 1)?;
+    assert!(!commits(&mut model, 0, 2 * TIMEOUT)?);
+    assert_eq!(model.standing(0), Standing::Stalled(Reason::TooFewWitnesses));
+    model.call(0, |member, at| member.force(at, 5))?;
+    model.run(TIMEOUT)?;
+    assert_eq!(copies(&model, 0), 2);
+    assert_eq!(model.promote(1, false)?, Promotion::Refused(Reason::NoWitnesses));
+
+    let successor = model.servers[1].member.status(model.now).copy;
+    model.call(0, |member, at| member.hand_over(at, successor))?;
+    model.follow(0, 1)?;
+    model.run(100)?;
+    model.promote(1, true)?;
+    assert!(commits(&mut model, 1, 500)?);
+    Ok(())
+}
+
+#[test]
+fn the_mode_is_switched_off_and_on_by_the_leader() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    let on = model.servers[0].settings;
+    model.call(0, |member, at| member.configure(at, Settings { is_replicated: false, ..on }))?;
+    model.run(300)?;
+    assert_eq!((model.standing(0), model.servers[1].member.is_member()), (Standing::Off, false));
+    model.call(0, |member, at| member.configure(at, on))?;
+    model.run(3 * TIMEOUT)?;
+    assert_eq!((model.standing(0), copies(&model, 0)), (Standing::Leading, 2));
+    Ok(())
+}

@@ -1,0 +1,244 @@
+//! A Sentinel's part in `durability replicated`: it is a witness of each group, and promotes only members.
+//!
+//! ```text
+//!   server                                        Sentinel
+//!   publishes "durability" to its subscribers ──►
+//!                                             ◄── DURABILITY WITNESS name sentinels record     (also once a second)
+//!   its state, and a request ───────────────────► applies it, saves its file
+//!                                             ◄── DURABILITY WITNESS name sentinels record     (the answer)
+//! ```
+//!
+//! Sentinels dial the servers, so requests travel in replies. The published word only makes the call come sooner, and carries
+//! nothing that has to be trusted.
+//!
+//! A record outlives `SENTINEL RESET` and `SENTINEL REMOVE`, which tools run on all Sentinels at once.
+
+use newtypes::LogLevel;
+use resp::Value;
+use roster::{Record, Request, Witnesses};
+
+use crate::event::{Action, ConnId, Outbox};
+use crate::info::fields;
+use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
+use crate::link::Asked;
+use crate::machine::Sentinel;
+use crate::succession::Verdict;
+use crate::text::text;
+
+/// How often a server is called that has not asked for it.
+const CALL_MS: Ms = 1_000;
+/// How long a primary may be unable to lead before it counts as down. The news of its successor is usually on its way.
+const DEPOSED_MS: Ms = 500;
+
+/// A server's `INFO durability`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Part {
+    /// `durability_state`; empty for a server without the feature.
+    state: Vec<u8>,
+    has_roster: bool,
+    pub is_member: bool,
+}
+
+impl Part {
+    pub fn parse(info: &[u8]) -> Part {
+        let mut part = Part::default();
+        for (name, value) in fields(info) {
+            match name {
+                b"durability_state" => part.state = value.iter().take(32).copied().collect(),
+                b"durability_version" => part.has_roster = value != b"0",
+                b"durability_member" => part.is_member = value == b"1",
+                _ => {}
+            }
+        }
+        part
+    }
+
+    fn is_on(&self) -> bool {
+        !self.state.is_empty() && self.state != b"off"
+    }
+
+    /// Whether it leads, or is about to.
+    pub fn leads(&self) -> bool {
+        self.is_member && matches!(self.state.as_slice(), b"leading" | b"stalled" | b"taking-over")
+    }
+}
+
+/// The calls to one server.
+#[derive(Debug, Default)]
+pub(crate) struct Calls {
+    pub part: Part,
+    /// Since when INFO has said so.
+    since: Ms,
+    /// The connection and time of the last call.
+    last: Option<(ConnId, Ms)>,
+    is_pending: bool,
+    is_wanted: bool,
+    /// A refusal has been logged.
+    is_refused: bool,
+}
+
+/// The records, and whether their file can be written.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    witnesses: Witnesses,
+    is_saving: bool,
+    failed_at: Option<Ms>,
+}
+
+impl Memory {
+    pub fn new(witnesses: Witnesses) -> Memory {
+        Memory { witnesses, is_saving: false, failed_at: None }
+    }
+}
+
+impl Sentinel {
+    /// Takes over the records of the previous process. To be called before [`crate::Event::Started`].
+    pub fn restore_witness(&mut self, witnesses: Witnesses) {
+        self.witness = Memory::new(witnesses);
+    }
+
+    fn record_name(&self, id: GroupId) -> String {
+        roster::GroupId::named(&self.group(id).name).to_string()
+    }
+
+    fn knows_active_roster(&self, id: GroupId) -> bool {
+        self.witness.witnesses.get(&self.record_name(id)).is_some_and(Record::is_active)
+    }
+
+    fn servers(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+        let group = self.group(id);
+        group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id)).filter(|server| !server.foreign)
+    }
+
+    /// Whether only a member may be promoted. The record alone does not decide that: the group's name may have been reused.
+    pub(crate) fn is_durable(&self, id: GroupId) -> bool {
+        self.servers(id).any(|server| server.calls.part.is_on() && server.calls.part.has_roster)
+            || self.primary_of(id).info_refresh.is_none() && self.knows_active_roster(id)
+    }
+
+    /// Whether a primary is known to be unable to lead its group.
+    pub(crate) fn cannot_lead(&self, primary: &Instance) -> bool {
+        let Calls { part, since, .. } = &primary.calls;
+        // It has restarted without its files and without the directive.
+        let is_earlier_member =
+            |other: &Instance| other.calls.part.is_member && Some(other.calls.since) < primary.info_refresh;
+        let is_ignorant = !part.is_on() && !part.has_roster && self.servers(primary.group).any(is_earlier_member);
+        let has_lasted = self.now - since > DEPOSED_MS && !primary.data.loading;
+        primary.role_reported == Role::Primary && (part.state == b"outside" || is_ignorant) && has_lasted
+            || self.is_stranded(primary)
+    }
+
+    /// Whether the primary is a member that follows nobody's stream, as when it restarts before its promotion is in its file. It may be
+    /// the only complete copy.
+    pub(crate) fn is_stranded(&self, primary: &Instance) -> bool {
+        let has_lasted = self.now - primary.role_reported_since > self.group(primary.group).down_after;
+        primary.role_reported == Role::Replica && primary.calls.part.is_member && !primary.primary_link_up && has_lasted
+    }
+
+    /// Whether a replica that was told to take over has stopped trying, or never began.
+    pub(crate) fn has_declined(&self, replica: &Instance) -> bool {
+        let (part, ordered) = (&replica.calls.part, self.group(replica.group).failover.state_since);
+        let is_idle = part.state != b"taking-over" && self.now - ordered > CALL_MS;
+        self.is_durable(replica.group) && (!part.is_member || is_idle)
+    }
+
+    pub(crate) fn note_part(&mut self, id: InstanceId, part: Part) {
+        let now = self.now;
+        let calls = &mut self.instance_mut(id).calls;
+        if calls.part != part {
+            (calls.part, calls.since) = (part, now);
+        }
+    }
+
+    /// A server has a request, or has just entered the mode.
+    pub(crate) fn summoned(&mut self, id: InstanceId, out: &mut Outbox) {
+        self.instance_mut(id).calls.is_wanted = true;
+        self.call_server(id, out);
+    }
+
+    /// Calls a server if that is due.
+    pub(crate) fn call_server(&mut self, id: InstanceId, out: &mut Outbox) {
+        let (now, server, wire) = (self.now, self.instance(id), &self.link(id).commands);
+        let calls = &server.calls;
+        let Some(conn) = wire.conn().filter(|_| wire.is_ready() && !calls.part.state.is_empty()) else { return };
+        let last = calls.last.filter(|(on, _)| *on == conn).map(|(_, at)| at);
+        if last.is_some_and(|at| calls.is_pending || !calls.is_wanted && now - at < CALL_MS) {
+            return;
+        }
+        let (group, verdict) = (server.group, self.group_of(id).succession.verdict);
+        if !(calls.is_wanted || calls.part.is_on() || calls.part.has_roster && self.knows_active_roster(group)) {
+            return;
+        }
+        // A primary that may have lost data in a restart must not found a roster, which would declare it complete.
+        let is_doubtful = verdict == Verdict::Stranger || !verdict.serves() && !self.knows_active_roster(group);
+        if server.foreign || !self.is_identified(id) || server.is_primary() && is_doubtful {
+            return;
+        }
+        let name = self.record_name(group);
+        let record = self.witness.witnesses.answer(&name, None).to_string();
+        if self.save_witness(out) {
+            self.instance_mut(id).calls.is_wanted = true;
+            return;
+        }
+        let sentinels = self.group(group).sentinels.len() + 1;
+        let me = text!(self.myid, "-", name[..8]);
+        let args = vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];
+        self.send(id, args, Asked::Witness, out);
+        let calls = &mut self.instance_mut(id).calls;
+        (calls.last, calls.is_pending, calls.is_wanted) = (Some((conn, now)), true, false);
+    }
+
+    /// Asks for the file to be written if it has to be. True while a record is not durable, and so must not be shown.
+    fn save_witness(&mut self, out: &mut Outbox) -> bool {
+        let memory = &mut self.witness;
+        if memory.is_saving {
+            return true;
+        }
+        let Some(bytes) = memory.witnesses.unsaved() else { return false };
+        if memory.failed_at.is_none_or(|at| self.now - at >= CALL_MS) {
+            memory.is_saving = true;
+            out.push(Action::SaveWitness { bytes });
+        }
+        true
+    }
+
+    pub(crate) fn witness_saved(&mut self, result: Result<(), String>, out: &mut Outbox) {
+        self.witness.is_saving = false;
+        if let Err(why) = result {
+            if self.witness.failed_at.replace(self.now).is_none() {
+                let what = "Cannot write the witness file, so this Sentinel takes no part in durability decisions: ";
+                self.log(LogLevel::Warning, text!(what, why.as_str()), out);
+            }
+            return;
+        }
+        self.witness.witnesses.saved();
+        self.witness.failed_at = None;
+        let waiting = self.instances.values().filter(|server| server.calls.is_wanted).map(|server| server.id);
+        for id in waiting.collect::<Vec<_>>() {
+            self.call_server(id, out);
+        }
+    }
+
+    pub(crate) fn witness_answered(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
+        let calls = &mut self.instance_mut(id).calls;
+        calls.is_pending = false;
+        let Some([state, Value::Integer(member), request]) = value.as_array() else {
+            if !std::mem::replace(&mut calls.is_refused, true) {
+                let what = " refuses DURABILITY WITNESS, so this Sentinel cannot be its witness: ";
+                self.log(LogLevel::Warning, text!(self.described(id), what, value.as_error().unwrap_or_default()), out);
+            }
+            return;
+        };
+        calls.is_refused = false;
+        let has_changed = state.as_bytes() != Some(&calls.part.state) || (*member == 1) != calls.part.is_member;
+        if let Some(request) = request.as_str().and_then(|text| text.parse::<Request>().ok()) {
+            calls.is_wanted = true;
+            let name = self.record_name(self.instance(id).group);
+            self.witness.witnesses.answer(&name, Some(&request));
+        }
+        self.call_server(id, out);
+        if has_changed {
+            self.send_info(id, out);
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Watches servers with `durability replicated`. No failover excuses a lost write here.
+//!
+//! | When | What must hold |
+//! |---|---|
+//! | at every reply | the [history](crate::history) is linearizable |
+//! | when a roster is decided or a server starts | each member has every acknowledged write |
+//! | at the end | each primary leads, all its replicas are members, and its lists complete the history |
+//!
+//! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
+//! must still have every write, and the operator runs `DURABILITY FORCE` on it.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use ::cluster::Slot;
+use resp::value::{Decoder, Limits};
+use roster::{CopyId, GroupId, Roster, Standing};
+
+use super::World;
+use super::cluster::view_of;
+use crate::process::Program;
+use crate::process::appender::{Appender, Record, list_key, queue_key, strings};
+use crate::process::script::ScriptProgram;
+use crate::world::Pid;
+
+/// See the head of this file.
+pub(super) struct Watch {
+    pub record: Rc<RefCell<Record>>,
+    tags: Vec<String>,
+    /// The newest roster of each group that any server has known.
+    rosters: BTreeMap<GroupId, Roster>,
+    /// For each server: its life, its copy ID and its group, when it last ran.
+    copies: BTreeMap<Pid, (u32, CopyId, GroupId)>,
+    /// Groups in which a server has lost data in a restart while no other member was running.
+    doomed: BTreeSet<GroupId>,
+}
+
+impl Watch {
+    pub fn new(tags: Vec<String>) -> Watch {
+        Watch {
+            record: Rc::default(),
+            tags,
+            rosters: BTreeMap::new(),
+            copies: BTreeMap::new(),
+            doomed: BTreeSet::new(),
+        }
+    }
+}
+
+impl World<'_> {
+    /// Starts the clients, which are the processes from `first` on.
+    pub(super) fn begin_appending(&mut self, first: usize) {
+        let Some(watch) = &self.durable else { return };
+        for (number, pid) in (first..self.own_processes()).map(|n| Pid(n as u16)).enumerate() {
+            let appender = Appender {
+                number,
+                servers: (0..self.servers).map(|n| Pid(n as u16)).collect(),
+                tags: watch.tags.clone(),
+                // An interrupted MIGRATE can bring back a key that was deleted.
+                has_queues: self.scenario.chores.reshard == 0,
+                think: self.think,
+                random: self.u.random.fork(),
+                record: watch.record.clone(),
+            };
+            let program = ScriptProgram::new(pid, |hand| appender.work(hand));
+            self.processes[pid.index()].start(Program::Script(Box::new(program)), &mut self.u);
+        }
+    }
+
+    /// Something has happened to a process.
+    pub(super) fn watch_durability(&mut self, pid: Pid) -> Result<(), String> {
+        let Some(watch) = &mut self.durable else { return Ok(()) };
+        let process = &self.processes[pid.index()];
+        let Some(server) = process.server() else {
+            return watch.record.borrow_mut().history.violation.take().map_or(Ok(()), Err);
+        };
+        if server.leads() && self.chosen != (pid, process.life) && self.cluster.is_none() {
+            self.choices += usize::from(self.chosen.0 != pid);
+            self.chosen = (pid, process.life);
+        }
+        let before = watch.copies.get(&pid).copied();
+        let news = server.server.durability.with(|state, _| {
+            let stored = state.member.stored();
+            let is_newer = |it: &&Roster| watch.rosters.get(&it.group).is_none_or(|known| known.rank() < it.rank());
+            (stored.copy, stored.roster.as_ref().map(|it| it.group), stored.roster.as_ref().filter(is_newer).cloned())
+        });
+        let Some((copy, group, roster)) = news else { return Ok(()) };
+        let Some(group) = group.or(before.map(|(.., group)| group)) else { return Ok(()) };
+        watch.copies.insert(pid, (process.life, copy, group));
+        let has_restarted = before.is_some_and(|(life, ..)| life != process.life);
+        let has_changed = roster.is_some() || has_restarted;
+        watch.rosters.extend(roster.map(|roster| (group, roster)));
+        if has_restarted && before.is_some_and(|(_, old, _)| old != copy) && self.members(group).is_empty() {
+            self.durable.iter_mut().for_each(|watch| _ = watch.doomed.insert(group));
+        }
+        // While slots move, a key may be in either shard.
+        if has_changed && self.scenario.chores.reshard == 0 {
+            for member in self.members(group) {
+                if let Some(key) = self.lacks(member) {
+                    return Err(format!("a member lacks acknowledged writes: server {}, {key}", member.0));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The running servers whose copy is in the newest roster of a group.
+    fn members(&self, group: GroupId) -> Vec<Pid> {
+        let Some((watch, roster)) = self.durable.as_ref().and_then(|it| Some((it, it.rosters.get(&group)?))) else {
+            return Vec::new();
+        };
+        let runs = |pid: Pid, life: u32| {
+            self.processes[pid.index()].program.is_some() && self.processes[pid.index()].life == life
+        };
+        let members =
+            watch.copies.iter().filter(|(pid, (life, copy, _))| runs(**pid, *life) && roster.members.contains(copy));
+        members.map(|(pid, _)| *pid).collect()
+    }
+
+    /// A list of its shard that is shorter on this server than clients have seen it.
+    fn lacks(&mut self, pid: Pid) -> Option<String> {
+        let (watch, server) = (self.durable.as_ref()?, self.processes[pid.index()].server_mut()?);
+        let (view, history) = (view_of(server), &watch.record.borrow().history);
+        let mut keys = watch.tags.iter().map(|tag| list_key(tag)).enumerate();
+        let is_short = |(list, key): &(usize, String)| {
+            let is_ours = view.as_ref().is_none_or(|view| view.is_my_shards(Slot::of(key.as_bytes())));
+            is_ours && server.length(key.as_bytes()) < history.length(*list)
+        };
+        keys.find(is_short).map(|(_, key)| key)
+    }
+
+    /// Helps groups that have no member left. Returns true if one of them cannot be helped.
+    pub(super) fn has_stopped(&mut self) -> Result<bool, String> {
+        let Some(watch) = &self.durable else { return Ok(false) };
+        let groups: BTreeSet<GroupId> = watch.copies.values().map(|(.., group)| *group).collect();
+        let (copies, doomed) = (watch.copies.clone(), watch.doomed.clone());
+        for group in groups.into_iter().filter(|group| self.members(*group).is_empty()).collect::<Vec<_>>() {
+            if doomed.contains(&group) {
+                return Ok(true);
+            }
+            let mut servers = copies.iter().filter(|(_, (.., of))| *of == group).map(|(pid, _)| *pid);
+            let Some(pid) = servers.find(|pid| self.lacks(*pid).is_none()) else {
+                return Err("the servers have destroyed the last complete copy".to_owned());
+            };
+            self.u.trace.say(self.u.now, || format!("the operator forces server {}", pid.0));
+            self.order(pid, &["DURABILITY", "FORCE"]);
+            self.watch_durability(pid)?;
+        }
+        Ok(false)
+    }
+
+    /// Why a server has yet to take its place in a roster.
+    pub(super) fn roster_disagreement(&self) -> Option<String> {
+        self.durable.as_ref()?;
+        self.processes[..self.servers].iter().find_map(|process| {
+            let status = process.server()?.server.durability.with(|state, at| state.status(at))?;
+            let is_settled = status.is_member && matches!(status.standing, Standing::Leading | Standing::Following);
+            (!is_settled)
+                .then(|| format!("server {} is {:?}, member: {}", process.pid.0, status.standing, status.is_member))
+        })
+    }
+
+    /// Reads every list and queue from its primary.
+    pub(super) fn complete_history(&mut self) -> Result<(), String> {
+        let Some(watch) = &self.durable else { return Ok(()) };
+        let history = &mut watch.record.borrow_mut().history;
+        for (list, tag) in watch.tags.iter().enumerate() {
+            let slot = Slot::of(tag.as_bytes());
+            let mut servers = self.processes[..self.servers].iter_mut().filter_map(|process| process.server_mut());
+            let server = servers.find(|it| it.leads() && view_of(it).is_none_or(|view| view.is_mine(slot)));
+            let server = server.ok_or_else(|| format!("nobody leads for list {list}"))?;
+            let [values, queued] = [list_key(tag), queue_key(tag)].map(|key| {
+                let reply = server.ask(&["LRANGE", &key, "0", "-1"], &mut self.u);
+                let decoded =
+                    Decoder::new(Limits::default()).decode(reply.as_bytes()).ok().and_then(|(_, value)| value);
+                decoded.filter(|value| value.as_array().is_some()).map(|value| strings(&value)).ok_or(reply)
+            });
+            let values = values?;
+            history.read(history.begin(list), values.len(), &values, self.u.now);
+            queued?.iter().for_each(|value| history.delivered(value));
+        }
+        history.violation.take().map_or(Ok(()), Err)
+    }
+}
