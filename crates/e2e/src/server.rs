@@ -275,7 +275,8 @@ impl Server {
             .expect("a child of ours");
         if signal == Signal::STOP {
             // The other threads run on until the one that takes the signal is scheduled.
-            let threads = || std::fs::read_dir(format!("/proc/{}/task", self.process_id())).into_iter().flatten().flatten();
+            let threads =
+                || std::fs::read_dir(format!("/proc/{}/task", self.process_id())).into_iter().flatten().flatten();
             let runs = |thread: std::fs::DirEntry| {
                 std::fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "))
             };

@@ -110,7 +110,13 @@ impl World for Answers<'_> {
 
 impl SentinelHost {
     /// A Sentinel with this configuration, which is written with the machine's own lines at every save.
-    pub fn new(disk: &dyn Disk, host: &dyn Host, mut machine: Sentinel, config: Config, driver: Box<dyn Driver>) -> Self {
+    pub fn new(
+        disk: &dyn Disk,
+        host: &dyn Host,
+        mut machine: Sentinel,
+        config: Config,
+        driver: Box<dyn Driver>,
+    ) -> Self {
         let witness = host.process().config_file.as_deref().map(WitnessFile::beside);
         if let Some(file) = &witness {
             machine.restore_witness(file.load(disk, host));

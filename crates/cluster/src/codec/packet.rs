@@ -281,7 +281,7 @@ mod tests {
             Body::AuthAck => bare(Kind::AuthAck, full()),
             Body::Update { epoch, node, slots } => update(full(), *epoch, *node, slots),
             Body::MfStart => bare(Kind::MfStart, full()),
-            Body::Module => unreachable!("no fixture is one"),
+            Body::Module | Body::Durability(_) => unreachable!("no fixture is one"),
         }
     }
 

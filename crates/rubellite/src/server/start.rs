@@ -242,7 +242,13 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     let server: &'static Server = Box::leak(Box::new(server));
     let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
     if let Some(machine) = machine {
-        let watch = SentinelHost::new(&*server.disk, &*server.host, machine, (*config).clone(), sentinel::process(&config, &watcher));
+        let watch = SentinelHost::new(
+            &*server.disk,
+            &*server.host,
+            machine,
+            (*config).clone(),
+            sentinel::process(&config, &watcher),
+        );
         let _ = server.sentinel.set(watch);
     }
     let _ = reported.set(server);

@@ -100,7 +100,8 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let declared = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
     let parts = Parts { config: Arc::new(loaded.config.clone()), declared, registry, threads: 1, shards: 1 };
     let server = assemble(parts, host::platform(desk, disk, clock))?;
-    let _ = server.sentinel.set(SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process)));
+    let _ =
+        server.sentinel.set(SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process)));
     Ok(server)
 }
 
