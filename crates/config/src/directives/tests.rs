@@ -117,6 +117,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "clients",
         "optional",
         "URI",
+        "replicated",
         "normal 1mb 2mb 3",
     ];
     for text in words.iter().chain(&names) {

@@ -420,7 +420,16 @@ mod tests {
         let node = crate::testing::Node::start("");
         let info = super::super::everything(node.server);
         // Those that only some servers have.
-        let rare = ["aof_current", "aof_base", "master_l", "master_s", "slave_repl_offset", "cluster_", "sentinel_"];
+        let rare = [
+            "aof_current",
+            "aof_base",
+            "master_l",
+            "master_s",
+            "slave_repl_offset",
+            "cluster_",
+            "sentinel_",
+            "durability_",
+        ];
         for (field, ..) in TABLE.iter().filter(|(field, ..)| !rare.iter().any(|rare| field.starts_with(rare))) {
             assert!(info.lines().any(|line| line.split(':').next() == Some(field)), "{field}");
         }

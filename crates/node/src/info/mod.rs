@@ -201,7 +201,7 @@ mod tests {
             |text: String| text.split("\r\n").filter_map(|line| line.strip_prefix("# ")).collect::<Vec<_>>().join(" ");
         assert_eq!(
             titles(node.say(a, "INFO")),
-            "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Keyspace"
+            "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Durability Keyspace"
         );
         assert_eq!(titles(node.say(a, "INFO default")), titles(node.say(a, "INFO")));
         assert_eq!(titles(node.say(a, "INFO cpu CLIENTS")), "Clients CPU");
