@@ -22,6 +22,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "platform",
             "stats",
             "persistence",
+            "roster",
             "replication",
             "cluster",
             "sentinel",

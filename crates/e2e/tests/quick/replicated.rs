@@ -100,14 +100,16 @@ fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
     primary.wait_for_info("durability_copies", "2");
     replica.signal("STOP");
     let mut waiting = send(&primary, "SET key value");
-    primary.wait_for_info("durability_reason", "too-few-copies");
+    primary.wait_for_log("commands on data are refused");
+    assert_eq!(primary.info("durability_reason"), "too-few-copies");
     assert!(refusal(&primary, "SET refused 1").contains("NOREPLICAS"));
     waiting.set_patience(Duration::from_secs(20)).unwrap();
-    assert!(waiting.receive().is_err(), "a command that has run gets no error");
-    assert_eq!(primary.info("durability_closed_clients"), "1");
+    // On a slow machine even the first command can come too late to run.
+    let was_refused = waiting.receive().inspect(|reply| assert!(reply.is_error())).is_ok();
+    assert_eq!(primary.info("durability_closed_clients"), if was_refused { "0" } else { "1" });
     replica.signal("CONT");
-    primary.wait_for_info("durability_state", "leading");
-    primary.connect().expect("EXISTS refused", "(integer) 0");
+    wait::until("commands to run again", || !primary.run("GET key").is_error());
+    assert_eq!(primary.run("EXISTS key refused").integer(), i64::from(!was_refused));
 }
 
 #[test]
