@@ -271,9 +271,15 @@ impl Sentinel {
                 None
             }
         };
-        let Some(replica) = chosen else {
-            let elected = self.group(id).failover.mode == Mode::Elected;
-            if elected && self.is_stranded(self.primary_of(id)) {
+        let elected = self.group(id).failover.mode == Mode::Elected;
+        let in_place = elected && self.has_last_replica_at_primary(id, chosen);
+        if in_place {
+            let primary = self.group(id).primary;
+            let what = " is the only replica with this group's data, and is promoted at the primary's address";
+            self.log(LogLevel::Warning, text!(self.described(primary), what), out);
+        }
+        let Some(replica) = chosen.filter(|_| !in_place) else {
+            if in_place || elected && self.is_stranded(self.primary_of(id)) {
                 self.send_replicaof(self.group(id).primary, None, out);
             }
             self.abort_failover(id, "-failover-abort-no-good-slave", out);

@@ -17,8 +17,11 @@
 //! 2. Within the last minute, a hello heard on it spoke for another name, or an unknown Sentinel named an unknown primary.
 //! 3. It is not known as a member, by its run ID or by the Sentinels that it lists, and it
 //!    - was already running while a member had the address, or
+//!    - is watched only by other Sentinels, or
 //!    - replicates a server outside the group, or
 //!    - is a primary that loaded other data, or whose replicas are all unknown.
+//!
+//! A Sentinel that has just started knows no chain. It goes by the Sentinels that a server lists.
 //!
 //! An unknown history alone is innocent: a member that restarted empty has one until it has synced. Such a server receives orders
 //! but no hellos, which would introduce this Sentinel to another deployment if it turns out to be foreign. A new, empty server at a
@@ -35,6 +38,9 @@ use crate::text::text;
 
 /// How long a claim by a hello holds.
 const CLAIM: Ms = 60_000;
+
+/// How many restarted processes a group remembers.
+const MOST_RESTARTED: usize = 16;
 
 impl Sentinel {
     /// Whether a replica is foreign now; logged when that changes.
@@ -55,8 +61,11 @@ impl Sentinel {
     fn is_foreign(&self, id: InstanceId) -> bool {
         let instance = self.instance(id);
         let group = self.group(instance.group);
-        if !instance.is_replica() || !group.is_outside(&instance.data.history) {
+        if !instance.is_replica() {
             return false;
+        }
+        if !group.is_outside(&instance.data.history) {
+            return group.chain.is_empty() && self.lists_only_others(instance);
         }
         instance.claimed_at.is_some_and(|at| self.now - at < CLAIM)
             || self.claimed_by_another(group.id, &instance.addr, &instance.data.history).is_some()
@@ -73,6 +82,7 @@ impl Sentinel {
         let leads_others = !server.listed.is_empty() && !server.listed.iter().any(is_known);
         let has_own_data = server.data.origin == Origin::Loaded;
         server.identity.predates
+            || self.lists_only_others(server)
             || self.follows_outsider(server)
             || server.role_reported == Role::Primary && (has_own_data || leads_others)
     }
@@ -87,6 +97,11 @@ impl Sentinel {
     pub(crate) fn lists_us(&self, server: &Instance) -> bool {
         let others = &self.group(server.group).sentinels;
         server.data.watchers.iter().any(|watcher| watcher.id == self.myid || others.contains_key(&watcher.id))
+    }
+
+    /// Whether a server is watched by Sentinels, but by none of this group. A Sentinel that knows no others cannot say.
+    pub(crate) fn lists_only_others(&self, server: &Instance) -> bool {
+        !server.data.watchers.is_empty() && !self.group(server.group).sentinels.is_empty() && !self.lists_us(server)
     }
 
     /// Whether a server has a working link to a primary outside the group.
@@ -125,7 +140,9 @@ impl Sentinel {
         let (server, group) = (self.instance(id), self.group_of(id));
         let is_ours = match server.is_primary() {
             true => group.succession.verdict.serves(),
-            false if group.chain.is_empty() => !self.follows_outsider(server) || self.lists_us(server),
+            false if group.chain.is_empty() => {
+                !server.foreign && !self.follows_outsider(server) || self.lists_us(server)
+            }
             false if group.place_in_chain(&server.data.history).is_some() => true,
             false => {
                 !server.foreign && !self.follows_outsider(server) && (self.is_member(server) || self.lists_us(server))
@@ -137,13 +154,21 @@ impl Sentinel {
     /// Records which process is at a server's address.
     pub(crate) fn note_identity(&mut self, id: InstanceId) {
         let (now, server) = (self.now, self.instance(id));
-        let is_member = self.is_member(server);
+        let (group, is_member) = (server.group, self.is_member(server));
+        if server.identity.judged != server.runid {
+            let predates = server.identity.member.as_ref().map(|(_, seen)| server.data.is_older_than(now - seen));
+            let (runid, is_empty) = (server.runid.clone(), server.data.origin == Origin::Empty);
+            let restarted = &mut self.group_mut(group).restarted;
+            let is_known = runid.as_ref().is_some_and(|runid| restarted.contains(runid));
+            if predates == Some(false) && is_empty && !is_known {
+                restarted.truncate(MOST_RESTARTED - 1);
+                restarted.splice(..0, runid.clone());
+            }
+            let identity = &mut self.instance_mut(id).identity;
+            (identity.judged, identity.predates) = (runid, predates == Some(true) && !is_known);
+        }
         let server = self.instance_mut(id);
         let identity = &mut server.identity;
-        if identity.judged != server.runid {
-            identity.judged.clone_from(&server.runid);
-            identity.predates = identity.member.as_ref().is_some_and(|(_, seen)| server.data.is_older_than(now - seen));
-        }
         if let Some(runid) = server.runid.clone().filter(|_| is_member) {
             (identity.member, identity.predates) = (Some((runid, now)), false);
         }

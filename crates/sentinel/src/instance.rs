@@ -295,6 +295,8 @@ pub(crate) struct Group {
     pub vote_generation: u64,
     /// Until then nobody gets our vote: we have just told a primary that came back that it leads.
     pub vouched_until: Option<Ms>,
+    /// Run IDs of processes that started empty at a member's address, newest first. They are no strangers at another address either.
+    pub restarted: Vec<Vec<u8>>,
     pub failover: Failover,
     /// A majority has seen the primary's process dead, and we still do.
     pub dead_agreed: bool,

@@ -72,6 +72,8 @@ pub enum Admission {
 pub struct Monitored {
     memory: Memory,
     trust: Trust,
+    /// When the latest hello arrived. After the clock was set back, that is not the latest time that `memory` has.
+    last_hello: Option<i64>,
     origin: Origin,
     /// When this process began to serve as a primary that no command has confirmed.
     started: Option<i64>,
@@ -148,6 +150,8 @@ impl Monitored {
 
     /// A Sentinel has published a hello over this route.
     pub fn sentinel_seen(&mut self, now: i64, hello: &Hello<'_>, route: Option<(IpAddr, SocketAddr)>) {
+        let last = self.last_hello.replace(now).unwrap_or(now);
+        self.trust.note_hello(now - last);
         self.memory.note_watcher(hello.runid, Watcher { heard: now, route });
     }
 

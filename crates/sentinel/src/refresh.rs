@@ -149,7 +149,8 @@ impl Sentinel {
         };
         // The primary may have restarted unseen: a copy of it proves nothing while another replica holds other data.
         let disputes = |other: &Instance| {
-            let is_other = other.data.keys > 0 && other.data.history.first() != Some(newest) && self.is_member(other);
+            let is_ours = self.is_member(other) || self.group(group).chain.is_empty() && !other.foreign;
+            let is_other = other.data.keys > 0 && other.data.history.first() != Some(newest) && is_ours;
             is_other || other.refuses_since.is_some() || other.info_refresh.is_none()
         };
         let is_disputed = self.group(group).replicas.values().any(|id| disputes(self.instance(*id)));
@@ -171,7 +172,9 @@ impl Sentinel {
             // One whose name means another address by now is still there under the old.
             let known = |id: &InstanceId| self.instance(*id).addr.same(&addr);
             let replicas = &self.group(group).replicas;
-            if replicas.contains_key(&name)
+            // After an address swap a replica may announce the address at which we reach the primary.
+            if known(&id)
+                || replicas.contains_key(&name)
                 || replicas.values().any(known)
                 || self.is_taken_by_another(group, &addr, out)
             {

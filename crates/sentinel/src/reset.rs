@@ -55,6 +55,7 @@ impl Sentinel {
             leader_epoch: 0,
             vote_generation: 0,
             vouched_until: None,
+            restarted: Vec::new(),
             failover: Failover::default(),
             dead_agreed: false,
             chain: Vec::new(),

@@ -28,7 +28,7 @@
 
 use crate::dataset::Origin;
 use crate::event::Outbox;
-use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
+use crate::instance::{GroupId, Instance, InstanceId, Ms, Role, place_in};
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use std::cmp::Reverse;
@@ -91,6 +91,19 @@ impl Sentinel {
         let fresh = |replica: &&Instance| replica.info_refresh.is_some_and(|at| self.now - at <= valid_for);
         let heard = self.reachable(id).filter(fresh).filter(|replica| self.is_linked(id, replica));
         self.best(id, !empty, heard.filter(|replica| empty || !self.is_empty(id, replica)))
+    }
+
+    /// Whether a replica with the group's data has moved to the primary's address, and `chosen` has none.
+    pub(crate) fn has_last_replica_at_primary(&self, id: GroupId, chosen: Option<InstanceId>) -> bool {
+        let (group, server) = (self.group(id), self.primary_of(id));
+        let is_orphan = server.role_reported == Role::Replica && !server.primary_link_up && server.priority != 0;
+        group.succession.verdict == Verdict::Stranger
+            && is_orphan
+            && server.data.keys > 0
+            && place_in(&group.chain, &server.data.history).is_some()
+            && self.takes_orders(server.id)
+            && self.takes_an_empty_one(id)
+            && chosen.is_none_or(|chosen| self.is_empty(id, self.instance(chosen)))
     }
 
     /// Whether a server has none of the group's data, for all that it shows. A history that two of the group share is no

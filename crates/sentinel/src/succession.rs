@@ -156,7 +156,9 @@ impl Sentinel {
         let in_window = passed < group.failover_timeout.saturating_mul(2).max(LEAST_WINDOW);
         let is_outside = !it.chain.is_empty() && place_in(&it.chain, &primary.data.history).is_none();
         let has_other_history = primary.data.origin == Origin::Loaded && primary.data.history.len() > 1;
-        if is_outside && !self.lists_us(primary) && (primary.identity.predates || has_other_history && in_window) {
+        let is_other =
+            is_outside && !self.lists_us(primary) && (primary.identity.predates || has_other_history && in_window);
+        if is_other || (is_outside || it.chain.is_empty()) && self.lists_only_others(primary) {
             let reason = "is not the primary: another server, with another replication history, answers at its address. It \
                           counts as down. If this is intended, run SENTINEL RESET";
             return (Verdict::Stranger, reason.into());
@@ -184,8 +186,14 @@ impl Sentinel {
         let contradicts_epoch =
             it.chain.is_empty() && group.config_epoch > 0 && is_young && primary.data.origin == Origin::Empty;
         let was_never_promoted = (is_outside || contradicts_epoch) && primary.data.history.len() == 1;
+        // Another server was promoted after this one last had the group's history, and may be any of the silent replicas.
+        let is_superseded = place_in(&it.chain, &primary.data.history).is_some_and(|place| place + 1 < it.chain.len());
         let is_certain = |replica: &Instance| {
-            it.seen.is_some() || was_never_promoted || replica.refuses_since.is_some() || primary.guard == Guard::Stale
+            it.seen.is_some()
+                || was_never_promoted
+                || is_superseded
+                || replica.refuses_since.is_some()
+                || primary.guard == Guard::Stale
         };
         let can_replace =
             |replica: &Instance| is_fresh(replica) && !replica.s_down && replica.priority != 0 && is_certain(replica);
@@ -200,13 +208,14 @@ impl Sentinel {
             );
         }
         let is_awaited = |replica: &Instance| !is_fresh(replica) && !replica.s_down;
-        let may_return = it.seen.is_some() && ahead().any(|(replica, _)| !is_fresh(replica));
+        let may_return = it.seen.is_some() && ahead().any(|(replica, _)| !is_fresh(replica))
+            || is_superseded && !replicas().all(is_fresh);
         if passed < ANSWER_TIME && replicas().any(is_awaited) || passed < group.down_after && may_return {
             return (Verdict::Checking, Vec::new());
         }
         let is_missing = |replica: &Instance| replica.foreign || replica.data.loading || !is_fresh(replica);
-        let is_unknown =
-            (is_outside || it.chain.is_empty()) && group.replicas.values().any(|id| is_missing(self.instance(*id)));
+        let is_unknown = (is_outside || is_superseded || it.chain.is_empty())
+            && group.replicas.values().any(|id| is_missing(self.instance(*id)));
         match in_window && (is_unknown || ahead().next().is_some()) {
             true => (Verdict::Provisional, Vec::new()),
             false => (Verdict::Verified, Vec::new()),
@@ -220,6 +229,11 @@ impl Sentinel {
             Origin::Untracked if self.group(id).succession.was_wiped => Origin::Empty,
             origin => origin,
         };
+        // Without a chain, the epoch and a second ID show that the primary was promoted. A primary with one ID never was.
+        let was_promoted = chain.is_empty() && self.group(id).config_epoch > 0 && primary.data.history.len() > 1;
+        if was_promoted && replica.role_reported == Role::Primary && replica.data.history.len() == 1 {
+            return primary.data.lacks(&replica.data).filter(|_| origin != Origin::Empty || primary.data.keys == 0);
+        }
         let place = place_in(chain, &replica.data.history);
         // A member that restarted from an AOF without a replication ID is still better than an empty primary.
         let has_reloaded =

@@ -182,3 +182,83 @@ fn restarted_sentinels_notice_that_a_promoted_primary_has_returned_empty() {
     it.await_switch("mymaster", 1, 30_000);
     assert_eq!(it.server(1).keys, 100);
 }
+
+/// The primary of another deployment, whose Sentinel it lists.
+fn neighbor(number: u8) -> Server {
+    let mut server = Server::primary(number);
+    server.keys = 7;
+    server.watchers.insert("f".repeat(40), 0);
+    server
+}
+
+#[test]
+fn restarted_sentinels_recognize_another_deployments_primary() {
+    let mut it = with_data(FILE, 13);
+    (0..3).for_each(|node| it.crash(node));
+    it.stop(1);
+    it.servers.insert(server_at(1), neighbor(50));
+    it.start_all();
+    it.await_switch("mymaster", 2, 20_000);
+    it.run(30_000);
+    assert!(it.server(1).orders.is_empty() && it.server(1).watchers.len() == 1, "{}", it.story());
+    assert_eq!((it.server(1).keys, it.server(2).keys), (7, 100));
+}
+
+#[test]
+fn a_former_primary_at_the_primarys_address_waits_for_its_silent_successor() {
+    let mut it = with_data(FILE, 14);
+    it.kill(1);
+    it.await_switch("mymaster", 2, 10_000);
+    it.server(2).offset += 500;
+    it.run(11_000);
+    // The successor moves to the address of the former primary, which restarts at the successor's.
+    swap(&mut it);
+    it.server(1).hung = true;
+    it.restart(2);
+    it.run(2_000);
+    it.wake(1);
+    it.await_switch("mymaster", 1, 10_000);
+}
+
+/// Servers 1 and 2 exchange their addresses.
+fn swap(it: &mut Universe) {
+    let (one, other) = (it.server(1).clone(), it.server(2).clone());
+    for (number, server) in [(1, other), (2, one)] {
+        it.stop(number);
+        it.servers.insert(server_at(number), server);
+    }
+}
+
+#[test]
+fn the_last_replica_is_promoted_at_the_primarys_address() {
+    let mut it = with_data(FILE, 15);
+    it.server(2).extra_info = "uptime_in_seconds:3600\r\n".to_owned();
+    it.stop(1);
+    it.server(1).restart_empty();
+    swap(&mut it);
+    it.run_until(120_000, |it| it.server(1).primary.is_none() && it.server(2).primary == Some(server_at(1)));
+    assert_eq!(it.server(1).keys, 100);
+}
+
+#[test]
+fn a_member_that_restarted_empty_is_no_stranger_after_the_primary_has_had_its_address() {
+    let mut it = with_data(FILE, 16);
+    it.kill(1);
+    it.await_switch("mymaster", 2, 10_000);
+    it.server(1).restart_empty();
+    it.run(2_000);
+    it.server(1).extra_info = "uptime_in_seconds:60\r\n".to_owned();
+    swap(&mut it);
+    it.run(150);
+    swap(&mut it);
+    it.run_until(60_000, |it| it.server(1).primary.is_some() || it.server(2).primary.is_some());
+    assert!(!it.any_heard("+foreign", 0), "{}", it.story());
+}
+
+#[test]
+fn the_primarys_own_address_is_not_added_as_a_replica() {
+    let mut it = with_data(FILE, 17);
+    it.server(1).extra_info = "slave1:ip=10.0.0.1,port=6379,state=online,offset=1,lag=0\r\n".to_owned();
+    it.run(15_000);
+    assert_eq!(it.field(0, "mymaster", "num-slaves").as_deref(), Some("1"));
+}

@@ -23,6 +23,8 @@ use crate::dataset::{Dataset, Loss, Origin};
 const RECENT_MS: i64 = 30_000;
 /// How often a primary that forbids INFO is asked for a sync that may be refused again. Each attempt may cost it a snapshot.
 const RETRY_MS: i64 = 5_000;
+/// The most that one hello adds to the waiting time, so that a jump of the clock does not end it.
+const HELLO_GAP_MS: i64 = 5_000;
 
 /// Why a full sync is refused.
 #[derive(Debug)]
@@ -53,8 +55,10 @@ pub struct Own {
 pub(super) struct Trust {
     /// When `REPLICAOF` was received, and the run ID that answered first after that.
     order: Option<(i64, Option<Vec<u8>>)>,
-    /// The first refusal, and the last one that followed PSYNC.
-    refused: Option<(i64, i64)>,
+    /// When a full sync was first refused, or last refused after PSYNC.
+    refused: Option<i64>,
+    /// For how long hellos have arrived since the first refusal.
+    waited_ms: i64,
     /// The run ID of the process that was refused last.
     refused_runid: Option<Vec<u8>>,
 }
@@ -63,6 +67,13 @@ impl Trust {
     /// After `REPLICAOF`.
     pub fn ordered(now: i64) -> Trust {
         Trust { order: Some((now, None)), ..Trust::default() }
+    }
+
+    /// A hello has arrived `gap_ms` after the previous one.
+    pub fn note_hello(&mut self, gap_ms: i64) {
+        if self.refused.is_some() {
+            self.waited_ms += gap_ms.clamp(0, HELLO_GAP_MS);
+        }
     }
 }
 
@@ -79,10 +90,9 @@ impl Monitored {
 
     /// Whether this replica has to judge its primary.
     pub fn verifies_primary(&self, has_sentinel_client: impl FnOnce() -> bool) -> bool {
-        let heard = self.memory.last_heard();
         match self.trust.refused {
-            Some((first, _)) => heard.is_none_or(|heard| heard - first < FAILOVER_MS),
-            None => heard.is_some() || has_sentinel_client(),
+            Some(_) => self.trust.waited_ms < FAILOVER_MS,
+            None => self.memory.last_heard().is_some() || has_sentinel_client(),
         }
     }
 
@@ -113,14 +123,14 @@ impl Monitored {
             Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
             _ => return Ok(()),
         };
-        self.trust.refused.get_or_insert((now, now));
+        self.trust.refused.get_or_insert(now);
         self.trust.refused_runid.clone_from(&primary.runid);
         Err(Refusal { why, claims: is_restart && own.is_electable })
     }
 
     /// Whether a primary that forbids INFO may be asked for a sync now.
     pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
-        let is_due = self.trust.refused.is_none_or(|(_, last)| !(0..RETRY_MS).contains(&(now - last)));
+        let is_due = self.trust.refused.is_none_or(|last| !(0..RETRY_MS).contains(&(now - last)));
         if is_due { Ok(()) } else { Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false }) }
     }
 
@@ -130,7 +140,7 @@ impl Monitored {
         if own.keys == 0 || is_newer || self.trust.order.is_some() {
             return Ok(());
         }
-        self.trust.refused = Some((self.trust.refused.map_or(now, |(first, _)| first), now));
+        self.trust.refused = Some(now);
         Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false })
     }
 
@@ -180,7 +190,9 @@ mod tests {
         let (mut replica, own) = replica();
         assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
         assert!(replica.distrusts_primary() && replica.verifies_primary(|| false));
-        hello(&mut replica, FAILOVER_MS);
+        hello(&mut replica, 10 * FAILOVER_MS);
+        assert!(replica.verifies_primary(|| false), "the clock has jumped");
+        (0..FAILOVER_MS).step_by(2_000).for_each(|at| hello(&mut replica, 10 * FAILOVER_MS + at));
         assert!(!replica.verifies_primary(|| true));
     }
 
