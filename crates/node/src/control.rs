@@ -225,6 +225,13 @@ impl Control {
         self.strongest_pause();
     }
 
+    /// The clock was set back by `ms`: the pauses keep their remaining time.
+    pub fn shift_pauses(&mut self, ms: i64) {
+        for paused in self.pauses.iter_mut().filter(|paused| paused.until.0 != i64::MAX) {
+            paused.until.0 = paused.until.0.saturating_sub(ms);
+        }
+    }
+
     /// When the first of the pauses is over.
     pub fn first_pause_end(&self) -> Option<UnixMillis> {
         self.pauses.iter().filter(|paused| paused.what != Pause::None).map(|paused| paused.until).min()

@@ -64,8 +64,8 @@ pub struct ClusterNode {
     deafness_ms: AtomicI64,
     /// Until when this primary may acknowledge writes, in ms.
     lease_until: AtomicI64,
-    /// Data were loaded, and the machine does not know.
-    arrival: AtomicBool,
+    /// The offset of loaded data that the state machine does not know of yet.
+    arrival: Mutex<Option<u64>>,
     /// What slots have cost.
     pub stats: SlotStats,
     /// Keys of slots that went to another node by gossip alone.
@@ -142,7 +142,7 @@ impl ClusterNode {
             state: Mutex::new(state),
             hand: Mutex::default(),
             wire: Mutex::default(),
-            arrival: AtomicBool::new(false),
+            arrival: Mutex::new(None),
             stats: SlotStats::default(),
             aside: aside::Aside::default(),
             debt: debt::Debt::default(),
@@ -257,19 +257,19 @@ impl ClusterNode {
         self.ask(Cluster::deadline)
     }
 
-    /// The data are loaded: the machine is to be told in which slots there are keys.
-    pub fn announce_data(&self) {
-        self.arrival.store(true, Ordering::Release);
+    /// The data are loaded, and end at this replication offset. The state machine has yet to be informed.
+    pub fn announce_data(&self, offset: u64) {
+        *self.arrival.lock() = Some(offset);
     }
 
     /// Whether that is still to be done.
     pub fn data_arrived(&self) -> bool {
-        self.arrival.load(Ordering::Acquire)
+        self.arrival.lock().is_some()
     }
 
-    /// The same, and it is done now.
-    pub fn take_arrival(&self) -> bool {
-        self.arrival.swap(false, Ordering::AcqRel)
+    /// Takes the announced offset.
+    pub fn take_arrival(&self) -> Option<u64> {
+        self.arrival.lock().take()
     }
 
     /// Takes what is for the bus.

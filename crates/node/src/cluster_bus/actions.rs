@@ -131,7 +131,7 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
 }
 
 /// The data are loaded: tells the machine in which slots there are keys. The lease has the world.
-pub(super) fn data_loaded(executor: &mut Executor<'_>) {
+pub(super) fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     let server = executor.server;
     let Some(node) = &server.cluster else { return };
     node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
@@ -139,7 +139,7 @@ pub(super) fn data_loaded(executor: &mut Executor<'_>) {
     // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.
     let offset = match server.journal.history().second {
         Some((_, saved)) if is_primary && !executor.control().config.aof.appendonly => saved.0,
-        _ => server.journal.end().0,
+        _ => loaded_offset,
     };
     if is_primary && node.aside.slots() > 0 {
         let view = node.view();
@@ -172,7 +172,11 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
     };
     // Whoever has no version of the data has no offset, whatever the journal was at.
     let end = if hollow { 0 } else { server.journal.end().0 };
-    let data_offset = end.saturating_sub(server.replication.keepalive_bytes());
+    let data_offset = match end.saturating_sub(server.replication.keepalive_bytes()) {
+        // A primary's offset stays 0 until it has a replica, so a first full sync can bring keys at offset 0.
+        0 if !hollow => u64::from(server.engine.counts().values().any(|tally| tally.keys > 0)),
+        offset => offset,
+    };
     Replication { offset: if syncs { 0 } else { end }, data_offset, link, hollow }
 }
 
@@ -194,5 +198,15 @@ mod tests {
             state.link_closed(61_000);
         });
         assert_eq!(standing(node.server).link, PrimaryLink::Down { since: keyspace::UnixMillis(1_000) });
+    }
+
+    #[test]
+    fn keys_at_offset_zero_rank_above_an_empty_data_set() {
+        let mut node = Node::start("");
+        assert_eq!(standing(node.server).data_offset, 0);
+        let a = node.connect();
+        node.say(a, "SET k v");
+        let standing = standing(node.server);
+        assert_eq!((standing.offset, standing.data_offset), (0, 1));
     }
 }

@@ -176,8 +176,8 @@ impl Bus {
             if attempt.is_queued() || node.data_arrived() || !carry_out(executor) {
                 match executor.lease.take_world(attempt) {
                     Taken::Yes => {
-                        if node.take_arrival() {
-                            actions::data_loaded(executor);
+                        if let Some(offset) = node.take_arrival() {
+                            actions::data_loaded(executor, offset);
                         }
                         carry_out(executor);
                         executor.lease.release();

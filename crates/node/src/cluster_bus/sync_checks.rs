@@ -22,16 +22,14 @@ pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool)
     let verdict = node.with(|machine, out| machine.verify_primary(server.engine.now(), id.as_deref(), out));
     server.host.wake_control();
     verdict?;
-    if leads {
+    let info = info.as_deref().unwrap_or_default();
+    let primary = Dataset::parse(info);
+    let has_line = |start: &[u8]| info.split(|byte| *byte == b'\n').any(|line| line.starts_with(start));
+    if leads || !has_line(b"role:master") || !has_line(b"master_repl_offset:") {
         return Ok(());
     }
-    let uptime_ms = comparable_uptime(info.as_deref().unwrap_or_default());
-    let info = String::from_utf8_lossy(info.as_deref().unwrap_or_default());
-    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    match field("master_repl_offset").and_then(|text| text.parse().ok()) {
-        Some(offset) if field("role") == Some("master") => verify_full_sync(server, offset, uptime_ms),
-        _ => Ok(()),
-    }
+    // Keys without an offset count as 1, as they do on the replica.
+    check_offset(server, primary.end.max(u64::from(primary.keys > 0)), comparable_uptime(info))
 }
 
 /// The primary's uptime, with which an outdated replica may replace a primary that has just started. `None` if the primary has loaded
@@ -41,8 +39,13 @@ fn comparable_uptime(info: &[u8]) -> Option<i64> {
     primary.uptime_ms.filter(|_| primary.origin == Origin::Empty || primary.fork.is_some())
 }
 
-/// Checks whether a primary at this offset may replace the data. The error is for the log.
-pub fn verify_full_sync(server: &Server, offset: u64, uptime_ms: Option<i64>) -> Result<(), String> {
+/// Checks the offset that `+FULLRESYNC` announces, where 0 does not mean that there are no keys. The error is for the log.
+pub fn verify_full_sync(server: &Server, offset: u64) -> Result<(), String> {
+    check_offset(server, offset.max(1), None)
+}
+
+/// Checks whether a primary at this offset may replace the data.
+fn check_offset(server: &Server, offset: u64, uptime_ms: Option<i64>) -> Result<(), String> {
     let Some(node) = &server.cluster else { return Ok(()) };
     let (now, standing) = (server.engine.now(), standing(server));
     let verdict = node.with(|machine, out| {

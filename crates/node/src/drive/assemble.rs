@@ -62,10 +62,10 @@ pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
 
 /// Loads what there is, and lets those go on who wait for data. `executor` is this thread's alone.
 pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
-    recover::recover(server, commands::table(), executor)?;
+    let offset = recover::recover(server, commands::table(), executor)?;
     server.recheck();
     if let Some(node) = &server.cluster {
-        node.announce_data();
+        node.announce_data(offset);
         server.host.wake_control();
     }
     // The link to a primary begins only now.

@@ -6,8 +6,9 @@ use keyspace::UnixMillis;
 use crate::cluster::Payer;
 use crate::run::{Executor, OwnTask};
 
-/// The places of the control thread's tasks in the queue for the global lock.
+/// What lasts from one tick to the next: the tasks' places in the queue for the global lock, and the time.
 pub struct Attempts {
+    last_tick: UnixMillis,
     pub(super) failover: Attempt,
     pub(super) save: Attempt,
     pub(super) takeover: Attempt,
@@ -18,6 +19,7 @@ impl Attempts {
     /// None is queued.
     pub fn new(executor: &Executor<'_>) -> Self {
         Attempts {
+            last_tick: UnixMillis(i64::MIN),
             failover: executor.new_attempt(OwnTask::Failover),
             takeover: executor.new_attempt(OwnTask::Takeover),
             save: executor.new_attempt(OwnTask::Save),
@@ -29,6 +31,7 @@ impl Attempts {
 /// The work of one tick; the control thread calls it about every 100 ms.
 pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMillis) {
     let server = executor.server;
+    crate::drive::pause::follow_clock(executor, std::mem::replace(&mut attempts.last_tick, now), now);
     crate::drive::pause::end_if_due(executor, now);
     crate::drive::pause::end_guard_if_due(executor, now);
     crate::replication::watched::tick(executor, now);

@@ -20,6 +20,14 @@ pub fn end_guard_if_due(executor: &mut Executor<'_>, now: UnixMillis) {
     }
 }
 
+/// Keeps a clock that is set back from lengthening the pauses. `before` is the time of the previous tick.
+pub fn follow_clock(executor: &mut Executor<'_>, before: UnixMillis, now: UnixMillis) {
+    if now < before && executor.control().pause != Pause::None {
+        executor.later(Change::new(move |control| control.shift_pauses(before.0 - now.0)));
+        executor.make_changes();
+    }
+}
+
 /// Ends the pauses whose time is over. True while one is still on.
 pub fn end_if_due(executor: &mut Executor<'_>, now: UnixMillis) -> bool {
     let control = executor.control();
@@ -58,5 +66,18 @@ mod tests {
         assert!(node.say(a, "SET k v").starts_with("-READONLY"));
         node.pass(200);
         assert_eq!(node.say(a, "SET k v"), "+OK\r\n");
+    }
+
+    #[test]
+    fn a_pause_keeps_its_length_when_the_clock_is_set_back() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        assert_eq!(node.say(a, "CLIENT PAUSE 3000 WRITE"), "+OK\r\n");
+        node.pass(100);
+        node.pass(-600_000);
+        node.pass(2800);
+        assert_eq!(node.say(a, "SET k v"), "");
+        node.pass(200);
+        assert_eq!(node.heard(a), "+OK\r\n");
     }
 }

@@ -10,7 +10,9 @@ use crate::run::call::ControlTable;
 use crate::server::{LogLevel, Server};
 
 /// Loads what the working directory holds, and opens the data to clients. `executor` is this thread's alone.
-pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<(), LoadError> {
+///
+/// Returns the replication offset of the loaded data. Keys that expire afterwards move the journal, but add no data.
+pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<u64, LoadError> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
     let (recovery, has_whole_aof) = {
@@ -18,6 +20,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let mut reader = Reader::new(&loading, &mut files);
         (reader.recover()?, reader.found_whole_aof())
     };
+    let offset = server.journal.end().0;
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());
     }
@@ -41,5 +44,5 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         None => {}
     }
     executor.lease.release();
-    Ok(())
+    Ok(offset)
 }

@@ -90,7 +90,7 @@ impl Check {
     pub fn full_sync(&self, server: &Server, id: ReplId, offset: ReplOffset) -> Result<(), LinkError> {
         match self {
             Check::None => Ok(()),
-            Check::Cluster => sync_checks::verify_full_sync(server, offset.0, None).map_err(untrusted),
+            Check::Cluster => sync_checks::verify_full_sync(server, offset.0).map_err(untrusted),
             Check::Sentinel => {
                 let (now, own) = (server.engine.now().0, own(server));
                 server.watched.with(|monitored| monitored.judge_position(now, own, id, offset)).map_err(refused)
