@@ -91,6 +91,11 @@ impl ReplyQueue {
         self.sent += n as u64;
     }
 
+    /// The journal offset that the newest held reply waits for; 0 if none is held.
+    pub fn newest(&self) -> u64 {
+        self.holds.back().map_or(0, |hold| hold.offset)
+    }
+
     /// How many journal bytes the held replies span.
     #[inline]
     pub fn lag(&self) -> u64 {

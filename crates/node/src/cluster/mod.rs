@@ -33,7 +33,7 @@ mod settings;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use ::cluster::{Action, Asker, Cluster, Event, Outbox, Saved, View};
 use config::Config;

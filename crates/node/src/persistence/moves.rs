@@ -29,7 +29,7 @@ pub fn follow(server: &Server, old: &Config, new: &Config) -> Result<(), (&'stat
         (false, true) => {
             server.persistence.aof.begin(new).map_err(|why| ("appendonly", Reason::new(why.to_string())))?
         }
-        (true, false) => server.persistence.aof.close(),
+        (true, false) => server.persistence.aof.finish(old),
         _ => {}
     }
     if old.aof.aof_disable_auto_gc

@@ -38,9 +38,11 @@ impl Publication<'_> {
         let Publication { channel, message, is_sharded } = *self;
         let server = executor.server;
         if !executor.commits_later() {
+            // The message may announce the writes before it in the pipeline.
+            let offset = from.replies.newest();
             let reached = match is_sharded {
-                true => deliver_shard(server, executor.counters, channel, message, 0),
-                false => publish(server, executor.counters, channel, message, 0),
+                true => deliver_shard(server, executor.counters, channel, message, offset),
+                false => publish(server, executor.counters, channel, message, offset),
             };
             self.forward(executor, from);
             return reached;

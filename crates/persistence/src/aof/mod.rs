@@ -47,6 +47,8 @@ use writer::{Writer, place};
 
 /// How long an I/O thread waits for another thread's write before it leaves its own to the flush thread.
 const WRITE_PATIENCE: Duration = Duration::from_millis(1);
+/// How long the periodic check of the files waits for a write.
+const CHECK_PATIENCE: Duration = Duration::from_millis(50);
 
 /// The files, and how far they are.
 pub struct Aof {
@@ -61,6 +63,8 @@ pub struct Aof {
     on: AtomicBool,
     /// The last write has failed, and nothing could be written since.
     has_failed: AtomicBool,
+    /// Mirrors `first_base` of the log, for callers that must not wait for `state`, which is held during disk I/O.
+    incomplete: AtomicBool,
     /// This server has a primary or replicas, or had them: the position file is kept up to date.
     replicates: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
@@ -113,6 +117,7 @@ impl Aof {
             requests: FlushRequests::default(),
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            incomplete: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
             offline: Mutex::new(None),
             files: Mutex::new(()),
@@ -131,6 +136,7 @@ impl Aof {
             self.measure(&log);
         }
         self.has_failed.store(false, Ordering::Release);
+        self.incomplete.store(first_base, Ordering::Release);
         *self.state.lock() = Some(State { log, next: None, fault: None });
         self.on.store(true, Ordering::Release);
         Ok(())
@@ -212,6 +218,10 @@ impl Aof {
         self.abandon_next(state);
         state.fault = None;
         self.has_failed.store(false, Ordering::Release);
+        self.incomplete.store(true, Ordering::Release);
+        // A flush that ended after the journal's restart has raised them to an offset of the old history.
+        let end = self.journal.end();
+        [&self.journal.written, &self.journal.fsynced].iter().filter(|it| it.get() > end).for_each(|it| it.reset(end));
         state.log.restart(&self.journal, &*self.platform.disk)
     }
 
@@ -220,6 +230,15 @@ impl Aof {
         if let Err(why) = self.restart() {
             self.platform.warning(why.to_string());
         }
+    }
+
+    /// Writes and fsyncs all of the journal, then stops. If that fails, connections with held replies are closed.
+    pub fn finish(&self, config: &Config) {
+        if let Err(why) = self.flush(self.journal.end().0, config).and_then(|()| self.sync()) {
+            self.platform.warning(why.to_string());
+            self.journal.abandon_waits();
+        }
+        self.close();
     }
 
     /// Stops writing. What is there stays.
@@ -265,12 +284,12 @@ impl Aof {
 
     /// Whether nothing can be loaded from it yet: its first base is being written.
     pub fn is_incomplete(&self) -> bool {
-        self.state.lock().as_ref().is_some_and(|state| state.log.first_base)
+        self.is_on() && self.incomplete.load(Ordering::Acquire)
     }
 
-    /// Whether only a rewrite brings all data to where a start finds them.
+    /// Whether only a rewrite brings all data to where a start finds them. Reports nothing while a write is stuck on the disk.
     pub fn trouble(&self, config: &Config) -> Option<Trouble> {
-        let state = self.state.lock();
+        let state = self.state.try_lock_for(CHECK_PATIENCE)?;
         self.trouble_of(&state.as_ref()?.log, config)
     }
 
@@ -285,8 +304,7 @@ impl Aof {
 
     /// The offset up to which a crash of the machine would lose nothing; `None` when it is off or incomplete.
     pub fn durable_offset(&self) -> Option<u64> {
-        let state = self.state.lock();
-        state.as_ref().filter(|state| !state.log.first_base).map(|_| self.journal.fsynced.get().0)
+        (self.is_on() && !self.is_incomplete()).then(|| self.journal.fsynced.get().0)
     }
 
     /// Writes what the journal has up to now, at least to `to`; and syncs, if the configuration says always.
@@ -532,6 +550,7 @@ impl Aof {
         let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
         log.first_base = false;
+        self.incomplete.store(false, Ordering::Release);
         Ok(name)
     }
 

@@ -64,6 +64,28 @@ fn only_replies_that_depend_on_a_stalled_fsync_wait() {
 }
 
 #[test]
+fn a_message_waits_for_the_writes_before_it_in_its_pipeline() {
+    let mut node = stalled("", 1);
+    let (subscriber, _) = ask(&mut node, "SUBSCRIBE c");
+    ask(&mut node, "PUBLISH c first");
+    assert!(node.heard(subscriber).contains("first"));
+    ask(&mut node, "SET job v\r\nPUBLISH c ready");
+    assert_eq!(node.heard(subscriber), "");
+    node.stall_flush(false);
+    assert!(node.heard(subscriber).contains("ready"));
+}
+
+#[test]
+fn turning_the_aof_off_first_syncs_the_writes_whose_replies_are_held() {
+    let mut node = stalled("", 1);
+    let (writer, heard) = ask(&mut node, "SET k v");
+    assert_eq!(heard, "");
+    assert_eq!(ask(&mut node, "CONFIG SET appendonly no").1, "+OK\r\n");
+    assert_eq!(node.heard(writer), "+OK\r\n");
+    assert_eq!(node.server.journal.fsynced.get(), node.server.journal.end());
+}
+
+#[test]
 fn an_io_thread_and_its_replica_go_on_while_the_flush_thread_is_inside_an_fsync() {
     let mut node = stalled("", 1);
     let (server, disk) = (node.server, node.disk.clone());
