@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use config::directives::commandlog::Commandlog;
+use config::Config;
 use parking_lot::Mutex;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -41,7 +41,8 @@ impl Kind {
 
     /// From which value on a command is noted, and how many are kept.
     #[inline]
-    fn limits(self, config: &Commandlog) -> (i64, u64) {
+    fn limits(self, config: &Config) -> (i64, u64) {
+        let config = &config.commandlog;
         match self {
             Kind::Slow => (config.execution_slower_than, config.slow_execution_max_len),
             Kind::LargeRequest => (config.request_larger_than, config.large_request_max_len),
@@ -111,18 +112,13 @@ impl CommandLogs {
 
 /// Whether a command that took so long, and replied with so many bytes, reaches any threshold.
 #[inline(always)]
-pub fn reaches_any(config: &Commandlog, nanos: u64, reply: usize, args: &Args<'_>) -> bool {
+pub fn reaches_any(config: &Config, nanos: u64, reply: usize, args: &Args<'_>) -> bool {
     // A threshold that is not set (-1) is the greatest of all.
     Kind::ALL.iter().any(|kind| kind.value(nanos, reply, args) >= kind.limits(config).0 as u64)
 }
 
 /// The logs that such a command goes into: each with the measured value and the log's maximum length.
-pub fn reached(
-    config: &Commandlog,
-    nanos: u64,
-    reply: usize,
-    args: &Args<'_>,
-) -> impl Iterator<Item = (Kind, u64, u64)> {
+pub fn reached(config: &Config, nanos: u64, reply: usize, args: &Args<'_>) -> impl Iterator<Item = (Kind, u64, u64)> {
     Kind::ALL.into_iter().filter_map(move |kind| {
         let ((threshold, max), value) = (kind.limits(config), kind.value(nanos, reply, args));
         (max > 0 && value >= threshold as u64).then_some((kind, value, max))
@@ -130,8 +126,8 @@ pub fn reached(
 }
 
 /// The arguments as an entry holds them, of a command that has `count`.
-pub fn trimmed<'a>(args: impl Iterator<Item = &'a [u8]>, count: usize, config: &Commandlog) -> Vec<Vec<u8>> {
-    let (most, longest) = (config.entry_max_argc as usize, config.entry_max_string_len as usize);
+pub fn trimmed<'a>(args: impl Iterator<Item = &'a [u8]>, count: usize, config: &Config) -> Vec<Vec<u8>> {
+    let (most, longest) = (config.commandlog.entry_max_argc as usize, config.commandlog.entry_max_string_len as usize);
     let kept = if count > most { most - 1 } else { count };
     let mut list: Vec<Vec<u8>> = args
         .take(kept)

@@ -233,7 +233,7 @@ impl Executor<'_> {
     /// Adds a command to the command logs whose threshold it reaches.
     #[inline(always)]
     fn log_if_large(&mut self, id: RowId, nanos: u64, reply: usize, client: &Client, args: &Args<'_>) {
-        if commandlog::reaches_any(&self.present().config.commandlog, nanos, reply, args) {
+        if commandlog::reaches_any(&self.present().config, nanos, reply, args) {
             self.log_large(id, nanos, reply, client, *args);
         }
     }
@@ -244,7 +244,7 @@ impl Executor<'_> {
         if row.has(Flags::SKIP_COMMANDLOG) {
             return;
         }
-        let config = &control.config.commandlog;
+        let config = &control.config;
         for (kind, value, max) in commandlog::reached(config, nanos, reply, &args) {
             let entry = commandlog::Entry {
                 id: 0,
