@@ -11,7 +11,6 @@ use command::row::{Categories, Flags, Row};
 use resp::args::Args;
 use resp::error::Error;
 use resp::error::acl as text;
-use structures::glob;
 
 use crate::selector::{Access, Selector};
 use crate::user::{User, allows_channel};
@@ -146,7 +145,7 @@ impl Selector {
     fn check(&self, asked: &Asked<'_>, keys: &mut Option<Keys>) -> Result<(), Refusal> {
         let Asked { id, row, args, .. } = *asked;
         self.check_databases(asked)?;
-        if !row.has(Flags::NO_AUTH) {
+        if !row.has(Flags::NO_AUTH) && !self.allows_command(id, None) {
             let first = args.get(if row.parent().is_some() { 2 } else { 1 });
             if !self.allows_command(id, first) {
                 return Err(Refusal { reason: Reason::Command, at: None });
@@ -207,9 +206,9 @@ impl Selector {
             read: flags.contains(KeyFlags::ACCESS),
             write: flags.intersects(KeyFlags::of(&[KeyFlags::INSERT, KeyFlags::DELETE, KeyFlags::UPDATE])),
         };
-        self.patterns.iter().any(|known| {
-            known.access.read >= needs.read && known.access.write >= needs.write && glob::matches(&known.glob, key)
-        })
+        self.patterns
+            .iter()
+            .any(|known| known.access.read >= needs.read && known.access.write >= needs.write && known.matches(key))
     }
 }
 

@@ -34,9 +34,24 @@ pub(crate) struct Access {
 pub(crate) struct KeyPattern {
     pub glob: Vec<u8>,
     pub access: Access,
+    /// The glob is literal text and a final `*`, as most are.
+    is_prefix: bool,
 }
 
 impl KeyPattern {
+    fn new(glob: &[u8], access: Access) -> Self {
+        let is_literal = |text: &[u8]| !text.is_empty() && !text.iter().any(|byte| b"*?[\\".contains(byte));
+        KeyPattern { glob: glob.to_vec(), access, is_prefix: glob.strip_suffix(b"*").is_some_and(is_literal) }
+    }
+
+    #[inline]
+    pub(crate) fn matches(&self, key: &[u8]) -> bool {
+        match self.is_prefix {
+            true => key.first() == self.glob.first() && key.starts_with(&self.glob[..self.glob.len() - 1]),
+            false => structures::glob::matches(&self.glob, key),
+        }
+    }
+
     fn describe(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(match (self.access.read, self.access.write) {
             (true, true) => b"~",
@@ -192,7 +207,7 @@ impl Selector {
                 known.access.read |= access.read;
                 known.access.write |= access.write;
             }
-            None => self.patterns.push(KeyPattern { glob: glob.to_vec(), access }),
+            None => self.patterns.push(KeyPattern::new(glob, access)),
         }
         Ok(())
     }

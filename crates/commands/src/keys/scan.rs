@@ -165,7 +165,9 @@ pub(super) struct Seen<'a> {
 impl<'a> Seen<'a> {
     pub(super) fn nothing(options: ScanOptions<'a>) -> Self {
         let buckets_left = options.count.saturating_mul(10);
-        Seen { options, visited: 0, buckets_left, found: 0, names: Vec::new(), expired: Vec::new() }
+        // A call visits whole buckets, and so a few more keys than were asked for.
+        let names = Vec::with_capacity((options.count.min(100) + 8) * 48);
+        Seen { options, visited: 0, buckets_left, found: 0, names, expired: Vec::new() }
     }
 
     /// Whether the work of this call is done.

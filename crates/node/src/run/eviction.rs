@@ -23,6 +23,7 @@
 //! when the policy allows no key to go and no memory is about to be freed. A locked shard, a key that a script has locked and a
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
+use command::context::Random;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use config::directives::memory::MaxmemoryPolicy;
@@ -90,6 +91,11 @@ impl Room {
 fn level(server: &Server) -> u64 {
     let freeing = server.pressure.freeing(&*server.host);
     counted(server).saturating_sub(freeing)
+}
+
+/// Whether memory use is within the limit. The first test takes no lock.
+fn fits(server: &Server, limit: u64) -> bool {
+    server.host.used_memory() as u64 <= limit || level(server) <= limit
 }
 
 /// The result of trying to evict one key.
@@ -169,7 +175,7 @@ impl Executor<'_> {
             note(false);
             return Room::Enough;
         }
-        if server.host.used_memory() as u64 <= limit || level(server) <= limit {
+        if fits(server, limit) {
             pressure.set_ceiling(limit);
             note(false);
             return Room::Enough;
@@ -231,7 +237,8 @@ impl Executor<'_> {
         let begin = self.server.engine.clock().nanos();
         let (mut evicted, mut tries) = (0, 0);
         let stopped = loop {
-            if level(self.server) <= limit {
+            // The caller has just found the level too high.
+            if (evicted > 0 || tries > 0) && fits(self.server, limit) {
                 break None;
             }
             match self.evict_one(control) {
@@ -347,8 +354,14 @@ impl Executor<'_> {
             let Some(shard) = self.lease.shard_mut(id) else { continue };
             let (random, candidates, before) = (&mut self.random, &mut self.candidates, seen);
             for (db, keys) in shard.present() {
-                let mut luck = random.draw();
-                keys.sample(among, samples, &mut || random.draw(), |view| {
+                let (mut luck, seed) = (random.draw(), random.draw());
+                let sample = |visit: &mut dyn FnMut(View<'_>)| {
+                    let mut coin = Random::new(seed);
+                    keys.sample(among, samples, &mut || coin.draw(), visit);
+                };
+                // Part of the access word is in the entry. Read in a pass of their own, the entries arrive from memory together.
+                sample(&mut |view| _ = std::hint::black_box(view.access()));
+                sample(&mut |view| {
                     seen += 1;
                     luck = luck.rotate_left(13).wrapping_mul(0x9e37_79b9_7f4a_7c15);
                     let score = score(policy, &clock, &view, luck);

@@ -17,7 +17,7 @@ use engine::lease::Taken;
 use resp::args::ArgRange;
 use session::{Client, Flag, ReplyMode, Waiting};
 
-use super::admission::goes_by_row;
+use super::admission::{asked, goes_by_row};
 use super::ahead::Request;
 use super::busy::Nobody;
 use super::client::show_command;
@@ -64,13 +64,20 @@ impl Executor<'_> {
         input: &[u8],
         ranges: &[ArgRange],
     ) -> usize {
-        let by_row = goes_by_row(control, client);
+        let by_row = goes_by_row(control);
+        let is_free = control.users.is_free(client.user);
         let mut admitted = None;
         for (before, request) in requests.iter().enumerate() {
             let Some(ready) = self.ordinary(request, input, ranges) else { return before };
             show_command(client, ready.id, &ready.args);
             let start = client.out.len();
-            let verdict = if admitted == Some(ready.id) { Ok(()) } else { self.admit(client, control, &ready) };
+            let is_allowed =
+                || control.users.check(client.user, &asked(control, client, ready.id, ready.row, ready.args)).is_ok();
+            let verdict = if admitted == Some(ready.id) && (is_free || is_allowed()) {
+                Ok(())
+            } else {
+                self.admit(client, control, &ready)
+            };
             admitted = by_row.then_some(ready.id);
             let held = match verdict {
                 Ok(()) => self.take_shards(client, control, &ready, Class::Keys),
@@ -239,6 +246,22 @@ mod tests {
             let with_streaks = outcome(&pipelines, shards, true);
             assert!(["NOPERM", "NOREPLICAS", "QUEUED"].iter().all(|word| with_streaks.0.concat().contains(word)));
             assert_eq!(with_streaks, outcome(&pipelines, shards, false));
+        }
+    }
+
+    #[test]
+    fn each_key_of_a_pipeline_is_checked_against_the_patterns() {
+        let mut node = crate::testing::Node::start("");
+        let a = node.connect();
+        node.say(a, "ACL SETUSER app on nopass +get ~key:* ~a?*");
+        node.say(a, "AUTH app x");
+        for (key, is_allowed) in
+            [("key:", true), ("key", false), ("other", false), ("abc", true), ("a", false), ("", false)]
+        {
+            let get = |key: &str| format!("*2\r\n$3\r\nGET\r\n${}\r\n{key}\r\n", key.len());
+            node.send(a, (get("key:1") + &get(key)).as_bytes());
+            let expected = if is_allowed { "$-1\r\n$-1" } else { "$-1\r\n-NOPERM" };
+            assert!(node.heard(a).starts_with(expected), "{key}");
         }
     }
 }
