@@ -78,6 +78,12 @@ impl Attempt {
         matches!(self.place.queue, Some(Queue::Gate(_) | Queue::World(_)))
     }
 
+    /// Whether the unit is in the queue for the global lock.
+    #[inline]
+    pub fn waits_for_world(&self) -> bool {
+        matches!(self.place.queue, Some(Queue::World(_)))
+    }
+
     /// The unit waits for the end of this client's long script. The engine will not wake it; its owner is notified.
     pub fn wait_for(&mut self, keeper: u64) {
         self.keeper = keeper;
@@ -97,11 +103,6 @@ impl Attempt {
 
     pub(crate) fn ticket(&self) -> u64 {
         self.place.ticket
-    }
-
-    #[inline]
-    pub(crate) fn queue(&self) -> Option<&Queue> {
-        self.place.queue.as_ref()
     }
 
     /// The unit's place at a shard.

@@ -6,6 +6,10 @@
 //! waits for what it has, and gives way; in a pipeline after [`RUN`] units only, because a hand-over to another thread costs more
 //! than all of them.
 //!
+//! The global lock costs a barrier and a lock on every shard, so it is taken in *batches*: the lease keeps it from one unit to the
+//! next in a pipeline, and from one parked client to the next ([`Lease::begin_batch`]), for as long as each needs it. A batch is
+//! bounded in time and in units, and is never held across I/O.
+//!
 //! A unit that cannot have what it needs is *parked*: the lease lets go of everything, and the unit's [`Attempt`] remembers
 //! its place in the queue. When its wake comes the unit starts from the beginning, its checks included.
 
@@ -25,6 +29,24 @@ use crate::ticket::{Parking, Ticket, Wake};
 
 /// After so many times in a shard's queue a unit goes through the barrier, where nobody can pass it.
 const PARKED_ENOUGH: u32 = 3;
+
+/// A batch under the global lock ends after so many units, or nanoseconds.
+const BATCH_UNITS: u32 = 256;
+const BATCH_NANOS: u64 = 1_000_000;
+
+/// Whether the global lock is kept between units.
+#[derive(Default)]
+struct Batch {
+    /// A pipeline runs.
+    in_pipeline: bool,
+    /// The pipelines of several clients run one after the other.
+    spans_clients: bool,
+    /// The lock is held, and no unit is in progress.
+    is_open: bool,
+    /// When the lock was taken, and how many units have ended since.
+    began: u64,
+    units: u32,
+}
 
 /// The answer to a unit that asks for shards.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +76,7 @@ pub struct Lease<'e> {
     units: u32,
     /// How many more units of the pipeline in progress may keep contended shards; `None` outside of a pipeline.
     run: Option<u32>,
+    batch: Batch,
 }
 
 /// While a lease keeps its shards, and in a pipeline, `now` is read again after so many units, or after one that took long.
@@ -74,6 +97,7 @@ impl<'e> Lease<'e> {
             now: UnixMillis(0),
             units: 0,
             run: None,
+            batch: Batch::default(),
         }
     }
 
@@ -91,10 +115,10 @@ impl<'e> Lease<'e> {
 
     #[inline(never)]
     fn come_in(&mut self, attempt: &mut Attempt) -> Taken {
-        if self.world.is_some() || matches!(attempt.queue(), Some(Queue::World(_))) {
+        if self.world.is_some() && !self.batch.is_open || attempt.waits_for_world() {
             return self.take_world(attempt);
         }
-        if self.entered && self.engine.gate.world_wanted() {
+        if self.batch.is_open || self.entered && self.engine.gate.world_wanted() {
             self.release();
         }
         let gate = &self.engine.gate;
@@ -239,10 +263,13 @@ impl<'e> Lease<'e> {
     pub fn take_world(&mut self, attempt: &mut Attempt) -> Taken {
         if self.world.is_some() {
             attempt.leave();
+            if std::mem::take(&mut self.batch.is_open) {
+                self.now = self.engine.now();
+            }
             return Taken::Yes;
         }
         self.release();
-        if !matches!(attempt.queue(), Some(Queue::World(_))) {
+        if !attempt.waits_for_world() {
             attempt.move_to(Queue::World(self.engine.gate.clone()));
             if self.engine.gate.want_world(self.ticket(attempt)) == Parking::Parked {
                 return Taken::Parked;
@@ -252,6 +279,7 @@ impl<'e> Lease<'e> {
         attempt.dequeued();
         self.held = Some(self.engine.shards.acquire_all(&world));
         self.world = Some(world);
+        (self.batch.began, self.batch.units) = (self.engine.clock().nanos(), 0);
         self.now = self.engine.now();
         Taken::Yes
     }
@@ -294,6 +322,12 @@ impl<'e> Lease<'e> {
     #[inline]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
         self.held.as_mut()?.get_mut(id)
+    }
+
+    /// One shard that the lease holds, to be read.
+    #[inline]
+    pub fn shard(&self, id: ShardId) -> Option<&Shard> {
+        self.held.as_ref()?.get(id)
     }
 
     /// Every shard that the lease holds.
@@ -340,10 +374,43 @@ impl<'e> Lease<'e> {
         self.units = UNITS_PER_CLOCK;
     }
 
-    /// Ends a unit: the world is given back at once, single shards unless the lease keeps the only one or those of a pipeline.
+    /// Ends a unit: its locks are given back, except the only shard, those of a pipeline, and the global lock in a batch.
     #[inline]
     pub fn end_unit(&mut self) {
-        if self.world.is_some() || self.engine.map.shards() > 1 && self.run.is_none() {
+        if self.world.is_some() {
+            self.end_world_unit();
+        } else if self.engine.map.shards() > 1 && self.run.is_none() {
+            self.release();
+        }
+    }
+
+    #[inline(never)]
+    fn end_world_unit(&mut self) {
+        let batch = &mut self.batch;
+        batch.units += u32::from(!batch.is_open);
+        batch.is_open = (batch.in_pipeline || batch.spans_clients)
+            && batch.units < BATCH_UNITS
+            && self.engine.clock().nanos().saturating_sub(batch.began) < BATCH_NANOS;
+        if !batch.is_open {
+            self.release();
+        }
+    }
+
+    /// Up to [`Lease::end_batch`] the global lock is kept from one pipeline to the next. The caller does no I/O meanwhile.
+    pub fn begin_batch(&mut self) {
+        self.batch.spans_clients = true;
+    }
+
+    /// Whether the global lock is held for a further unit that needs it.
+    #[inline]
+    pub fn has_open_batch(&self) -> bool {
+        self.batch.is_open
+    }
+
+    /// Gives the global lock back, if it is still held.
+    pub fn end_batch(&mut self) {
+        self.batch.spans_clients = false;
+        if self.batch.is_open {
             self.release();
         }
     }
@@ -351,6 +418,7 @@ impl<'e> Lease<'e> {
     /// The units up to [`Lease::end_run`] are one client's pipeline, one right after the other: what one of them has had is
     /// kept for the next. (The only shard is kept in any case.)
     pub fn begin_run(&mut self) {
+        self.batch.in_pipeline = true;
         self.run = (self.engine.map.shards() > 1).then_some(RUN);
         if self.run.is_some() {
             // Requests that were sent together may as well run at one time; what comes next is read after this one's replies
@@ -361,7 +429,7 @@ impl<'e> Lease<'e> {
 
     /// The pipeline is over, or has to wait.
     pub fn end_run(&mut self) {
-        self.run = None;
+        (self.run, self.batch.in_pipeline) = (None, false);
         self.end_unit();
     }
 
@@ -369,6 +437,7 @@ impl<'e> Lease<'e> {
     #[inline(never)]
     pub fn release(&mut self) {
         self.held = None;
+        self.batch.is_open = false;
         self.end_long();
         if self.world.take().is_none() && self.entered {
             self.engine.gate.leave(self.me);

@@ -64,7 +64,7 @@ pub trait Host {
 }
 
 /// The memory of runs, which follow each other: one for each thread that runs scripts, or one for each function library.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct Memory {
     storage: Storage,
     /// Stays where it is while a run reads the functions in it.
@@ -113,6 +113,7 @@ impl Memory {
     pub fn go_on<T>(&mut self, task: Task, action: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let before = task.script.functions.len();
         let mut run = Run::start(task, &self.shelf, std::mem::take(&mut self.storage));
+        run.begin_epoch();
         run.prepare();
         let result = action(&mut run);
         let (storage, numbers) = run.keep();

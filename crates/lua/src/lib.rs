@@ -16,6 +16,7 @@
 //! - **The host** is asked by functions of the image through [`Run::ask`]: see [`Host`].
 //! - **A function library** is a script whose memory is kept: the first run registers functions ([`Run::keep_value`]), later
 //!   ones call them ([`Run::call_function`]) with what the script left, as [`Memory::go_on`] shows it to them.
+//!   [`Run::has_changed_state`] tells whether a call has written to any of that.
 //!
 //! A script can catch its own errors, including memory and depth limits. What it cannot catch is an interrupt
 //! and the end that the host wants ([`Run::end`], [`Cause`]). No input leads to a panic, and recursion has bounds that half of the
@@ -25,6 +26,7 @@
 //! of `table.sort`, and the order of `pairs` included (`table.rs`).
 #![forbid(unsafe_code)]
 
+mod changes;
 mod closures;
 mod code;
 mod collect;
@@ -58,7 +60,7 @@ pub use library::json::Settings as JsonSettings;
 pub use library::pcall;
 pub use limits::{Cause, NEVER};
 pub use number::write_general as format_number;
-pub use random::{Random, Sequence};
+pub use random::{Drawn, Random, Sequence};
 pub use run::{Arguments, Run, Thrown};
 pub use script::Script;
 pub use value::{Kind, Value};

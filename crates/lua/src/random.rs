@@ -31,6 +31,10 @@ impl Sequence {
     }
 }
 
+/// The part of the sequence that a run has used.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Drawn(Option<(u64, u64)>);
+
 /// The generator of one run.
 #[derive(Debug)]
 pub struct Random<'s> {
@@ -51,8 +55,8 @@ impl<'s> Random<'s> {
         let state = match (self.private, self.shared) {
             (None, Some(shared)) => {
                 let (Ok(before) | Err(before)) = shared.0.fetch_update(Relaxed, Relaxed, |state| Some(next(state)));
-                let first = self.drawn.filter(|(_, last)| *last == before).map_or(before, |(first, _)| first);
-                self.drawn.insert((first, next(before))).1
+                self.moved(before, next(before));
+                next(before)
             }
             (private, _) => *self.private.insert(next(private.unwrap_or(FIRST))),
         };
@@ -69,10 +73,22 @@ impl<'s> Random<'s> {
     }
 
     /// The run counts: if it has set a seed, the sequence continues after its numbers.
-    pub fn commit(&self) {
+    pub fn commit(&mut self) -> Drawn {
         if let (Some(shared), Some(state)) = (self.shared, self.private) {
-            shared.0.store(state, Relaxed);
+            self.moved(shared.0.swap(state, Relaxed), state);
         }
+        Drawn(self.drawn)
+    }
+
+    /// A rollback of this run gives back the numbers of the run before it too.
+    pub fn join(&mut self, earlier: Drawn) {
+        self.drawn = earlier.0;
+    }
+
+    /// This run has moved the sequence from one state to another.
+    fn moved(&mut self, before: u64, after: u64) {
+        let first = self.drawn.filter(|(_, last)| *last == before).map_or(before, |(first, _)| first);
+        self.drawn = Some((first, after));
     }
 
     /// The run does not count: its numbers are given back, unless another run has drawn since.

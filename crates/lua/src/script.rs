@@ -138,6 +138,18 @@ impl Shelf {
     }
 }
 
+impl Clone for Shelf {
+    /// In a loop, because recursion would overflow the stack on a long shelf.
+    fn clone(&self) -> Self {
+        let copy = Shelf::default();
+        let (mut from, mut to) = (self, &copy);
+        while let Some((function, next)) = from.first() {
+            (from, to) = (next, to.keep(function.clone()).1);
+        }
+        copy
+    }
+}
+
 impl Drop for Shelf {
     /// One after the other instead of one inside the other, which a long shelf would not survive.
     fn drop(&mut self) {

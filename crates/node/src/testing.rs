@@ -398,6 +398,12 @@ impl<'s> Node<'s> {
         }
     }
 
+    /// Lets one worker read its mailbox once.
+    #[cfg(test)]
+    pub(crate) fn read_letters(&mut self, thread: usize) {
+        self.worker(thread).read_letters(&mut NoTurn);
+    }
+
     /// Ends the turn of one worker: what its commands have for others is to be with them then.
     pub fn end_turn(&mut self, thread: usize) {
         self.worker(thread).end_of_turn();

@@ -22,9 +22,22 @@ pub trait Host {
     /// read one journal. A server that starts again from its file goes on with the data that its replicas have.
     fn log_effects(&mut self, wanted: bool);
 
-    /// The script changes state that all scripts share, which needs the global lock. With `Ended` it runs again under that lock.
-    fn require_global_lock(&mut self) -> Result<(), Ended> {
-        Ok(())
+    /// Whether no other script can be running. Only then does a run change state that outlives it.
+    fn has_global_lock(&self) -> bool {
+        true
+    }
+
+    /// The run has ended without effect because it lacks the global lock, and is to be repeated under it.
+    fn rerun_with_global_lock(&mut self) {}
+
+    /// Whether a rollback of this run also rolls back the previous run of the same [`Runner`](crate::Runner).
+    fn shares_rollback(&self) -> bool {
+        false
+    }
+
+    /// The number of the calling thread. Threads with different numbers use different copies of a library's state.
+    fn thread(&self) -> usize {
+        0
     }
 
     /// Seconds of processor time, for `os.clock`: scripts take the difference of two.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A library's variables live in its home, the memory of the run that made them, and a function that changes them changes
-//! them for all later calls, as on the peers. So the functions of one library run one after the other.
+//! them for all later calls, as on the peers. `state.rs` describes how they still run in parallel.
 //!
 //! Invariants
 //! 1. No two libraries have the same name, and no two functions, the case of letters apart.
@@ -16,9 +16,10 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use lua::{Memory, Task};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use resp::Proto;
 use resp::error::{Error, script};
 use structures::glob;
@@ -27,9 +28,11 @@ use crate::engine::Engine;
 use crate::failure;
 use crate::first_line::{self, Heading, LUA};
 use crate::flags::Flags;
+use crate::habits::Habits;
 use crate::host::Host;
 use crate::register::Registered;
 use crate::session::{Buffers, Session};
+use crate::state::State;
 
 /// What messages call a library's program.
 const NAME: &[u8] = b"user_function";
@@ -38,11 +41,13 @@ const NAME: &[u8] = b"user_function";
 pub struct Library {
     pub(crate) engine: Arc<Engine>,
     pub(crate) program: lua::Script,
-    pub(crate) memory: Mutex<Memory>,
+    pub(crate) state: State,
     pub name: Vec<u8>,
     /// All of its text, the first line too.
     pub code: Arc<[u8]>,
     functions: Vec<Registered>,
+    /// Of each function.
+    habits: Vec<Habits>,
 }
 
 /// A function of a library.
@@ -77,13 +82,14 @@ struct Loaded {
 pub struct Libraries {
     engine: Arc<Engine>,
     loaded: RwLock<Loaded>,
+    generation: AtomicU64,
 }
 
 impl Libraries {
     /// What their variables take. One that runs now is not asked.
     pub fn memory(&self) -> usize {
         let loaded = self.loaded.read();
-        loaded.libraries.values().filter_map(|library| Some(library.memory.try_lock()?.bytes())).sum()
+        loaded.libraries.values().map(|library| library.state.bytes()).sum()
     }
 }
 
@@ -98,6 +104,15 @@ impl Function {
 
     pub fn description(&self) -> Option<&[u8]> {
         self.registered().description.as_deref()
+    }
+
+    pub fn habits(&self) -> &Habits {
+        &self.library.habits[self.index]
+    }
+
+    /// Whether its library has changed its own state lately, so that a call needs the global lock.
+    pub fn needs_global_lock(&self) -> bool {
+        !self.library.state.is_stable()
     }
 
     pub fn flags(&self) -> Flags {
@@ -135,14 +150,20 @@ impl Library {
         if functions.is_empty() {
             return Err(script::NO_FUNCTIONS);
         }
-        let (engine, memory) = (engine.clone(), Mutex::new(memory));
-        Ok(Library { engine, program, memory, name: heading.name, code: code.into(), functions })
+        let state = State::new(memory, |memory| collect(engine, &program, memory));
+        let habits = functions.iter().map(|_| Habits::default()).collect();
+        Ok(Library { engine: engine.clone(), program, state, name: heading.name, code: code.into(), functions, habits })
     }
 
     /// The name in the first line of a library, whoever could run it.
     pub fn name_in(code: &[u8]) -> Result<Vec<u8>, Error> {
         first_line::of_library(code).map(|heading| heading.name)
     }
+}
+
+/// Collects the garbage in a library's state, and returns the size of what is left.
+pub(crate) fn collect(engine: &Engine, program: &lua::Script, memory: &mut Memory) -> usize {
+    memory.go_on(Task::new(&engine.functions, program), |run| run.collect().map_or(usize::MAX, |()| run.bytes()))
 }
 
 /// Runs a library from its top and collects what it registers.
@@ -173,12 +194,24 @@ fn run(
 
 impl Libraries {
     pub fn new(engine: Arc<Engine>) -> Self {
-        Libraries { engine, loaded: RwLock::default() }
+        Libraries { engine, loaded: RwLock::default(), generation: AtomicU64::new(0) }
     }
 
     /// The function that `FCALL` names, in any case of letters.
     pub fn find(&self, name: &[u8]) -> Option<Function> {
         self.loaded.read().functions.get(&name.to_ascii_lowercase()[..]).cloned()
+    }
+
+    /// A number that changes whenever a library is loaded or deleted. Read before [`Libraries::find`], it tells whether the result
+    /// is still valid.
+    pub fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    fn change(&self) -> parking_lot::RwLockWriteGuard<'_, Loaded> {
+        let loaded = self.loaded.write();
+        self.generation.fetch_add(1, Ordering::Release);
+        loaded
     }
 
     /// `FUNCTION LOAD`: takes a library and answers its name.
@@ -210,7 +243,7 @@ impl Libraries {
 
     /// Puts libraries beside those that are there, all or none.
     fn join(&self, new: Vec<Arc<Library>>, present: Present, exists: fn(&[u8]) -> Error) -> Result<(), Error> {
-        let mut loaded = self.loaded.write();
+        let mut loaded = self.change();
         if present == Present::Flush {
             let mut joined = Loaded::default();
             new.into_iter().try_for_each(|library| joined.add(library))?;
@@ -242,13 +275,13 @@ impl Libraries {
 
     /// Forgets a library; false if there is none of that name.
     pub fn delete(&self, name: &[u8]) -> bool {
-        let old = self.loaded.write().remove(name);
+        let old = self.change().remove(name);
         old.is_some()
     }
 
     /// Forgets all libraries.
     pub fn flush(&self) {
-        let old = std::mem::take(&mut *self.loaded.write());
+        let old = std::mem::take(&mut *self.change());
         self.engine.function_json.set(lua::JsonSettings::default());
         drop(old);
     }

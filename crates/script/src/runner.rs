@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use lua::{JsonSettings, Run, Task, Thrown, Value};
+use lua::{Drawn, Memory, Run, Task, Thrown, Value};
 use resp::error::script;
 use resp::{Args, Proto, Reply};
 
@@ -10,7 +10,7 @@ use crate::debugger::Debugger;
 use crate::failure;
 use crate::host::{Ended, Host};
 use crate::json::SharedJson;
-use crate::libraries::Function;
+use crate::libraries::{self, Function};
 use crate::scripts::Script;
 use crate::session::{Buffers, Session};
 use crate::to_reply;
@@ -45,8 +45,10 @@ pub enum Outcome {
 /// The memory of a thread's scripts.
 #[derive(Default)]
 pub struct Runner {
-    memory: lua::Memory,
+    memory: Memory,
     buffers: Buffers,
+    /// The random numbers of the previous run.
+    drawn: Drawn,
 }
 
 impl Runner {
@@ -90,6 +92,7 @@ impl Runner {
     ) -> Result<Outcome, Ended> {
         let protocol = Cell::new(Proto::Resp2);
         let engine = &script.engine;
+        let lasting = Lasting::new(host, &engine.script_json, &mut self.drawn);
         // Each pass of a debugger gets the same random numbers.
         let replayed = debugger.as_mut().map(|debugger| *debugger.random.get_or_insert(engine.random.state()));
         let mut session = Session {
@@ -102,30 +105,27 @@ impl Runner {
         };
         let task = Task { host: Some(&mut session), ..Task::new(script.image(), &script.program) };
         let task = Task { memory: call.memory, depth: call.depth, random: Some(&engine.random), ..task };
-        let mut json = None;
         let result = self.memory.run(task, |run| {
             if let Some(state) = replayed {
                 run.random.replay_from(state);
             }
-            carry_over(run, &engine.script_json, &mut json, |run| {
+            lasting.around(run, |run| {
+                let settings = run.json;
                 let (keys, arguments) = call.tables(run);
                 run.set_variable(0, keys);
                 run.set_variable(1, arguments);
                 let result = run.main();
+                if replayed.is_some() {
+                    // As in Redis, where the debugger runs in a forked process, a debugged script leaves the settings alone.
+                    run.json = settings;
+                }
                 answer(run, result, &protocol, reply)
             })
         });
-        self.buffers.release();
-        // As in Redis, where the debugger runs in a forked process, a debugged script leaves the settings alone.
-        if let Some(settings) = json.filter(|_| replayed.is_none()) {
-            host.require_global_lock()?;
-            engine.script_json.set(settings);
-        }
-        result
+        self.finish(result, host)
     }
 
-    /// Calls a function of a library, in the same way. No two functions of a library may be called at once: the caller has
-    /// everything for itself, and a function that calls another one is refused.
+    /// Calls a function of a library, in the same way. A function that calls another one of its library is refused.
     pub fn call(
         &mut self,
         function: &Function,
@@ -133,7 +133,9 @@ impl Runner {
         host: &mut dyn Host,
         reply: &mut Reply,
     ) -> Result<Outcome, Ended> {
-        let protocol = Cell::new(Proto::Resp2);
+        let (library, protocol) = (&*function.library, Cell::new(Proto::Resp2));
+        let (engine, thread, has_global_lock) = (&*library.engine, host.thread(), host.has_global_lock());
+        let lasting = Lasting::new(host, &engine.function_json, &mut self.drawn);
         let mut session = Session {
             host,
             buffers: &mut self.buffers,
@@ -142,48 +144,91 @@ impl Runner {
             is_silent: false,
             debugger: None,
         };
-        let library = &function.library;
-        let task = Task { host: Some(&mut session), ..Task::new(&library.engine.functions, &library.program) };
-        let Some(mut memory) = library.memory.try_lock() else {
-            reply.error(&script::CALL_NOT_ALLOWED);
-            return Ok(Outcome::Failed { is_counted: false });
-        };
-        let engine = &library.engine;
+        let task = Task { host: Some(&mut session), ..Task::new(&engine.functions, &library.program) };
         let task = Task { memory: call.memory, depth: call.depth, random: Some(&engine.random), ..task };
-        let mut json = None;
-        let result = memory.go_on(task, |run| {
-            carry_over(run, &engine.function_json, &mut json, |run| {
-                let (keys, arguments) = call.tables(run);
-                let callback = run.kept_value(function.registered().callback);
-                let result = run.call_function(callback, &[keys, arguments]);
-                answer(run, result, &protocol, reply)
+        let run_in = |memory: &mut Memory| {
+            memory.go_on(task, |run| {
+                let result = lasting.around(run, |run| {
+                    let (keys, arguments) = call.tables(run);
+                    let callback = run.kept_value(function.registered().callback);
+                    let result = run.call_function(callback, &[keys, arguments]);
+                    answer(run, result, &protocol, reply)
+                });
+                (result, run.has_changed_state())
             })
-        });
+        };
+        let result = if has_global_lock {
+            let collect = |memory: &mut Memory| libraries::collect(engine, &library.program, memory);
+            library.state.on_original(run_in, collect).unwrap_or_else(|| {
+                reply.error(&script::CALL_NOT_ALLOWED);
+                Ok(Outcome::Failed { is_counted: false })
+            })
+        } else {
+            library.state.on_copy(thread, run_in).unwrap_or(Err(Stop::NeedsGlobalLock))
+        };
+        self.finish(result, host)
+    }
+
+    fn finish(&mut self, result: Result<Outcome, Stop>, host: &mut dyn Host) -> Result<Outcome, Ended> {
         self.buffers.release();
-        if let Some(settings) = json {
-            engine.function_json.set(settings);
+        if let Err(Stop::NeedsGlobalLock) = result {
+            host.rerun_with_global_lock();
         }
-        result
+        result.map_err(|_| Ended)
     }
 }
 
-/// Runs `body` with the state that outlives a run. `changed` gets the settings of `cjson` if the run counts and has changed them.
-fn carry_over(
-    run: &mut Run<'_>,
-    json: &SharedJson,
-    changed: &mut Option<JsonSettings>,
-    body: impl FnOnce(&mut Run<'_>) -> Result<Outcome, Ended>,
-) -> Result<Outcome, Ended> {
-    let before = json.get();
-    run.json = before;
-    let result = body(run);
-    if result.is_ok() {
-        run.random.commit();
-        *changed = Some(run.json).filter(|after| *after != before);
-    } else {
-        run.random.rollback();
+/// Why a run does not count.
+enum Stop {
+    /// The host has ended it.
+    Ended,
+    /// It would change state that outlives it.
+    NeedsGlobalLock,
+}
+
+/// The state that outlives a run: the settings of `cjson`, and the random sequence.
+struct Lasting<'l> {
+    json: &'l SharedJson,
+    drawn: &'l mut Drawn,
+    has_global_lock: bool,
+}
+
+impl<'l> Lasting<'l> {
+    fn new(host: &dyn Host, json: &'l SharedJson, drawn: &'l mut Drawn) -> Self {
+        if !host.shares_rollback() {
+            *drawn = Drawn::default();
+        }
+        Lasting { json, drawn, has_global_lock: host.has_global_lock() }
     }
-    result
+
+    /// Runs `body` with that state, and stores what it has changed if the run counts.
+    fn around(
+        self,
+        run: &mut Run<'_>,
+        body: impl FnOnce(&mut Run<'_>) -> Result<Outcome, Ended>,
+    ) -> Result<Outcome, Stop> {
+        let settings = self.json.get();
+        run.json = settings;
+        run.random.join(*self.drawn);
+        if !self.has_global_lock {
+            run.end_on_change();
+        }
+        let result = body(run);
+        let changes_settings = result.is_ok() && run.json != settings;
+        let result = match !self.has_global_lock && (changes_settings || run.has_changed_state()) {
+            true => Err(Stop::NeedsGlobalLock),
+            false => result.map_err(|Ended| Stop::Ended),
+        };
+        if result.is_err() {
+            run.random.rollback();
+            return result;
+        }
+        *self.drawn = run.random.commit();
+        if changes_settings {
+            self.json.set(run.json);
+        }
+        result
+    }
 }
 
 impl Call<'_> {

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::RwLock;
 use resp::error::{Error, script};
@@ -23,15 +23,13 @@ use std::collections::HashMap;
 use crate::engine::Engine;
 use crate::first_line;
 use crate::flags::Flags;
+use crate::habits::Habits;
 use crate::server_table::hex;
 
 /// So many scripts that came with `EVAL` are kept.
 const MOST_EVALUATED: usize = 500;
 /// A use is worth noting after so many others.
 const WORTH_NOTING: u64 = 16;
-
-/// So often a script that has needed the whole keyspace gets it at once.
-const WANTS_ALL: u32 = 200;
 
 /// A script, compiled.
 pub struct Script {
@@ -41,10 +39,7 @@ pub struct Script {
     /// Its text, the first line too.
     pub body: Arc<[u8]>,
     pub flags: Flags,
-    /// For so many more runs it gets everything at once.
-    wants_all: AtomicU32,
-    has_ended: AtomicBool,
-    runs_long: AtomicBool,
+    pub habits: Habits,
     /// It was compiled for the image with functions that are not safe.
     is_open: bool,
 }
@@ -116,9 +111,7 @@ impl Script {
             sha: Sha::of(body),
             body: body.into(),
             flags,
-            wants_all: AtomicU32::new(0),
-            has_ended: AtomicBool::new(false),
-            runs_long: AtomicBool::new(false),
+            habits: Habits::default(),
             is_open,
         })
     }
@@ -135,52 +128,13 @@ impl Script {
             sha: *sha,
             body: body.clone(),
             flags: *flags,
-            wants_all: AtomicU32::new(0),
-            has_ended: AtomicBool::new(false),
-            runs_long: AtomicBool::new(false),
+            habits: Habits::default(),
             is_open: *is_open,
         })
     }
 
     pub(crate) fn image(&self) -> &lua::Image {
         self.engine.image(self.is_open)
-    }
-
-    /// Whether it has ever come to its end.
-    pub fn has_ended(&self) -> bool {
-        self.has_ended.load(Relaxed)
-    }
-
-    /// It has come to its end.
-    pub fn note_end(&self) {
-        if !self.has_ended() {
-            self.has_ended.store(true, Relaxed);
-        }
-    }
-
-    /// Whether it ran for long the last time.
-    pub fn runs_long(&self) -> bool {
-        self.runs_long.load(Relaxed)
-    }
-
-    /// It has run for long, or not.
-    pub fn note_length(&self, is_long: bool) {
-        self.runs_long.store(is_long, Relaxed);
-    }
-
-    /// Whether it has needed the whole keyspace lately. Now and then the answer is no, to find out whether that is still so.
-    pub fn wants_all(&self) -> bool {
-        let left = self.wants_all.load(Relaxed);
-        if left > 0 {
-            // Two threads may count one run: it is a guess anyway.
-            self.wants_all.store(left - 1, Relaxed);
-        }
-        left > 0
-    }
-
-    /// It needs the whole keyspace.
-    pub fn note_wants_all(&self) {
-        self.wants_all.store(WANTS_ALL, Relaxed);
     }
 
     /// What it takes in memory.

@@ -34,8 +34,10 @@ pub fn step(run: &mut Run, arguments: Arguments) -> Result<usize, Thrown> {
     let own = load(run, settings);
     let outside = std::mem::replace(&mut run.json, own);
     let result = FUNCTIONS[number].1(run, arguments);
-    let own = std::mem::replace(&mut run.json, outside);
-    store(run, settings, own);
+    let after = std::mem::replace(&mut run.json, outside);
+    if after != own {
+        store(run, settings, after);
+    }
     result
 }
 

@@ -15,7 +15,7 @@
 use config::directives::memory::MaxmemoryPolicy;
 use keyspace::DbIndex;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, cursor, free};
 use crate::info::human;
 use crate::server::memory::{Figures, percent};
 
@@ -24,7 +24,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("memory|help", super::help::help),
     free("memory|malloc-stats", malloc_stats),
     free("memory|purge", purge),
-    world("memory|stats", stats),
+    cursor("memory|stats", stats),
 ];
 
 /// One line of STATS.
@@ -37,19 +37,20 @@ enum Value {
 fn stats(call: &mut Call<'_, '_>) -> Done {
     use Value::{Count, Difference, Ratio};
     let databases = call.executor.control().env.databases;
-    let mut tables: Vec<(u16, u64)> = Vec::new();
-    let mut keys = 0;
-    for db in 0..databases {
-        let (mut bytes, mut here) = (0, 0);
-        for shard in call.executor.lease.all_shards() {
-            bytes += shard.db(DbIndex(db)).overhead() as u64;
-            here += shard.db(DbIndex(db)).len() as u64;
+    // Keys and table bytes of each database.
+    let mut sums = vec![(0, 0); usize::from(databases)];
+    let is_complete = call.executor.survey(call.client, |_, shard| {
+        for (db, (keys, bytes)) in (0..databases).map(DbIndex).zip(&mut sums) {
+            *keys += shard.db(db).len() as u64;
+            *bytes += shard.db(db).overhead() as u64;
         }
-        if here > 0 {
-            tables.push((db, bytes));
-        }
-        keys += here;
+    });
+    if !is_complete {
+        return Ok(());
     }
+    let keys: u64 = sums.iter().map(|(keys, _)| keys).sum();
+    let in_use = (0..databases).zip(sums).filter(|(_, (keys, _))| *keys > 0);
+    let tables: Vec<(u16, u64)> = in_use.map(|(db, (_, bytes))| (db, bytes)).collect();
     let mut figures = Figures::of(call.executor.server);
     figures.tables = tables.iter().map(|(_, bytes)| bytes).sum();
     let facts = figures.facts;

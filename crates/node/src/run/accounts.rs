@@ -314,7 +314,7 @@ impl Executor<'_> {
 
     /// Sends the queued `MONITOR` lines.
     pub(crate) fn send_monitored(&mut self) {
-        if self.scripts.withheld.monitored.bytes() > 0 {
+        if self.scripts.withheld.monitored.bytes() > 0 && self.scripts.provisional.is_none() {
             let control = self.control();
             self.send_lines(&control);
         }

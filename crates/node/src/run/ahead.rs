@@ -19,7 +19,8 @@
 //!
 //! Fetching needs the shard that holds the table. With one shard the thread has it from the first command of a turn to its
 //! end, and fetches only then. With several it takes each for a glance, and goes without the hint when another thread has
-//! it: the two short locks cost less than the two waits for memory.
+//! it: the two short locks cost less than the two waits for memory. A command with many keys needs no glances: it has enough
+//! keys of its own to fetch together, under the locks that it takes anyway.
 
 use std::ops::Range;
 
@@ -31,6 +32,7 @@ use resp::args::{ArgRange, Args, is_nearly_all};
 use resp::error::Error;
 use resp::request::{Parsed, Parser, RequestKind, RequestLimits};
 use session::Client;
+use smallvec::SmallVec;
 
 use engine::id::ShardId;
 
@@ -42,6 +44,12 @@ pub const LONG: usize = 32 * 1024;
 
 /// So few keys stay in the cache by themselves.
 const CACHED_KEYS: usize = 1024;
+
+/// With several shards, a command with so many keys fetches them itself.
+const MANY_KEYS: usize = 4;
+
+/// So many of its keys are fetched; more would leave the cache before they are used.
+const MOST_FETCHED: usize = 128;
 
 /// The requests of one look, in order.
 #[derive(Default)]
@@ -188,13 +196,41 @@ impl Executor<'_> {
         }
     }
 
+    /// Whether a database is too large for the cache. Keys are spread evenly, so one shard tells of all.
+    fn is_worth_fetching(&self, db: DbIndex) -> bool {
+        self.server.engine.count_in(ShardId(0), db).keys * self.server.engine.map.shards() > CACHED_KEYS
+    }
+
+    /// Fetches the keys of a command that has many, once their shards are held.
+    #[inline(always)]
+    pub(super) fn fetch_many(&mut self, db: DbIndex, row: &Row, args: Args<'_>) {
+        if args.len() > MANY_KEYS && self.server.engine.map.shards() > 1 && row.only_key(args).is_none() {
+            self.fetch_held(db, row, args);
+        }
+    }
+
+    #[inline(never)]
+    fn fetch_held(&mut self, db: DbIndex, row: &Row, args: Args<'_>) {
+        let Ok(keys) = &row.keys_of(&args) else { return };
+        if keys.len() < MANY_KEYS || !self.is_worth_fetching(db) {
+            return;
+        }
+        let (map, lease) = (self.server.engine.map, &self.lease);
+        let places = keys.iter().take(MOST_FETCHED).filter_map(|at| {
+            let hash = map.key(args.at(at.index as usize)).hash;
+            let keys = lease.shard(map.of(hash))?.db(db);
+            keys.fetch_bucket(hash);
+            Some((keys, hash))
+        });
+        let places: SmallVec<[_; 32]> = places.collect();
+        places.iter().for_each(|(keys, hash)| keys.fetch_entry(*hash));
+    }
+
     /// Begins a run of commands: looks them up and fetches their keys, if there are several.
     pub(crate) fn fetch(&mut self, db: DbIndex, ahead: &mut Ahead, input: &[u8], ranges: &[ArgRange]) {
         self.begin_run();
         let engine = &self.server.engine;
-        // Keys are spread evenly: one shard tells of all.
-        let is_worth =
-            ahead.requests.len() > 1 && engine.count_in(ShardId(0), db).keys * engine.map.shards() > CACHED_KEYS;
+        let is_worth = ahead.requests.len() > 1 && self.is_worth_fetching(db);
         ahead.hashes.clear();
         for request in &mut ahead.requests {
             let Some(args) = request.args(input, ranges) else { continue };
@@ -230,7 +266,9 @@ impl Executor<'_> {
 fn add_keys(map: ShardMap, row: &Row, args: Args<'_>, hashes: &mut Vec<u64>) {
     if let Some(key) = row.only_key(args) {
         hashes.push(map.key(key).hash);
-    } else if let Ok(keys) = &row.keys_of(&args) {
+    } else if let Ok(keys) = &row.keys_of(&args)
+        && (keys.len() < MANY_KEYS || map.shards() == 1)
+    {
         hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
     }
 }

@@ -113,6 +113,16 @@ impl<'s> Stopwatch<'s> {
         self.makes_way = true;
     }
 
+    /// Reads the clock, and returns whether `busy-reply-threshold` has passed.
+    pub fn measure(&mut self) -> bool {
+        let now = self.server.engine.clock().nanos();
+        self.looked = now;
+        if now.saturating_sub(self.stepped) >= STEP_NANOS {
+            (self.stepped, self.steps) = (now, self.steps + 1);
+        }
+        self.threshold > 0 && now.saturating_sub(self.began) > self.threshold
+    }
+
     /// The unit calls this every so often, and at least a few thousand times a second. False: it is to end, because somebody has
     /// killed it or the server ends.
     pub fn look(
@@ -122,12 +132,7 @@ impl<'s> Stopwatch<'s> {
         about: &dyn Fn() -> About,
     ) -> bool {
         let server = self.server;
-        let now = executor.server.engine.clock().nanos();
-        self.looked = now;
-        if now.saturating_sub(self.stepped) >= STEP_NANOS {
-            (self.stepped, self.steps) = (now, self.steps + 1);
-        }
-        let is_long = self.threshold > 0 && now.saturating_sub(self.began) > self.threshold;
+        let (is_long, now) = (self.measure(), self.looked);
         if (is_long || self.makes_way) && now >= self.next_turn {
             if is_long && self.unit.is_none() {
                 let about = about();

@@ -53,6 +53,11 @@ pub const fn keys(name: &'static str, handler: ControlHandler) -> ControlBinding
     ControlBinding { name, class: Class::Keys, handler }
 }
 
+/// A command that visits the shards one at a time, and runs alone in a transaction or a script.
+pub const fn cursor(name: &'static str, handler: ControlHandler) -> ControlBinding {
+    ControlBinding { name, class: Class::Cursor, handler }
+}
+
 /// A command that runs alone.
 pub const fn world(name: &'static str, handler: ControlHandler) -> ControlBinding {
     ControlBinding { name, class: Class::World, handler }

@@ -109,11 +109,16 @@ impl Executor<'_> {
         let runs_queue = row.is(Traits::RUNS_QUEUE);
         loop {
             let class = match () {
-                () if runs_queue => transaction::class(self.server, client),
-                () if row.is(Traits::RUNS_SCRIPT) => self.class_of_script(client, row, &args),
+                () if queues => Class::Free,
+                () if client.rerun.as_ref().is_some_and(|rerun| rerun.alone) => Class::World,
+                () if runs_queue && self.exec_needs_global_lock(client) => Class::World,
+                () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::World,
+                () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
                 () => commands::class_of(ready.bound.class(), &args),
             };
-            let taken = if class == Class::World && !queues {
+            // Opening a transaction and queueing its commands take no time, and so do not end a batch.
+            let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
+            let taken = if class == Class::World || stays {
                 self.lease.take_world(&mut client.attempt)
             } else {
                 self.lease.enter(&mut client.attempt)
@@ -141,7 +146,7 @@ impl Executor<'_> {
             }
             let done = match ready.bound {
                 _ if runs_queue => self.run_exec(client, &control, &ready, meanwhile),
-                _ if class == Class::Cursor => self.run_scan(client, &control, &ready),
+                _ if class == Class::Cursor && super::scan::is_walk(&ready) => self.run_scan(client, &control, &ready),
                 _ => self.run_alone(client, &control, &ready, class, meanwhile),
             };
             if let Some(outcome) = done {
@@ -259,7 +264,7 @@ impl Executor<'_> {
         let Ready { row, bound, .. } = *ready;
         if self.scripts.beside != 0
             && row.is(Traits::RUNS_SCRIPT)
-            && self.find_script(row, &ready.args).is_some_and(|script| script.runs_long())
+            && self.find_program(row, &ready.args).is_some_and(|program| program.habits().runs_long())
             && self.waits_for(client, self.scripts.beside)
         {
             return Some(Outcome::Parked);
@@ -271,12 +276,14 @@ impl Executor<'_> {
             return outcome;
         }
         self.perform(client, control, ready, meanwhile);
-        if std::mem::take(&mut self.scripts.begins_again) {
-            self.lease.release();
-            let keeper = client.rerun.as_mut().map_or(0, |rerun| std::mem::take(&mut rerun.waits_for));
-            return (keeper != 0 && self.waits_for(client, keeper)).then_some(Outcome::Parked);
-        }
-        Some(Outcome::Done)
+        if std::mem::take(&mut self.scripts.begins_again) { self.restart(client) } else { Some(Outcome::Done) }
+    }
+
+    /// The request was rolled back. It begins again at once (`None`), or after the long script that its client's `rerun` names.
+    pub(super) fn restart(&mut self, client: &mut Client) -> Option<Outcome> {
+        self.lease.release();
+        let keeper = client.rerun.as_mut().map_or(0, |rerun| std::mem::take(&mut rerun.waits_for));
+        (keeper != 0 && self.waits_for(client, keeper)).then_some(Outcome::Parked)
     }
 
     /// Takes the shards of a command that is a unit of its own. The error is what has become of it instead; `None`: it has to begin
@@ -309,6 +316,7 @@ impl Executor<'_> {
             self.hold(self.server.journal.end().0);
             return Err(Some(self.redirect(client, ready.id, &e)));
         }
+        self.fetch_many(client.db, ready.row, ready.args);
         Ok(())
     }
 

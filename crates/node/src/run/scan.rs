@@ -16,19 +16,44 @@ use command::binding::Class;
 use command::context::Random;
 use commands::{ClusterScan, Draw, Scan, Walk};
 use engine::lease::Taken;
+use keyspace::{Shard, ShardId};
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::Client;
+use session::{Client, Rerun};
 
 use crate::control::Control;
 use crate::run::busy::Nobody;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards, prepare};
 
+/// Whether a command that goes from shard to shard is one of these. The others have a handler that uses [`Executor::survey`].
+pub(super) fn is_walk(ready: &Ready<'_>) -> bool {
+    matches!(ready.row.fullname, "scan" | "clusterscan" | "randomkey")
+}
+
 impl Executor<'_> {
+    /// Shows every shard, one at a time, to a command that only reports statistics. Returns false if a shard is locked or a long
+    /// script has uncommitted changes in it. The handler then returns at once, and runs again under the global lock.
+    #[must_use]
+    pub(crate) fn survey(&mut self, client: &mut Client, mut visit: impl FnMut(ShardId, &Shard)) -> bool {
+        let is_alone = self.lease.world().is_some();
+        let is_complete = (0..self.server.engine.map.shards() as u16).map(ShardId).all(|id| {
+            let shard = if is_alone || self.lease.exchange(&[id]) { self.lease.shard_mut(id) } else { None };
+            shard.filter(|shard| shard.kept.another(client.id()).is_none()).map(|shard| visit(id, shard)).is_some()
+        });
+        if !is_alone {
+            self.lease.drop_shards();
+        }
+        if !is_complete {
+            client.rerun = Some(Box::new(Rerun { alone: true, ..Rerun::default() }));
+            self.scripts.begins_again = true;
+        }
+        is_complete
+    }
+
     /// Runs one of them; `None` when it has to begin again. The lease has entered the gate.
     pub(crate) fn run_scan(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Option<Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
-        let begun = match ready.row.name() {
+        let begun = match ready.row.fullname {
             "randomkey" if self.server.engine.map.shards() == 1 || self.lease.world().is_some() => {
                 return self.run_alone(client, control, ready, Class::Cursor, &mut Nobody);
             }

@@ -6,34 +6,32 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use command::binding::Class;
+use command::traits::Traits;
 use engine::lease::Taken;
 use keyspace::{DbIndex, WatchFlag};
 use resp::error;
-use session::{Client, Flag, WatchSet};
+use session::{Client, Flag, Multi, Queued, WatchSet};
 
 use crate::cluster::route;
 use crate::control::Control;
 use crate::run::admission::{Admission, Circumstances, judge};
 use crate::run::busy::Meanwhile;
 use crate::run::denials;
+use crate::run::script::provisional;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards};
-use crate::server::Server;
-
-/// What EXEC locks: the whole keyspace when any queued command does.
-pub fn class(server: &Server, client: &Client) -> Class {
-    let mut queue = client.multi.iter().flat_map(|multi| &multi.queue);
-    let world = queue.any(|queued| super::locks::needs_global_lock(server, queued.row, queued.args.as_args()));
-    if world { Class::World } else { Class::Keys }
-}
 
 /// Ends the open transaction and forgets the watched keys.
 pub fn discard(executor: &mut Executor<'_>, client: &mut Client) {
     client.multi = None;
-    client.card.multi.store(-1, Ordering::Relaxed);
-    client.card.multi_bytes.store(0, Ordering::Relaxed);
-    client.card.set(Flag::Multi, false);
+    show_multi(client, None);
     unwatch(executor, client);
+}
+
+/// Shows the open transaction, or that there is none, in `CLIENT LIST`.
+fn show_multi(client: &Client, multi: Option<&Multi>) {
+    client.card.multi.store(multi.map_or(-1, |multi| multi.queue.len() as i64), Ordering::Relaxed);
+    client.card.multi_bytes.store(multi.map_or(0, |multi| multi.bytes as u64), Ordering::Relaxed);
+    client.card.set(Flag::Multi, multi.is_some());
 }
 
 /// Registers a key with the client's flag. The unit holds the key's shard.
@@ -72,6 +70,21 @@ fn end_watch(client: &Client, set: &WatchSet) {
 }
 
 impl Executor<'_> {
+    /// Whether EXEC starts under the global lock, and not just with the shards of its keys.
+    pub(super) fn exec_needs_global_lock(&mut self, client: &Client) -> bool {
+        let server = self.server;
+        let mut precedes_script = false;
+        client.multi.iter().flat_map(|multi| multi.queue.iter().rev()).any(|queued| {
+            let (row, args) = (server.registry.row(queued.row), queued.args.as_args());
+            if row.is(Traits::RUNS_SCRIPT) {
+                precedes_script = true;
+                return self.script_needs_global_lock(client, row, &args);
+            }
+            super::locks::needs_global_lock(server, queued.row, args)
+                || precedes_script && !provisional::can_roll_back(row, server.handlers.bound[queued.row.index()])
+        })
+    }
+
     /// Runs EXEC; `None` when it has to begin again.
     pub(crate) fn run_exec(
         &mut self,
@@ -115,6 +128,7 @@ impl Executor<'_> {
         for (_, key) in client.watch.iter().flat_map(|set| &set.keys) {
             shards.push(map.of_key(key));
         }
+        shards.extend(client.rerun.iter().flat_map(|rerun| rerun.shards.iter().copied()));
         let mut shards = super::locks::ascending(shards.into_iter());
         match self.take(client, &mut shards, &commands) {
             Taken::Yes => {}
@@ -143,26 +157,41 @@ impl Executor<'_> {
             client.out.null_array();
             return Some(Outcome::Done);
         }
-        if let Some(set) = client.watch.take() {
-            end_watch(client, &set);
-            self.forget_watches(*set);
-        }
-        client.card.multi.store(-1, Ordering::Relaxed);
-        client.card.multi_bytes.store(0, Ordering::Relaxed);
-        client.card.set(Flag::Multi, false);
+        show_multi(client, None);
         self.begin(Purpose::Exec);
+        let (db, mark) = (client.db, client.out.mark());
         client.out.array(commands.len());
-        for (queued, (_, args)) in multi.queue.iter().zip(&commands) {
-            let control = self.control();
-            let ready = self.ready(queued.row, *args);
-            self.run_queued(client, &control, &ready, meanwhile);
+        let last_script = commands.iter().rposition(|(row, _)| row.is(Traits::RUNS_SCRIPT));
+        let provisional = last_script.filter(|_| self.lease.world().is_none()).map_or(0, |at| at + 1);
+        let (provisional, rest) = multi.queue.split_at(provisional);
+        if !provisional.is_empty() {
+            self.begin_provisional();
+            for queued in provisional {
+                self.run_queued(client, queued, meanwhile);
+                if std::mem::take(&mut self.scripts.begins_again) {
+                    self.roll_back_provisional(db);
+                    self.op.purpose = Purpose::Client;
+                    client.out.truncate(mark);
+                    client.db = db;
+                    client.card.db.store(u32::from(db.0), Ordering::Relaxed);
+                    show_multi(client, Some(&multi));
+                    client.multi = Some(multi);
+                    return self.restart(client);
+                }
+            }
+            self.confirm_provisional(client);
+        }
+        unwatch(self, client);
+        for queued in rest {
+            self.run_queued(client, queued, meanwhile);
         }
         let committed = self.commit(client.db);
         self.settle(client, committed);
         Some(Outcome::Done)
     }
 
-    fn run_queued(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>, meanwhile: &mut dyn Meanwhile) {
+    fn run_queued(&mut self, client: &mut Client, queued: &Queued, meanwhile: &mut dyn Meanwhile) {
+        let (control, ready) = (&*self.control(), &self.ready(queued.row, queued.args.as_args()));
         let Ready { id, row, args, .. } = *ready;
         let how = Circumstances { in_exec: true, ..Circumstances::default() };
         let refused = match judge(self.server, control, client, id, row, args, &how) {
@@ -174,7 +203,7 @@ impl Executor<'_> {
             Admission::Run | Admission::Pause => None,
         };
         if let Some(e) = refused {
-            self.note_error(e.code());
+            self.report_error(e.code());
             client.out.error(&e);
             return;
         }

@@ -65,6 +65,8 @@ pub struct Worker<'s> {
     touched: Vec<usize>,
     letters: VecDeque<Letter>,
     paused: VecDeque<u64>,
+    /// Clients that wait for the global lock, in order.
+    wants_world: VecDeque<u64>,
     held: Held,
     care_due: Option<UnixMillis>,
     /// Clients that have read enough for their further requests to run.
@@ -90,6 +92,7 @@ impl<'s> Worker<'s> {
             touched: Vec::new(),
             letters: VecDeque::new(),
             paused: VecDeque::new(),
+            wants_world: VecDeque::new(),
             held: Held::default(),
             care_due: None,
             resumed: VecDeque::new(),
@@ -346,6 +349,7 @@ impl<'s> Worker<'s> {
     /// Releases the memory that a burst has left in this thread's queues.
     fn trim(&mut self) {
         self.executor.scratch.trim();
+        self.executor.scripts.recent.forget_functions();
         self.executor.pending.tombstones.trim();
         self.executor.pending.stale_watches.trim();
         self.drop_stale_timers();
@@ -353,6 +357,8 @@ impl<'s> Worker<'s> {
         self.tokens.trim();
         self.letters.trim();
         self.paused.trim();
+        self.wants_world.retain(|id| self.tokens.contains_key(id));
+        self.wants_world.trim();
         self.resumed.trim();
     }
 
@@ -392,7 +398,7 @@ impl<'s> Worker<'s> {
                     worker.process(c, Some(turn));
                 }
             }),
-            Letter::Wake { client } => self.with_id(client, |worker, c| worker.retry(c, turn)),
+            Letter::Wake { client } => self.wake(client, turn),
             Letter::Unblock { client, error } => self.with_id(client, |worker, c| {
                 let is_replica_now = error == Some(resp::error::client::UNBLOCKED_ROLE_CHANGE);
                 if is_replica_now && waiting::begin_again(c) {
@@ -468,6 +474,23 @@ impl<'s> Worker<'s> {
     /// A replica has had its share of this turn.
     pub fn touch(&mut self, token: usize) {
         self.touched.push(token);
+    }
+
+    /// Retries a parked client. If it gets the global lock, the other clients that wait for that run in the same batch.
+    fn wake(&mut self, id: u64, turn: &mut dyn Turn<'s>) {
+        self.wants_world.retain(|other| *other != id);
+        self.executor.lease.begin_batch();
+        self.with_id(id, |worker, client| worker.retry(client, turn));
+        while self.executor.lease.has_open_batch()
+            && let Some(id) = self.wants_world.pop_front()
+        {
+            self.with_id(id, |worker, client| {
+                if client.attempt.waits_for_world() {
+                    worker.retry(client, turn);
+                }
+            });
+        }
+        self.executor.lease.end_batch();
     }
 
     /// Runs a parked command again, then what has come behind it.
@@ -562,6 +585,9 @@ impl<'s> Worker<'s> {
         }
         if awaits_acks(client) || matches!(client.waiting, Waiting::Action) {
             client.card.set(Flag::Blocked, true);
+        }
+        if client.attempt.waits_for_world() && !self.wants_world.contains(&client.id()) {
+            self.wants_world.push_back(client.id());
         }
         if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_queued() && client.retry_at.is_none() {
             client.card.set(Flag::Paused, true);

@@ -17,7 +17,7 @@ use resp::error::{self, Error};
 use session::Flag;
 use structures::number;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, cursor, free, world};
 use crate::cluster::ClusterNode;
 use crate::run::slot_keys::HeldKeys;
 
@@ -61,10 +61,10 @@ pub(super) const TABLE: &[ControlBinding] = &[
     world("cluster|setslot", slots::setslot),
     free("cluster|shards", describe::shards),
     free("cluster|slaves", describe::replicas),
-    world("cluster|slot-stats", slot_stats::slot_stats),
+    cursor("cluster|slot-stats", slot_stats::slot_stats),
     free("cluster|slots", describe::slots),
     free("cluster|syncslots", no_atomic_migration),
-    ControlBinding { name: "clusterscan", class: ::command::binding::Class::Cursor, handler: clusterscan },
+    cursor("clusterscan", clusterscan),
 ];
 
 /// Within a transaction or a script; elsewhere it goes from shard to shard (`run/scan.rs`).

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use ::cluster::{Keys, Slot};
+use ::cluster::Slot;
 use resp::error::{self, Error};
 use structures::number;
 
 use super::{Call, Done, node, slot_at, syntax};
-use crate::run::slot_keys::HeldKeys;
+use keyspace::DbIndex;
 
 /// What slots can be ordered by.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,12 +46,12 @@ pub(super) fn slot_stats(call: &mut Call<'_, '_>) -> Done {
         if first > last {
             return Err(error::cluster::stats_range_reversed(first.number(), last.number()));
         }
-        let all = figures(call, |slot| (first..=last).contains(&slot))?;
+        let Some(all) = figures(call, |slot| (first..=last).contains(&slot))? else { return Ok(()) };
         return answer(call, &all);
     }
     if word.eq_ignore_ascii_case(b"orderby") {
         let (metric, descending, limit) = order(call)?;
-        let mut all = figures(call, |_| true)?;
+        let Some(mut all) = figures(call, |_| true)? else { return Ok(()) };
         match descending {
             true => all.sort_by_key(|one| (Reverse(one.of(metric)), one.slot)),
             false => all.sort_by_key(|one| (one.of(metric), one.slot)),
@@ -93,24 +93,34 @@ fn order(call: &Call<'_, '_>) -> Result<(Metric, bool, usize), Error> {
     Ok((metric, descending.unwrap_or(true), limit.unwrap_or(Slot::COUNT)))
 }
 
-/// The figures of this shard's slots, ascending.
-fn figures(call: &mut Call<'_, '_>, wanted: impl Fn(Slot) -> bool) -> Result<Vec<Figures>, Error> {
+/// The figures of this shard's slots, ascending; `None` if the command has to run again.
+fn figures(call: &mut Call<'_, '_>, wanted: impl Fn(Slot) -> bool) -> Result<Option<Vec<Figures>>, Error> {
     let node = node(call)?;
     let view = node.view();
-    let keys = HeldKeys::of(call.executor);
+    let mut keys = vec![0; Slot::COUNT];
+    let is_complete = call.executor.survey(call.client, |id, shard| {
+        for db in (0..shard.databases() as u16).map(|db| shard.db(DbIndex(db))) {
+            db.slots(id).for_each(|slot| keys[usize::from(slot)] += db.slot_len(slot) as u64);
+        }
+    });
+    if !is_complete {
+        return Ok(None);
+    }
     let slots = Slot::all().filter(|slot| view.is_my_shards(*slot) && wanted(*slot));
-    Ok(slots
-        .map(|slot| {
-            let cost = node.stats.of(slot);
-            Figures {
-                slot,
-                keys: keys.count(slot),
-                cpu: cost.cpu_usec(),
-                bytes_in: cost.bytes_in(),
-                bytes_out: cost.bytes_out(),
-            }
-        })
-        .collect())
+    Ok(Some(
+        slots
+            .map(|slot| {
+                let cost = node.stats.of(slot);
+                Figures {
+                    slot,
+                    keys: keys[slot.index()],
+                    cpu: cost.cpu_usec(),
+                    bytes_in: cost.bytes_in(),
+                    bytes_out: cost.bytes_out(),
+                }
+            })
+            .collect(),
+    ))
 }
 
 fn answer(call: &mut Call<'_, '_>, all: &[Figures]) -> Done {

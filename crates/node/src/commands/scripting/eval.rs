@@ -60,7 +60,7 @@ fn evalsha(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn fcall(call: &mut Call<'_, '_>) -> Done {
-    let function = call.executor.server.functions.libraries.find(call.args.at(1)).ok_or(text::NO_FUNCTION)?;
+    let function = call.executor.find_function(call.args.at(1)).ok_or(text::NO_FUNCTION)?;
     let keys = count_keys(&call.args, &text::BAD_NUMKEYS)?;
     run(call, keys, function.flags(), &Callee::Function(&function))
 }
@@ -89,10 +89,13 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
     let mut runner = call.executor.scripts.runner.take().unwrap_or_default();
     let arguments = arguments(call, keys);
     let start = call.client.out.len();
-    let is_long = matches!(callee, Callee::Script(script) if script.runs_long())
-        || call.client.rerun.as_ref().is_some_and(|rerun| rerun.keeps);
+    let habits = match callee {
+        Callee::Script(script) => &script.habits,
+        Callee::Function(function) => function.habits(),
+    };
+    let is_long = habits.runs_long() || call.client.rerun.as_ref().is_some_and(|rerun| rerun.keeps);
     let (outcome, ended) = {
-        let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
+        let mut calls = Calls::begin(call.executor, call.client, rules, habits, call.meanwhile, &about);
         if in_cluster {
             calls.stay_in(route::slot_of(call.row, &args).ok().flatten());
         }
@@ -108,11 +111,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
     call.executor.counters.script_memory.set(runner.bytes() as u64);
     call.executor.scripts.runner = Some(runner);
     match ended {
-        Ok(()) => {
-            if let Callee::Script(script) = callee {
-                script.note_end();
-            }
-        }
+        Ok(()) => habits.note_end(),
         Err(End::Killed(e)) => return Err(e),
         Err(End::Again(rerun)) => {
             call.client.rerun = Some(Box::new(rerun));
@@ -120,12 +119,11 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
             return Ok(());
         }
     }
-    let counters = call.executor.counters;
     match outcome.map_err(|Ended| text::KILLED)? {
         Outcome::Done | Outcome::Failed { is_counted: true } => return Ok(()),
         Outcome::Failed { is_counted: false } => {}
-        Outcome::OutOfMemory => add(&counters.scripts_out_of_memory, 1),
-        Outcome::TooDeep => add(&counters.scripts_too_deep, 1),
+        Outcome::OutOfMemory => call.executor.report(0, |executor| add(&executor.counters.scripts_out_of_memory, 1)),
+        Outcome::TooDeep => call.executor.report(0, |executor| add(&executor.counters.scripts_too_deep, 1)),
     }
     call.executor.note_failure(call.client, start);
     Ok(())

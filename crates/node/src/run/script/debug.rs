@@ -149,7 +149,7 @@ fn pass(
     };
     let mut runner = call.executor.scripts.runner.take().unwrap_or_default();
     let arguments = arguments(call, keys);
-    let mut calls = Calls::begin(call.executor, call.client, rules, call.meanwhile, &about);
+    let mut calls = Calls::begin(call.executor, call.client, rules, &script.habits, call.meanwhile, &about);
     calls.try_out();
     let outcome = runner.debug(script, arguments, &mut calls, debugger, reply);
     let ended = calls.finish_trial(is_sync && !debugger.waits());

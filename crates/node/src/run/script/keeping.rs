@@ -30,10 +30,10 @@ use resp::args::Args;
 use script::Ended;
 
 use super::{Calls, End};
-use crate::run::{Executor, Ready};
+use crate::run::{Executor, Purpose, Ready};
 
 /// After so many looks, which are half a millisecond apart or more, a script runs for long.
-const LONG: u32 = 10;
+pub(super) const LONG: u32 = 10;
 /// After so many if it is expected to: it lets others run.
 const EXPECTED: u32 = 2;
 /// So many keys, some of them twice, are noted for one script: some hundred megabytes.
@@ -106,7 +106,7 @@ impl Executor<'_> {
 impl Calls<'_, '_> {
     /// It is expected to run for long: its keys are noted from the start, the declared ones first.
     pub(crate) fn expect_long(&mut self, row: &Row, args: Args<'_>) {
-        let is_alone = self.executor.lease.world().is_some();
+        let is_alone = self.executor.lease.world().is_some() || self.outer == Purpose::Exec;
         if !self.is_final && !is_alone && self.executor.scripts.beside == 0 && !self.executor.control().is_replica() {
             self.keeping.get_or_insert_default().note(self.executor.server.engine.map, row, &args);
         }
@@ -192,11 +192,8 @@ impl Calls<'_, '_> {
     /// It is over, one way or the other: it has all its shards again, and keeps nothing any more.
     pub(super) fn come_home(&mut self) {
         let is_long = self.watch.steps() >= EXPECTED;
-        if self.keeping.is_some()
-            && !is_long
-            && let Some(script) = self.executor.scripts.recent.latest()
-        {
-            script.note_length(false);
+        if (self.keeping.is_some() || self.outer == Purpose::Exec) && !is_long && self.habits.runs_long() {
+            self.habits.note_length(false);
         }
         if self.keeping.as_ref().is_none_or(|keeping| !keeping.is_known) {
             return;
@@ -226,9 +223,7 @@ impl Calls<'_, '_> {
     }
 
     fn begin_again_to_keep(&mut self) -> Result<(), Ended> {
-        if let Some(script) = self.executor.scripts.recent.latest() {
-            script.note_length(true);
-        }
+        self.habits.note_length(true);
         let mut rerun = self.rerun();
         rerun.keeps = true;
         self.ended = Some(End::Again(rerun));

@@ -19,6 +19,9 @@ mod clock;
 pub(crate) mod debug;
 mod judge;
 pub(crate) mod keeping;
+#[cfg(test)]
+mod parallel_tests;
+pub(crate) mod provisional;
 pub(crate) mod recent;
 pub(crate) mod rules;
 mod shards;
@@ -29,13 +32,15 @@ pub(crate) mod withheld;
 use command::binding::Class;
 use command::row::Flags;
 use engine::unit::Published;
+use keyspace::DbIndex;
 use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
-use script::{Ended, Host, Runner};
+use script::{Ended, Habits, Host, Runner};
 use session::{Client, Rerun, Waiting};
 
 use self::keeping::Keeping;
+use self::provisional::Provisional;
 use self::recent::Recent;
 use self::withheld::Withheld;
 use super::admission::asked;
@@ -55,7 +60,9 @@ const LOG_DELAY_MS: u64 = 1000;
 pub(crate) struct ScriptState {
     /// The interpreter; the running script has taken it.
     pub(crate) runner: Option<Box<Runner>>,
-    recent: Recent,
+    pub(crate) recent: Recent,
+    /// The transaction in progress, while it can be rolled back as a whole.
+    pub(super) provisional: Option<Provisional>,
     /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
     pub(crate) begins_again: bool,
     /// Messages of the running script that go to other nodes once it can no longer be rolled back.
@@ -84,6 +91,7 @@ pub(crate) struct Calls<'c, 's> {
     /// Has the rights of the caller, and a database and an output of its own.
     client: Client,
     rules: Rules,
+    habits: &'c Habits,
     watch: Stopwatch<'s>,
     about: &'c dyn Fn() -> About,
     /// The unit that has called the script.
@@ -116,6 +124,15 @@ pub(crate) enum End {
     Again(Rerun),
 }
 
+impl Executor<'_> {
+    /// Rolls back the data and messages since the undo log was opened.
+    fn roll_back(&mut self, db: DbIndex) {
+        self.scripts.unsent = Vec::new();
+        let control = self.control();
+        self.within(&control, db, |unit| unit.rollback());
+    }
+}
+
 impl<'c, 's> Calls<'c, 's> {
     /// Begins a script, which `caller` has called. The lease has the shards of the keys that were declared.
     #[inline(always)]
@@ -123,6 +140,7 @@ impl<'c, 's> Calls<'c, 's> {
         executor: &'c mut Executor<'s>,
         caller: &Client,
         rules: Rules,
+        habits: &'c Habits,
         meanwhile: &'c mut dyn Meanwhile,
         about: &'c dyn Fn() -> About,
     ) -> Self {
@@ -137,8 +155,10 @@ impl<'c, 's> Calls<'c, 's> {
             executor.op.told_time = None;
         }
         // What our primary has sent is never taken back: it is for it to decide.
-        let is_final = outer.obeys() || executor.control().config.scripting.lua_undo_limit == 0;
-        if !is_final {
+        let is_final = outer.obeys()
+            || executor.present().config.scripting.lua_undo_limit == 0 && executor.lease.world().is_some();
+        let provisional = executor.scripts.provisional;
+        if !is_final && provisional.is_none() {
             executor.scratch.open();
         }
         if is_final || executor.lease.world().is_some() {
@@ -151,6 +171,7 @@ impl<'c, 's> Calls<'c, 's> {
             executor,
             meanwhile,
             rules,
+            habits,
             watch,
             about,
             outer,
@@ -160,7 +181,7 @@ impl<'c, 's> Calls<'c, 's> {
             is_final,
             is_trial: false,
             lines: (0, caller.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
-            follows: i64::MIN,
+            follows: provisional.map_or(i64::MIN, |transaction| transaction.follows),
             client,
             is_logged: true,
             ended: None,
@@ -186,7 +207,7 @@ impl<'c, 's> Calls<'c, 's> {
         if !stays && self.ended.is_none() {
             self.executor.release_log();
             self.executor.scripts.withheld.discard();
-            self.rollback();
+            self.executor.roll_back(self.client.db);
             return Ok(());
         }
         self.finish()
@@ -194,6 +215,9 @@ impl<'c, 's> Calls<'c, 's> {
 
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
     pub(crate) fn finish(&mut self) -> Result<(), End> {
+        if self.executor.scripts.provisional.is_some() {
+            return self.finish_provisional();
+        }
         self.come_home();
         self.executor.op.cost.script_slot = self.slot.filter(|_| self.outer == Purpose::Client);
         // It may have been killed after its last look, and then does not begin again either.
@@ -220,18 +244,12 @@ impl<'c, 's> Calls<'c, 's> {
             }
             return Ok(());
         };
-        self.rollback();
+        self.executor.roll_back(self.client.db);
         if self.executor.server.is_over() {
             // Nobody may find a half of the transaction that it was in.
             self.executor.scratch.begin();
         }
         Err(end)
-    }
-
-    fn rollback(&mut self) {
-        self.executor.scripts.unsent = Vec::new();
-        let control = self.executor.control();
-        self.executor.within(&control, self.client.db, |unit| unit.rollback());
     }
 
     /// From now on it cannot be taken back. An error: it was killed before.
@@ -252,6 +270,9 @@ impl<'c, 's> Calls<'c, 's> {
 
     /// Called every so often while the script computes: others are served if it runs for long.
     pub(crate) fn look(&mut self) -> Result<(), Ended> {
+        if self.executor.scripts.provisional.is_some() {
+            return self.look_provisional();
+        }
         self.make_way()?;
         let is_final = self.is_final && self.has_written;
         let is_loaded = self.outer == Purpose::Replay;
@@ -351,12 +372,30 @@ impl Host for Calls<'_, '_> {
         if self.executor.scripts.withheld.is_on && self.executor.scripts.withheld.has_room_to_log() {
             return self.executor.scripts.withheld.log(level, line.into_owned());
         }
+        if self.executor.scripts.provisional.is_some() {
+            // The line would be written again after a restart. The script ends at its next look.
+            return self.rerun_with_global_lock();
+        }
         *written += self.executor.release_log() + 1;
         self.executor.server.host.log(level, &line);
     }
 
-    fn require_global_lock(&mut self) -> Result<(), Ended> {
-        if self.is_final || self.executor.lease.world().is_some() { Ok(()) } else { self.begin_again_alone() }
+    fn has_global_lock(&self) -> bool {
+        self.executor.lease.world().is_some()
+    }
+
+    fn rerun_with_global_lock(&mut self) {
+        if self.ended.is_none() {
+            let _ = self.begin_again_alone();
+        }
+    }
+
+    fn shares_rollback(&self) -> bool {
+        self.executor.scripts.provisional.is_some_and(|transaction| transaction.has_run_script)
+    }
+
+    fn thread(&self) -> usize {
+        self.executor.me
     }
 
     fn log_effects(&mut self, wanted: bool) {

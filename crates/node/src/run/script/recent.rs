@@ -1,4 +1,4 @@
-//! The scripts that a thread has run last.
+//! The scripts and functions that a thread has run last.
 //!
 //! An application sends the same few again and again. Found here, they cost neither a SHA-1 nor a write to anything that threads
 //! share: not to the lock of the server's cache, not to a count of references.
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use command::row::Row;
 use resp::args::Args;
-use script::Script;
+use script::{Function, Habits, Script};
 
 use crate::run::Executor;
 
@@ -30,23 +30,65 @@ impl Deref for Known {
     }
 }
 
-/// See the head of this file.
+/// The caches of one executor.
 #[derive(Default)]
 pub(crate) struct Recent {
     /// The latest first.
     scripts: Vec<Rc<Known>>,
     /// How often the server had forgotten scripts when these were found.
     flushes: u64,
+    functions: Vec<Rc<Function>>,
+    /// The generation of the libraries in which those were found.
+    generation: u64,
 }
 
 impl Recent {
-    /// The one that was looked for last, if it was found.
-    pub(crate) fn latest(&self) -> Option<&Known> {
-        self.scripts.first().map(Rc::as_ref)
+    /// Forgets the functions, which keep the state of a deleted library in memory.
+    pub(crate) fn forget_functions(&mut self) {
+        self.functions.clear();
+    }
+}
+
+/// What a command runs.
+pub(crate) enum Program {
+    Script(Rc<Known>),
+    Function(Rc<Function>),
+}
+
+impl Program {
+    pub(crate) fn habits(&self) -> &Habits {
+        match self {
+            Program::Script(script) => &script.habits,
+            Program::Function(function) => function.habits(),
+        }
     }
 }
 
 impl Executor<'_> {
+    /// The script or function that a command names, if it is known.
+    pub(crate) fn find_program(&mut self, row: &Row, args: &Args<'_>) -> Option<Program> {
+        match row.fullname {
+            "fcall" | "fcall_ro" => self.find_function(args.at(1)).map(Program::Function),
+            _ => self.find_script(row, args).map(Program::Script),
+        }
+    }
+
+    /// The function that FCALL names.
+    pub(crate) fn find_function(&mut self, name: &[u8]) -> Option<Rc<Function>> {
+        let (libraries, Recent { functions, generation, .. }) =
+            (&self.server.functions.libraries, &mut self.scripts.recent);
+        if std::mem::replace(generation, libraries.generation()) != *generation {
+            functions.clear();
+        }
+        if let Some(function) = functions.iter().find(|function| function.name().eq_ignore_ascii_case(name)) {
+            return Some(function.clone());
+        }
+        let function = Rc::new(libraries.find(name)?);
+        functions.truncate(MOST - 1);
+        functions.insert(0, function.clone());
+        Some(function)
+    }
+
     /// The script that EVAL or EVALSHA names, if it is known.
     pub(crate) fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Rc<Known>> {
         let (all, name) = (&self.server.scripts, args.at(1));
@@ -56,7 +98,7 @@ impl Executor<'_> {
             _ => return None,
         };
         all.open(self.seen.latest().config.scripting.lua_enable_insecure_api);
-        let Recent { scripts, flushes } = &mut self.scripts.recent;
+        let Recent { scripts, flushes, .. } = &mut self.scripts.recent;
         if std::mem::replace(flushes, all.flushes()) != *flushes {
             scripts.clear();
         }

@@ -69,10 +69,9 @@ impl Executor<'_> {
         if !row.is(Traits::RUNS_SCRIPT) {
             return row.flags;
         }
-        let server = self.server;
         let name = args.at(1);
         let flags = match row.fullname {
-            "fcall" | "fcall_ro" => server.functions.libraries.find(name).map(|function| function.flags()),
+            "fcall" | "fcall_ro" => self.find_function(name).map(|function| function.flags()),
             "evalsha" | "evalsha_ro" => self.find_script(row, args).map(|script| script.flags),
             _ => Some(Flags::of_script(name)),
         };

@@ -11,15 +11,17 @@
 //! looks at everything (KEYS, FLUSHALL) or that changes more than can be taken back; the latter two are remembered.
 //! What one keeps that runs for long is told in `keeping.rs`.
 //!
-//! Functions always have everything for themselves, because those of a library share its variables, which are not taken back.
+//! Functions are the same, unless their library changes its own variables (`script/src/state.rs`). For a script in a transaction see
+//! `provisional.rs`.
 
 use command::binding::Class;
 use command::row::{Flags, Row};
 use keyspace::ShardId;
 use resp::args::Args;
-use script::Ended;
+use script::{Ended, Habits};
 use session::{Client, Rerun};
 
+use super::recent::Program;
 use super::{Calls, End};
 use crate::handlers::Bound;
 use crate::run::{Executor, Ready, Shards};
@@ -28,19 +30,20 @@ use crate::run::{Executor, Ready, Shards};
 const MOST_BEGINNINGS: u32 = 3;
 
 impl Executor<'_> {
-    /// What a script is given when it begins: the shards of its declared keys, or everything.
-    pub(crate) fn class_of_script(&mut self, client: &Client, row: &Row, args: &Args<'_>) -> Class {
-        let is_script = !row.fullname.starts_with("fcall");
-        let can_be_taken_back =
-            self.control().config.scripting.lua_undo_limit > 0 && !self.server.life.switches.scripts_run_all.is_on();
-        let script = self.find_script(row, args);
+    /// Whether a script starts under the global lock, and not just with the shards of its declared keys.
+    pub(crate) fn script_needs_global_lock(&mut self, client: &Client, row: &Row, args: &Args<'_>) -> bool {
+        let can_roll_back =
+            self.present().config.scripting.lua_undo_limit > 0 && !self.server.life.switches.scripts_run_all.is_on();
+        if !can_roll_back || client.debugs {
+            return true;
+        }
+        let program = self.find_program(row, args);
+        let habits = program.as_ref().map(Program::habits);
         // One that names no keys and has never come to its end may do anything.
-        let is_unknown = !script.as_ref().is_some_and(|script| script.has_ended()) && row.keys_of(args).is_err();
-        let is_alone = client.debugs
-            || client.rerun.as_ref().is_some_and(|rerun| rerun.alone)
-            || is_unknown
-            || script.is_some_and(|script| script.wants_all());
-        if is_script && can_be_taken_back && !is_alone { Class::Keys } else { Class::World }
+        let is_unknown = !habits.is_some_and(Habits::has_ended) && row.keys_of(args).is_err();
+        is_unknown
+            || matches!(&program, Some(Program::Function(function)) if function.needs_global_lock())
+            || habits.is_some_and(|habits| habits.wants_all() || client.multi.is_some() && habits.runs_long())
     }
 }
 
@@ -109,8 +112,8 @@ impl Calls<'_, '_> {
         rerun.shards.extend(self.executor.lease.shards().chain(lacks.iter().copied()));
         rerun.shards.sort_unstable();
         rerun.shards.dedup();
-        if alone && let Some(script) = self.executor.scripts.recent.latest() {
-            script.note_wants_all();
+        if alone {
+            self.habits.note_wants_all();
         }
         self.ended = Some(End::Again(rerun));
         Err(Ended)

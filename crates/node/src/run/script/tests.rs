@@ -8,19 +8,24 @@ use crate::testing::{Node, Peer};
 /// Long enough to be rolled back once, so that it can keep its keys, while each look at the clock takes a millisecond.
 const SPIN: &str = "for n = 1, 50000 do end";
 
-fn eval(body: &str, rest: &str) -> String {
+pub(super) fn eval(body: &str, rest: &str) -> String {
     format!("EVAL \"{body}\" {rest}")
 }
 
 /// The value of a field of `INFO`.
-fn field(node: &mut Node, client: Peer, name: &str) -> String {
+pub(super) fn field(node: &mut Node, client: Peer, name: &str) -> String {
     let info = node.say(client, "INFO everything");
     let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     value.unwrap_or_else(|| panic!("no {name} in {info}")).to_owned()
 }
 
 /// Runs a script while another thread holds the shard of the key `taken`, and lets `meanwhile` run before that is released.
-fn against_a_held_key(node: &mut Node, client: Peer, line: &str, meanwhile: impl FnOnce(&mut Node)) -> String {
+pub(super) fn against_a_held_key(
+    node: &mut Node,
+    client: Peer,
+    line: &str,
+    meanwhile: impl FnOnce(&mut Node),
+) -> String {
     let mut other = Executor::new(node.server, crate::commands::table(), 2);
     let mut attempt = other.new_attempt(OwnTask::Load);
     assert_eq!(other.lease.enter(&mut attempt), Taken::Yes);
@@ -33,7 +38,7 @@ fn against_a_held_key(node: &mut Node, client: Peer, line: &str, meanwhile: impl
 }
 
 /// A key in another shard than `taken`.
-fn free_key(node: &Node) -> String {
+pub(super) fn free_key(node: &Node) -> String {
     let map = node.server.engine.map;
     (0..).map(|n| format!("k{n}")).find(|key| map.of_key(key.as_bytes()) != map.of_key(b"taken")).expect("many shards")
 }
