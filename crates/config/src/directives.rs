@@ -58,6 +58,8 @@ sections! {
     replication: Replication,
     /// Slots, gossip, failover.
     cluster: Cluster,
+    /// What `rubellite proxy` forwards to, and how.
+    proxy: Proxy,
     /// EVAL and FUNCTION.
     scripting: Scripting,
     /// Slow and large commands.

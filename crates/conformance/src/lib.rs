@@ -66,6 +66,7 @@
 mod bless;
 pub mod observer;
 mod pattern;
+mod proxied;
 mod run;
 mod spec;
 

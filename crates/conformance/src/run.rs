@@ -2,13 +2,14 @@
 
 use crate::observer::{Observer, Seen};
 use crate::pattern::{self, Captures};
+use crate::proxied::Proxied;
 use crate::spec::{Action, Chain, Options, Protocols, Spec, Step};
 use e2e::{Connection, Program, Reply, Server, wait, words};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
+use std::io::{self, BufRead};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use structures::crc16;
 
 /// How long a reply may take. A wrong page or server can leave many of them out, so it is not the patience of tests.
@@ -20,6 +21,8 @@ pub struct Runner {
     server: Server,
     control: Connection,
     observer: Option<Observer>,
+    /// Steps go through this proxy, and only their replies are compared.
+    proxied: Option<Proxied>,
 }
 
 /// A step that did not do what its page says.
@@ -119,7 +122,7 @@ impl Runner {
         // Nothing is written to disk, no replica times out, and nothing happens by itself.
         let server = Server::start_program(program, &["--repl-timeout", "86400", "--appendonly", "no"]);
         let control = server.connect();
-        Runner { program: program.clone(), server, control, observer: None }
+        Runner { program: program.clone(), server, control, observer: None, proxied: None }
     }
 
     /// Starts a node that has all slots of a cluster of its own.
@@ -129,7 +132,19 @@ impl Runner {
         let mut control = server.connect();
         control.run("CLUSTER ADDSLOTSRANGE 0 16383");
         wait::until("the node serves", || control.run("CLUSTER INFO").text().contains("cluster_state:ok"));
-        Runner { program: program.clone(), server, control, observer: None }
+        Runner { program: program.clone(), server, control, observer: None, proxied: None }
+    }
+
+    /// Starts a proxy in front of three primaries.
+    pub fn start_proxied_cluster(program: &Program) -> Runner {
+        let (server, proxied) = Proxied::cluster(program);
+        Runner { program: program.clone(), control: server.connect(), server, observer: None, proxied: Some(proxied) }
+    }
+
+    /// Starts a proxy in front of a primary that a Sentinel monitors.
+    pub fn start_proxied_group(program: &Program) -> Runner {
+        let runner = Runner::start(program);
+        Runner { proxied: Some(Proxied::group(&runner.server, runner.sentinel())), ..runner }
     }
 
     /// Runs a page in every variant.
@@ -205,15 +220,22 @@ impl Runner {
             });
         }
         let sentinel = chain.options.of_a_sentinel.then(|| self.sentinel());
-        let port = sentinel.as_ref().map_or(self.server.port(), Server::port);
+        let proxy = self.proxied.as_ref().map(|proxied| &proxied.proxy);
+        let port = sentinel.as_ref().or(proxy).unwrap_or(&self.server).port();
         let captures = Captures::from([("primary".to_string(), self.server.port().to_string())]);
         let mut stage = Stage { port, variant, clients: BTreeMap::new(), captures };
         let result = chain.steps.iter().try_for_each(|step| {
-            outcomes.push(self.step(&mut stage, step, &chain.options)?);
+            // After the proxy has refused a step, later ones may wait for replies that never come.
+            let is_cut = self.proxied.is_some() && outcomes.last().is_some_and(|last| !last.reply_matches);
+            if !is_cut {
+                outcomes.push(self.step(&mut stage, step, &chain.options)?);
+            }
             Ok(())
         });
-        // The connections to a Sentinel end with it.
-        if sentinel.is_none() {
+        if let Some(proxied) = &mut self.proxied {
+            proxied.clean_up();
+        } else if sentinel.is_none() {
+            // The connections to a Sentinel end with it.
             stage.close(&mut self.control)?;
         }
         self.configure(&before)?;
@@ -241,6 +263,9 @@ impl Runner {
             {
                 before.push((name.clone(), old.text()));
             }
+            for primary in self.proxied.iter_mut().flat_map(|proxied| &mut proxied.primaries) {
+                primary.call(&["CONFIG", "SET", name, value])?;
+            }
             let reply = self.control.call(&["CONFIG", "SET", name, value])?;
             if reply.is_error() {
                 return Err(io::Error::other(format!("CONFIG SET {name} {value}: {reply}")));
@@ -250,7 +275,7 @@ impl Runner {
     }
 
     fn step(&mut self, stage: &mut Stage, step: &Step, options: &Options) -> io::Result<Outcome> {
-        let looks = step.effects.is_some() || step.events.is_some();
+        let looks = (step.effects.is_some() || step.events.is_some()) && self.proxied.is_none();
         if looks {
             self.look()?;
         }
@@ -267,23 +292,34 @@ impl Runner {
         let client = stage.client(&step.connection)?;
         let reply = match (&step.action, step.reply.first().map(String::as_str)) {
             (Action::Read, _) => client.read()?,
-            (Action::Run(_), Some("(blocked)")) => {
-                client.send(&line)?;
-                client.wait_until_blocked(&mut self.control)?
-            }
+            (Action::Run(_), Some("(blocked)")) => match &mut self.proxied {
+                Some(proxied) => client.block_behind(proxied, &line)?,
+                None => {
+                    client.send(&line)?;
+                    client.wait_until_blocked(&mut self.control)?
+                }
+            },
             (Action::Run(_), Some("(silent)")) => {
                 client.send(&line)?;
                 "(silent)".to_string()
             }
             (Action::Run(_), _) => client.ask(&line)?,
             (Action::Until(_), _) => {
+                let patience = if self.proxied.is_some() { PATIENCE } else { Duration::MAX };
+                let start = Instant::now();
                 wait::until_some(&format!("`{line}` to be answered {:?}", step.reply), || match client.ask(&line) {
-                    Ok(reply) if !matches(&reply) => None,
+                    Ok(reply)
+                        if !matches(&reply) && !reply.contains("The proxy does not") && start.elapsed() < patience =>
+                    {
+                        None
+                    }
                     done => Some(done),
                 })?
             }
         };
-        let reply_matches = matches(&reply);
+        // The null array is told from other nulls in RESP2 only.
+        let untold = stage.variant.translated && step.reply == ["(nil array)"] && reply == "(nil)";
+        let reply_matches = matches(&reply) || untold;
         if reply_matches {
             stage.captures = captures;
         }
@@ -362,6 +398,21 @@ impl Client {
         }
     }
 
+    /// Sends a blocking command through the proxy, and waits until it blocks on a server or is answered.
+    fn block_behind(&mut self, proxied: &mut Proxied, line: &str) -> io::Result<String> {
+        let (before, start) = (proxied.clients_with(&['b']), Instant::now());
+        self.send(line)?;
+        self.connection.set_patience(Duration::from_millis(1))?;
+        let is_blocked = wait::until_some("a client to block", || {
+            let has_reply = self.connection.reader().fill_buf().is_ok();
+            // A split pop may wait on the links of an earlier one.
+            (has_reply || proxied.clients_with(&['b']) > before || start.elapsed() > PATIENCE / 10)
+                .then_some(!has_reply)
+        });
+        self.connection.set_patience(PATIENCE)?;
+        if is_blocked { Ok("(blocked)".to_string()) } else { self.read() }
+    }
+
     fn wait_until_blocked(&mut self, control: &mut Connection) -> io::Result<String> {
         let id = self.id.to_string();
         wait::until_some("a client to block", || match control.call(&["CLIENT", "LIST", "ID", &id]) {
@@ -380,9 +431,7 @@ fn judge(spec: &Spec, step: &Step, outcome: &Outcome, variant: Variant) -> Vec<F
         let path = spec.path.clone();
         failures.push(Failure { path, line: step.line, variant: variant.to_string(), what, expected, got });
     };
-    // The null array is told from other nulls in RESP2 only.
-    let untold = variant.translated && step.reply == ["(nil array)"] && outcome.reply == "(nil)";
-    if !outcome.reply_matches && !untold {
+    if !outcome.reply_matches {
         fail("the reply differs", step.reply.join("\n"), outcome.reply.clone());
     }
     for (what, expected, got) in outcome.observed(step) {

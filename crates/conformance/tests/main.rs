@@ -2,4 +2,5 @@
 
 mod differential;
 mod laws;
+mod proxy;
 mod specs;

@@ -221,6 +221,9 @@ impl Board {
         if info.is_sentinel() {
             return Role::Sentinel;
         }
+        if info.is_proxy() {
+            return Role::Proxy;
+        }
         match info.text("role") {
             "slave" | "replica" => {
                 let port = info.number("master_port") as u16;
@@ -385,6 +388,7 @@ impl Board {
         }
         all.retain(|(host, port)| !host.is_empty() && *port != 0);
         let mut addresses: Vec<Address> = all.iter().map(|(host, port)| Address::tcp(host, *port)).collect();
+        addresses.extend(self.nodes.get(place).into_iter().flat_map(|node| node.info.upstreams()));
         addresses.retain(|address| self.follow(now, address));
         addresses
     }
@@ -415,6 +419,7 @@ fn describe(node: &Node, slots: &Slots) -> String {
         },
         Role::Replica(of) => format!("replica of {of}"),
         Role::Sentinel => "Sentinel".to_owned(),
+        Role::Proxy => "proxy".to_owned(),
         Role::Unknown => String::new(),
     }
 }

@@ -33,7 +33,7 @@ impl Colours {
                     }
                     self.assign(&node.place);
                 }
-                Role::Sentinel | Role::Unknown => (),
+                Role::Sentinel | Role::Proxy | Role::Unknown => (),
             }
         }
     }

@@ -31,7 +31,14 @@ pub fn findings(board: &Board) -> Vec<Finding> {
             silence(node, &mut add);
             continue;
         }
-        if node.role == Role::Sentinel {
+        if let Some(status) = node.info.get("proxy_status").filter(|status| *status != "ok") {
+            add(
+                Weight::Bad,
+                format!("The proxy cannot serve all requests: {status}"),
+                "Requests for an unavailable shard wait, and then fail.",
+            );
+        }
+        if matches!(node.role, Role::Sentinel | Role::Proxy) {
             continue;
         }
         durability(node, &mut add);

@@ -37,7 +37,8 @@ struct Growth {
 
 pub fn findings(board: &Board) -> Vec<Finding> {
     let mut all: BTreeMap<Cause, Growth> = BTreeMap::new();
-    for node in board.nodes.values().filter(|node| node.is_up() && !matches!(node.role, Role::Replica(_))) {
+    for node in board.nodes.values().filter(|node| node.is_up() && !matches!(node.role, Role::Replica(_) | Role::Proxy))
+    {
         let Some((cause, own)) = growth(board, node) else { continue };
         let sum = all.entry(cause).or_default();
         sum.places.extend(own.places);

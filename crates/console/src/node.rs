@@ -40,6 +40,7 @@ pub enum Role {
     /// Of the server at this place.
     Replica(String),
     Sentinel,
+    Proxy,
 }
 
 /// Figures of one moment; rates are per second since the moment before.

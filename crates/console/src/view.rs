@@ -57,6 +57,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         Role::Primary => ("primary", None),
         Role::Replica(of) => ("replica", Some(of)),
         Role::Sentinel => ("sentinel", None),
+        Role::Proxy => ("proxy", None),
         Role::Unknown => ("server", None),
     };
     let (state, since, why) = match &node.state {
@@ -130,7 +131,7 @@ fn event(event: &Event) -> Json {
 /// The last minutes of one server, or of all that have data where `place` is empty.
 pub fn now(board: &Board, place: &str) -> Json {
     let is_meant = |node: &&Node| {
-        if place.is_empty() { node.role != Role::Sentinel } else { node.place == place }
+        if place.is_empty() { !matches!(node.role, Role::Sentinel | Role::Proxy) } else { node.place == place }
     };
     let nodes: Vec<&Node> = board.nodes.values().filter(is_meant).collect();
     // A sum would count each write again on every replica.

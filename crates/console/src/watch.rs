@@ -221,7 +221,7 @@ impl Probe {
                 asked.push((Subject::Patience, vec!["CONFIG", "GET", "cluster-node-timeout"]));
             }
         }
-        let has_details = !is_sentinel && Instant::now() >= self.details_at;
+        let has_details = !is_sentinel && !info.is_proxy() && Instant::now() >= self.details_at;
         if has_details {
             let questions = DETAIL_QUESTIONS.iter().filter(|(subject, ..)| may_ask(*subject));
             asked.extend(questions.map(|(subject, words, _)| (*subject, words.to_vec())));

@@ -92,6 +92,16 @@ impl Fields {
         self.is("redis_mode", "sentinel") || self.is("server_mode", "sentinel")
     }
 
+    /// From `INFO`: whether this is `rubellite proxy`, whose other fields describe the servers behind it.
+    pub fn is_proxy(&self) -> bool {
+        self.get("proxy_version").is_some()
+    }
+
+    /// From a proxy's `INFO`: the servers and Sentinels behind it.
+    pub fn upstreams(&self) -> impl Iterator<Item = Address> {
+        self.numbered("proxy_upstream").filter_map(|(_, upstream)| upstream.address("host", "port"))
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

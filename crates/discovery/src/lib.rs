@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `INFO`, `CLUSTER INFO`, `CLIENT LIST`, `CONFIG GET` | [`Fields`] |
 //! | `CLUSTER NODES` | [`Node`] |
-//! | `CLUSTER SLOTS`, `CLUSTER SHARDS` | [`SlotMap`] |
+//! | `CLUSTER SLOTS` | [`SlotMap`] |
 //! | `MOVED`, `ASK` and other errors of commands that were not executed | [`Refusal`] |
 //! | `ROLE` | [`Role`] |
 //! | `SENTINEL` replies and events | [`sentinel`] |

@@ -21,6 +21,10 @@ impl Instance {
         Some(Instance { address: fields.address("ip", "port")?, fields })
     }
 
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.fields.text("flags").split(',').any(|known| known == flag)
+    }
+
     /// Whether this is a replica that the Sentinel reaches and that is connected to its primary.
     pub fn is_healthy_replica(&self) -> bool {
         self.fields.is("flags", "slave") && self.fields.is("master-link-status", "ok")

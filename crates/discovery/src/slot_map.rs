@@ -4,12 +4,12 @@
 //! takes 32 KiB, and 2 KiB per shard.
 //!
 //! `CLUSTER SLOTS` omits failed replicas and primaries without slots, although `ASK` can name such a primary.
-//! `CLUSTER SHARDS` (Redis 7.0 and later) and `CLUSTER NODES` list them.
+//! `CLUSTER NODES` lists them.
 
 use newtypes::{Slot, SlotSet};
 use resp::Value;
 
-use crate::{Address, Error, Fields, Node, NodeId};
+use crate::{Address, Error, Node, NodeId};
 
 /// The owner of a slot that no shard serves.
 const UNASSIGNED: u16 = u16::MAX;
@@ -66,32 +66,6 @@ impl SlotMap {
         parse().ok_or_else(|| Error::of("CLUSTER SLOTS", reply))
     }
 
-    /// Parses the reply to `CLUSTER SHARDS`. With `tls`, the addresses have the nodes' TLS ports.
-    pub fn from_shards(reply: &Value, asked_host: &str, tls: bool) -> Result<SlotMap, Error> {
-        let ports = if tls { ["tls-port", "port"] } else { ["port", "tls-port"] };
-        let member = |node: &Fields| {
-            let port = ports.iter().find_map(|name| node.int(name)).unwrap_or(0).try_into().ok()?;
-            let address = endpoint(node.text("endpoint"), port, asked_host);
-            Some(Member { id: NodeId::new(node.get("id")?), address, online: node.is("health", "online") })
-        };
-        let parse = || {
-            let mut shards = Vec::new();
-            for shard in reply.as_array()? {
-                let list = |name| shard.field(name)?.as_array();
-                let mut slots = SlotSet::new();
-                list("slots")?.chunks_exact(2).try_for_each(|range| insert_range(&mut slots, &range[0], &range[1]))?;
-                // After a failover the failed primary stays in the shard with its old role.
-                let mut nodes: Vec<Fields> = list("nodes")?.iter().map(Fields::of_reply).collect();
-                nodes.sort_by_key(|node| !node.is("health", "online"));
-                let Some(at) = nodes.iter().position(|node| node.is("role", "master")) else { continue };
-                let primary = member(&nodes.remove(at))?;
-                shards.push(Shard { primary, replicas: nodes.iter().map(member).collect::<Option<_>>()?, slots });
-            }
-            Some(SlotMap::new(shards))
-        };
-        parse().ok_or_else(|| Error::of("CLUSTER SHARDS", reply))
-    }
-
     /// Builds the map from the lines of `CLUSTER NODES`.
     pub fn from_nodes(nodes: &[Node], asked_host: &str) -> SlotMap {
         let known = || nodes.iter().filter(|node| !node.has_flag("handshake"));
@@ -126,11 +100,6 @@ impl SlotMap {
     /// The shards, in the order of the reply.
     pub fn shards(&self) -> &[Shard] {
         &self.shards
-    }
-
-    /// All primaries and replicas.
-    pub fn members(&self) -> impl Iterator<Item = &Member> {
-        self.shards.iter().flat_map(|shard| std::iter::once(&shard.primary).chain(&shard.replicas))
     }
 }
 
@@ -172,7 +141,7 @@ mod tests {
         let map = SlotMap::from_slots(&Value::Array(ranges), "asked").unwrap();
         assert_eq!(describe(&map), ["[0-1],[5-6] h:1 asked:4", "[2] asked:2"]);
         let owners: Vec<_> = Slot::all().take(6).map(|slot| map.owner(slot)).collect();
-        assert_eq!((owners, map.members().count()), (vec![Some(0), Some(0), Some(1), None, None, Some(0)], 3));
+        assert_eq!(owners, [Some(0), Some(0), Some(1), None, None, Some(0)]);
     }
 
     #[test]
@@ -182,19 +151,6 @@ mod tests {
         for reply in ranges.map(|range| Value::Array(vec![range])).into_iter().chain([Value::Null, words("1")]) {
             assert_eq!(SlotMap::from_slots(&reply, ""), Err(Error::Malformed("CLUSTER SLOTS")), "{reply:?}");
         }
-    }
-
-    #[test]
-    fn the_promoted_node_is_the_primary_of_its_shard() {
-        let nodes = [
-            "id a port 1 tls-port 11 endpoint h role master health fail",
-            "id b port 2 tls-port 12 endpoint h role master health online",
-        ];
-        let (slots, nodes) = (words("0 5 9 9"), Value::Array(nodes.map(words).into()));
-        let shard = Value::Map(vec![(Value::Bulk("slots".into()), slots), (Value::Bulk("nodes".into()), nodes)]);
-        let map = |tls| SlotMap::from_shards(&Value::Array(vec![shard.clone()]), "", tls).unwrap();
-        assert_eq!(describe(&map(false)), ["[0-5],[9] h:2 h:1!"]);
-        assert_eq!(describe(&map(true)), ["[0-5],[9] h:12 h:11!"]);
     }
 
     #[test]

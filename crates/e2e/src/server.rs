@@ -23,6 +23,7 @@ pub struct Server {
     ready: &'static str,
     /// The machine that it runs on, if not this one.
     host: Option<Host>,
+    is_proxy: bool,
 }
 
 /// What a shell command printed.
@@ -76,6 +77,7 @@ impl Server {
             log: Log::default(),
             ready: READY,
             host: None,
+            is_proxy: false,
         }
     }
 
@@ -112,6 +114,23 @@ impl Server {
         sentinel
     }
 
+    /// Starts `rubellite proxy` in front of these addresses, with two threads.
+    pub fn proxy(upstream: &[SocketAddr], arguments: &[&str]) -> Server {
+        let mut proxy = Server::prepare_proxy(upstream, arguments);
+        proxy.boot();
+        proxy
+    }
+
+    /// The same without the process.
+    pub fn prepare_proxy(upstream: &[SocketAddr], arguments: &[&str]) -> Server {
+        let mut proxy = Server::prepare(&Program::ours(), &[]);
+        let own = format!("--port {} --bind 127.0.0.1 --threads 2 --upstream", proxy.port);
+        proxy.arguments = own.split(' ').map(str::to_owned).chain(upstream.iter().map(SocketAddr::to_string)).collect();
+        proxy.add_arguments(arguments);
+        proxy.is_proxy = true;
+        proxy
+    }
+
     /// It runs on that machine from the next start on.
     pub fn move_to(&mut self, host: &Host) {
         self.host = Some(host.clone());
@@ -132,10 +151,11 @@ impl Server {
     /// Starts the process and returns at once.
     pub fn spawn(&mut self) {
         assert!(self.child.is_none(), "the server is running");
-        let server = match &self.host {
-            Some(host) => host.command(&self.program.server()),
-            None => self.program.server(),
-        };
+        let mut server = if self.is_proxy { self.program.by_own_name() } else { self.program.server() };
+        server.args(self.is_proxy.then_some("proxy"));
+        if let Some(host) = &self.host {
+            server = host.command(&server);
+        }
         // A signal that is ignored stays so over exec; a process can be born with it in no other way.
         let mut command = Command::new("sh");
         command.arg("-c").arg(format!("trap '' {}; exec \"$0\" \"$@\"", self.ignored.join(" ")));

@@ -60,6 +60,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "rdb", run: files::rdb },
     Target { name: "regex", run: data::regex },
     Target { name: "reply", run: wire::reply },
+    Target { name: "reply_frames", run: wire::reply_frames },
     Target { name: "request", run: wire::request },
     Target { name: "restore", run: files::restore },
     Target { name: "restored", run: data::restored },

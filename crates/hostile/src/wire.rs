@@ -64,6 +64,33 @@ pub fn reply(bytes: &[u8]) {
     }
 }
 
+/// Replies on their way through the proxy. Whole or in pieces they end at the same bytes, where the decoder ends them too.
+pub fn reply_frames(bytes: &[u8]) {
+    let Some((&choice, stream)) = bytes.split_first() else { return };
+    let (ends, is_malformed) = frames(stream, stream.len().max(1));
+    assert_eq!(frames(stream, 1 + usize::from(choice)), (ends.clone(), is_malformed));
+    for (start, end) in std::iter::once(0).chain(ends.iter().copied()).zip(ends.iter().copied()) {
+        if let Ok((used, Some(_))) = resp::Decoder::default().decode(&stream[start..]) {
+            assert_eq!(start + used, end);
+        }
+    }
+}
+
+/// Where the frames of a stream end when it arrives in such pieces, and whether the rest is malformed.
+fn frames(stream: &[u8], piece: usize) -> (Vec<usize>, bool) {
+    let (mut ends, mut framer, mut start, mut received) = (Vec::new(), proxy::frame::Framer::default(), 0, 0);
+    loop {
+        match framer.next(&stream[start..received]) {
+            Ok(Some(len)) => {
+                start += len;
+                ends.push(start);
+            }
+            Ok(None) if received < stream.len() => received = stream.len().min(received + piece),
+            rest => return (ends, rest.is_err()),
+        }
+    }
+}
+
 fn replies(stream: &[u8], piece: usize) -> String {
     let limits = resp::value::Limits { text: 1 << 16, elements: 1 << 16, ..Default::default() };
     let (mut found, mut decoder, mut buffer) = (Vec::new(), resp::Decoder::new(limits), Vec::new());

@@ -59,7 +59,7 @@ pub fn order(address: &Address) -> (String, u16) {
 impl Picture {
     /// Those that hold data and answer.
     pub fn data(&self) -> impl Iterator<Item = &Server> {
-        self.servers.iter().filter(|server| !server.info.is_empty() && !server.is_sentinel())
+        self.servers.iter().filter(|server| !server.info.is_empty() && server.holds_data())
     }
 
     pub fn sentinels(&self) -> impl Iterator<Item = &Server> {
@@ -120,6 +120,11 @@ impl Server {
         self.info.is_sentinel()
     }
 
+    /// Whether it is neither a Sentinel nor a proxy.
+    pub fn holds_data(&self) -> bool {
+        !self.is_sentinel() && !self.info.is_proxy()
+    }
+
     pub fn is_replica(&self) -> bool {
         self.info.is("role", "slave")
     }
@@ -130,7 +135,12 @@ impl Server {
 
     /// The program and its version.
     pub fn program(&self) -> (&'static str, &str) {
-        let names = [("Rubellite", "rubellite_version"), ("Valkey", "valkey_version"), ("Redis", "redis_version")];
+        let names = [
+            ("Rubellite", "proxy_version"),
+            ("Rubellite", "rubellite_version"),
+            ("Valkey", "valkey_version"),
+            ("Redis", "redis_version"),
+        ];
         names.into_iter().find_map(|(name, field)| Some((name, self.info.get(field)?))).unwrap_or(("a server", ""))
     }
 
@@ -147,6 +157,7 @@ impl Server {
         match self {
             _ if self.info.is_empty() => "away",
             _ if self.is_sentinel() => "sentinel",
+            _ if self.info.is_proxy() => "proxy",
             _ if self.is_replica() => "replica",
             _ => "primary",
         }

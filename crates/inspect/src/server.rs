@@ -71,6 +71,15 @@ impl Questions<'_> {
         if self.server.info.is_empty() {
             return Ok(());
         }
+        if self.server.info.is_proxy() {
+            // The other fields are those of its servers, which are asked themselves.
+            let is_own = |name: &str| name.starts_with("proxy_") || ["run_id", "uptime_in_seconds"].contains(&name);
+            let (all, own) = (std::mem::take(&mut self.server.info), &mut self.server.info);
+            all.iter().filter(|(name, _)| is_own(name)).for_each(|(name, value)| own.set(name, value));
+            own.set("connected_clients", all.text("proxy_connected_clients"));
+            own.set("total_commands_processed", all.text("proxy_requests"));
+            return Ok(());
+        }
         if self.server.is_sentinel() {
             return self.watched();
         }

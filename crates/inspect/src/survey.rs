@@ -81,6 +81,7 @@ pub fn neighbours(server: &Server) -> Vec<Address> {
         (!host.is_empty() && host != "?").then(|| Address::tcp(host, port))
     };
     let mut all = server.named.clone();
+    all.extend(info.upstreams());
     all.extend(address(info.text("master_host"), info.int("master_port")));
     all.extend(info.numbered("slave").filter_map(|(_, slave)| address(slave.text("ip"), slave.int("port"))));
     let nodes = server.nodes.iter().filter(|node| !node.has_flag("noaddr") && !node.has_flag("myself"));

@@ -25,6 +25,7 @@ pub mod keys;
 pub mod list;
 pub mod multi;
 pub mod persistence;
+pub mod proxy;
 pub mod replication;
 pub mod script;
 pub mod sentinel;

@@ -5,6 +5,7 @@
 //!   redis-cli     valkey-cli        rubellite cli          the client
 //!   redis-benchmark                 rubellite benchmark    the load generator
 //!   redis-sentinel                  rubellite sentinel     who watches servers, and replaces the dead
+//!                                   rubellite proxy        one address in front of a cluster or a Sentinel group
 //!                                   rubellite up, status, down    several servers at once
 //!                                   rubellite adopt        takes over a running Redis or Valkey
 //!                                   rubellite upgrade      gives running servers a new version
@@ -24,6 +25,7 @@
 
 mod manual;
 mod names;
+mod proxy;
 mod server;
 mod usage;
 
@@ -46,6 +48,7 @@ static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;
 enum Program {
     Server,
     Sentinel,
+    Proxy,
     Cli,
     Benchmark,
     CheckRdb,
@@ -76,6 +79,7 @@ impl Program {
         Some(match name {
             "server" => Program::Server,
             "sentinel" => Program::Sentinel,
+            "proxy" => Program::Proxy,
             "cli" => Program::Cli,
             "benchmark" => Program::Benchmark,
             "check-rdb" => Program::CheckRdb,
@@ -125,6 +129,7 @@ fn main() -> ExitCode {
         Program::Cli => cli::main(&args),
         Program::Server => return server::main(&args),
         Program::Sentinel => return server::sentinel_main(&args),
+        Program::Proxy => return proxy::main(&args),
         Program::Benchmark => benchmark::main(&args),
         Program::CheckRdb => check::rdb_main(&args),
         Program::CheckAof => check::aof_main(&args),

@@ -8,6 +8,7 @@ Usage: rubellite <program> [arguments]
   server       run a server:                  rubellite server [redis.conf] [--directive value]
   cli          command-line client:           rubellite cli [-h host] [-p port] [command]
   sentinel     run a Sentinel:                rubellite sentinel /path/to/sentinel.conf
+  proxy        run a proxy:                   rubellite proxy [proxy.conf] --upstream host:port
   benchmark    benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
   check-rdb    check an RDB file:             rubellite check-rdb dump.rdb
   check-aof    check or repair an AOF:        rubellite check-aof [--fix] file.manifest

@@ -132,6 +132,10 @@ pub trait Handler: Connections {
     fn gathering(&self) -> Duration {
         Duration::ZERO
     }
+    /// Whether a busy loop polls briefly before it sleeps, which trades CPU time for latency.
+    fn polls(&self) -> bool {
+        true
+    }
     /// Whether the loop is to end. Output that is there is written once before it does.
     fn is_over(&self) -> bool {
         false
@@ -283,7 +287,7 @@ impl Reactor {
     /// One turn: waits until something is ready or due, and serves it.
     pub fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
         let core = &mut self.core;
-        core.wait(&mut self.events, handler.deadline(), handler.gathering())?;
+        core.wait(&mut self.events, handler.deadline(), handler.gathering(), handler.polls())?;
         core.crowd.begin_turn(Instant::now());
         let woken = core.waker.take();
         if woken {
@@ -312,7 +316,7 @@ impl Reactor {
 
 impl Core {
     /// Polls, without waiting when there is something to do already, and marks what is ready.
-    fn wait(&mut self, events: &mut Events, deadline: Option<i64>, gathering: Duration) -> io::Result<()> {
+    fn wait(&mut self, events: &mut Events, deadline: Option<i64>, gathering: Duration, polls: bool) -> io::Result<()> {
         let mut timeout = deadline.map(|at| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64));
         if self.low_water.is_some() {
             self.mind_mark();
@@ -326,7 +330,7 @@ impl Core {
             if !gathering.is_zero() && self.crowd.can_wait(Instant::now) {
                 std::thread::sleep(gathering);
             }
-            if self.look_again(events)? {
+            if polls && self.look_again(events)? {
                 return Ok(());
             }
         }

@@ -248,6 +248,8 @@ impl Sentinel {
         }
         let primary = group.primary;
         self.notify(LogLevel::Warning, "+elected-leader", primary, "", out);
+        let now = self.now;
+        self.group_mut(id).failover.plan.announced_at(now);
         if self.simulate.crash_after_election {
             return self.simulated_crash(out);
         }

@@ -90,7 +90,16 @@ impl Plan {
     pub fn begun_at(now: Ms) -> Plan {
         Plan { begun: now, ..Plan::default() }
     }
+
+    /// `+elected-leader` has been published. Proxies that listen for it get time to finish their writes, which the primary
+    /// would otherwise pause and then disconnect without a reply.
+    pub fn announced_at(&mut self, now: Ms) {
+        self.again_at = Some(now + NOTICE);
+    }
 }
+
+/// How long after its announcement a hand-over begins.
+const NOTICE: Ms = 200;
 
 /// The least time that a primary gets to hand over.
 const LEAST: Ms = 1_000;

@@ -173,6 +173,8 @@ fn servers_without_config_are_reconfigured_and_unpaused() {
     (1..=3).for_each(|number| it.server(number).has_config = false);
     assert!(it.sentinel(0, "failover mymaster").is_ok());
     it.run_until(10_000, |it| it.any_heard("+switch-master", 0));
+    // The orders are repeated one by one, which takes a round trip more.
+    it.run(100);
     assert!(!it.server(1).paused);
     assert_eq!(it.servers.values().filter(|server| server.primary == it.servers[&server_at(1)].primary).count(), 2);
 }

@@ -7,6 +7,7 @@
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, failover, force
 //!   rest-ms    600           how long it rests in between
 //!   clients    1..3
+//!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
@@ -75,6 +76,8 @@ pub struct Scenario {
     pub second_deployment: bool,
     /// Clients that write.
     pub clients: Span,
+    /// Clients that use the proxy. Without them there is no proxy.
+    pub proxy_clients: usize,
     /// How long a client thinks between two writes, on average, in ms.
     pub think_ms: Span,
     /// How long nothing happens at first.
@@ -124,6 +127,7 @@ impl Scenario {
             weakened: None,
             second_deployment: false,
             clients: one(2),
+            proxy_clients: 0,
             think_ms: one(20),
             calm_ms: 300,
             run_ms: 6000,
@@ -166,6 +170,7 @@ impl Scenario {
             "history" if value == "linearizable" => self.linearizable = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,
+            "proxy-clients" => self.proxy_clients = value.parse().ok()?,
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,

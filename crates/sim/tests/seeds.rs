@@ -38,6 +38,8 @@ scenarios! {
     replicated_memory: "replicated-memory.txt",
     replicated_reshard: "replicated-reshard.txt",
     replicated_sentinel: "replicated-sentinel.txt",
+    proxy_cluster: "proxy-cluster.txt",
+    proxy_sentinel: "proxy-sentinel.txt",
     replication: "replication.txt",
     replication_aof: "replication-aof.txt",
     sentinel: "sentinel.txt",

@@ -3,7 +3,7 @@
 use crate::folder::Folder;
 use crate::node::Program;
 use crate::words::Down;
-use crate::{process, screen};
+use crate::{process, proxy, screen};
 
 /// The error is a line for people. A node that cannot be stopped does not keep the others running.
 pub fn run(down: &Down) -> Result<(), String> {
@@ -15,7 +15,7 @@ pub fn run(down: &Down) -> Result<(), String> {
     // whoever would find another one.
     let mut nodes = (folder.shape.recipe().nodes)(&folder.sizes)?;
     nodes.sort_by_key(|node| node.program != Program::Sentinel);
-    for node in &nodes {
+    for node in proxy::existing(&folder.path).iter().chain(&nodes) {
         let stopped = process::running(node, &node.files(&folder.path)).and_then(|found| match found {
             Some(process_id) => process::stop(node, process_id).map(|()| format!("stopped (process {process_id})")),
             None => Ok("was not running".to_owned()),

@@ -32,6 +32,10 @@ pub enum Role {
         /// It can reach the primary.
         is_well: bool,
     },
+    Proxy {
+        /// `ok`, or why it cannot serve all requests.
+        status: String,
+    },
 }
 
 impl Role {
@@ -45,6 +49,7 @@ impl Role {
             Role::Primary { .. } => "primary",
             Role::Replica { .. } => "replica",
             Role::Sentinel { .. } => "sentinel",
+            Role::Proxy { .. } => "proxy",
         }
     }
 }
@@ -95,7 +100,7 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
 pub fn ask(node: &Node, files: &Files) -> Option<Facts> {
     let mut client = connect(node, files)?;
     let mut text = Vec::new();
-    for section in ["server", "persistence", "replication", "cluster", "sentinel"] {
+    for section in ["server", "persistence", "replication", "cluster", "sentinel", "proxy"] {
         text.extend(client.call(&["INFO", section]).ok()?.as_bytes()?);
     }
     let info = Fields::of_lines(&String::from_utf8_lossy(&text));
@@ -115,6 +120,7 @@ pub fn ask(node: &Node, files: &Files) -> Option<Facts> {
 
 fn understand(info: &Fields) -> Option<Facts> {
     let role = match info.get("role") {
+        _ if info.is_proxy() => Role::Proxy { status: info.text("proxy_status").to_owned() },
         None if info.is_sentinel() => watched(&info.numbered("master").next()?.1)?,
         None => return None,
         Some("master") => Role::Primary {
@@ -126,7 +132,7 @@ fn understand(info: &Fields) -> Option<Facts> {
         },
     };
     Some(Facts {
-        process_id: info.get("process_id")?.parse().ok()?,
+        process_id: info.get("process_id").or(info.get("proxy_process_id"))?.parse().ok()?,
         config_file: info.text("config_file").to_owned(),
         role,
         cluster_is_ok: None,

@@ -18,7 +18,7 @@
 //! 4. If `up` fails or is interrupted, it stops what it started.
 //!
 //! `--tls` creates a private CA and TLS-only nodes (`certificates.rs`). `--metrics-port` writes files for Prometheus and
-//! Grafana (`monitoring.rs`).
+//! Grafana (`monitoring.rs`). `--proxy` adds a proxy in front of the nodes (`proxy.rs`).
 //!
 //! A shape (`shape.rs`) defines the nodes, how they are joined, the health check and the suggested next commands.
 //!
@@ -36,6 +36,7 @@ pub mod interrupt;
 mod monitoring;
 pub mod node;
 pub mod process;
+mod proxy;
 mod screen;
 mod shape;
 mod status;

@@ -15,6 +15,7 @@ use crate::certificates;
 pub enum Program {
     Server,
     Sentinel,
+    Proxy,
 }
 
 /// A node of a topology.
@@ -67,6 +68,7 @@ impl Node {
             config: folder.join(match self.program {
                 Program::Server => "redis.conf",
                 Program::Sentinel => "sentinel.conf",
+                Program::Proxy => "proxy.conf",
             }),
             pid: folder.join("server.pid"),
             log: folder.join("server.log"),
@@ -85,7 +87,7 @@ impl Node {
 
     fn config(&self, files: &Files) -> String {
         let head = match self.program {
-            Program::Server => "# Generated once by `rubellite up`. Your edits are kept.",
+            Program::Server | Program::Proxy => "# Generated once by `rubellite up`. Your edits are kept.",
             Program::Sentinel => "# Generated once by `rubellite up`. Sentinel rewrites this file to store its state.",
         };
         let mut lines = vec![head.to_owned()];

@@ -60,6 +60,7 @@ fn program_of(node: &Node) -> &'static str {
     match node.program {
         Program::Server => "server",
         Program::Sentinel => "sentinel",
+        Program::Proxy => "proxy",
     }
 }
 

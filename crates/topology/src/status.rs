@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::facts::{self, Answers};
 use crate::folder::Folder;
 use crate::node::{Files, Node};
-use crate::process;
 use crate::screen::{self, Row};
+use crate::{process, proxy};
 
 /// Prints the table. The error is a line for people, and says what is wrong.
 pub fn run(path: &Path) -> Result<(), String> {
@@ -14,13 +14,16 @@ pub fn run(path: &Path) -> Result<(), String> {
         return Err(format!("there is no topology in {}", path.display()));
     };
     let recipe = folder.shape.recipe();
-    let nodes = (recipe.nodes)(&folder.sizes)?;
+    let mut nodes = (recipe.nodes)(&folder.sizes)?;
+    let own = nodes.len();
+    nodes.extend(proxy::existing(&folder.path));
     let files: Vec<Files> = nodes.iter().map(|node| node.files(&folder.path)).collect();
     let answers: Vec<_> = nodes.iter().zip(&files).map(|(node, files)| facts::ask(node, files)).collect();
     screen::print(&table(&nodes, &files, &answers))?;
     let lacks = |at: usize| match &answers[at] {
         None => Some("is not running".to_owned()),
-        Some(_) => (recipe.lacks)(at, &nodes, &answers),
+        Some(facts) if at >= own => proxy::lacks(facts),
+        Some(_) => (recipe.lacks)(at, &nodes[..own], &answers[..own]),
     };
     let wrong = (0..nodes.len()).filter_map(|at| Some(format!("{} {}", nodes[at].name, lacks(at)?)));
     let wrong: Vec<String> = wrong.collect();

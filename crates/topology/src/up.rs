@@ -20,7 +20,7 @@ use crate::node::{Files, Node, Program};
 use crate::screen::{self, Progress};
 use crate::shape::{Recipe, Shape, Sizes};
 use crate::words::Up;
-use crate::{INTERVAL, PATIENCE, certificates, grow, monitoring, process, status};
+use crate::{INTERVAL, PATIENCE, certificates, grow, monitoring, process, proxy, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -32,7 +32,10 @@ const TO_WRITE_ITS_FILE: Duration = Duration::from_secs(5);
 struct Topology {
     folder: Folder,
     recipe: &'static Recipe,
+    /// The shape's own nodes, and then the proxy if there is one.
     nodes: Vec<Node>,
+    /// How many are the shape's own.
+    own: usize,
     /// Of each node.
     files: Vec<Files>,
 }
@@ -48,6 +51,7 @@ pub fn run(up: &Up) -> Result<(), String> {
             // Before anything is written, so that the next try may choose other ports.
             let mut nodes = (recipe.nodes)(&sizes)?;
             monitoring::assign(&mut nodes, &up.folder, up.metrics_port)?;
+            nodes.extend(up.has_proxy.then(|| proxy::new(&nodes)).transpose()?);
             nodes.iter().try_for_each(process::check_port)?;
             nodes.iter().try_for_each(|node| check_configured(node, &node.files(&up.folder)))?;
             Folder::create(&up.folder, up.shape, sizes)?
@@ -68,8 +72,11 @@ pub fn run(up: &Up) -> Result<(), String> {
     }
     let is_secure = certificates::place(&folder.path).exists();
     nodes.iter_mut().for_each(|node| node.is_secure = is_secure);
+    let own = nodes.len();
+    let proxy = proxy::existing(&folder.path).map(Ok).or_else(|| up.has_proxy.then(|| proxy::new(&nodes)));
+    nodes.extend(proxy.transpose()?);
     let files = nodes.iter().map(|node| node.files(&folder.path)).collect();
-    let topology = Topology { folder, recipe, nodes, files };
+    let topology = Topology { folder, recipe, nodes, own, files };
     topology.configure()?;
     let mut raising = Raising {
         progress: Progress::new(&topology.nodes),
@@ -150,7 +157,11 @@ impl Topology {
         match &facts[at] {
             None => Some("is not responding yet".to_owned()),
             Some(Facts { loading: Some(percent), .. }) => Some(format!("is loading its data, {percent} %")),
-            Some(_) => (self.recipe.lacks)(at, &self.nodes[..facts.len()], facts),
+            Some(facts) if at >= self.own => proxy::lacks(facts),
+            Some(_) => {
+                let count = facts.len().min(self.own);
+                (self.recipe.lacks)(at, &self.nodes[..count], &facts[..count])
+            }
         }
     }
 
@@ -176,11 +187,13 @@ impl Topology {
         } else {
             String::new()
         };
-        for hint in (self.recipe.hints)(&self.nodes, facts) {
+        let (nodes, proxy) = self.nodes.split_at(self.own);
+        let through_proxy = proxy.iter().map(|proxy| format!("-p {} MSET a 1 b 2 c 3", proxy.port));
+        for hint in through_proxy.chain((self.recipe.hints)(nodes, &facts[..self.own])) {
             text.push_str(&format!("  rubellite cli {secure}{hint}\n"));
         }
-        // Where there are Sentinels, they come last, and know everybody.
-        let known = self.nodes.last().filter(|node| node.program == Program::Sentinel).or(self.nodes.first());
+        // A proxy or a Sentinel comes last, and knows all other nodes.
+        let known = self.nodes.last().filter(|node| node.program != Program::Server).or(self.nodes.first());
         text.extend(known.map(|node| format!("  rubellite console {secure}127.0.0.1:{}\n", node.port)));
         text.extend(monitoring::hint(&self.folder.path, &self.nodes).map(|hint| format!("  {hint}\n")));
         text.push_str(&format!("  rubellite down --dir {}\n", screen::shell_word(&self.folder.path)));
@@ -203,13 +216,14 @@ impl Raising<'_> {
     fn raise(&mut self) -> Result<Vec<Option<Facts>>, String> {
         let nodes = &self.topology.nodes;
         let servers = nodes.iter().filter(|node| node.program == Program::Server).count();
-        self.start(0..servers)?;
-        let facts = self.wait(servers)?;
-        if servers == nodes.len() {
-            return Ok(facts);
+        let mut facts = Vec::new();
+        for stage in [0..servers, servers..self.topology.own, self.topology.own..nodes.len()] {
+            if !stage.is_empty() {
+                self.start(stage.clone())?;
+                facts = self.wait(stage.end)?;
+            }
         }
-        self.start(servers..nodes.len())?;
-        self.wait(nodes.len())
+        Ok(facts)
     }
 
     /// Starts those of a range that do not run.
@@ -234,14 +248,17 @@ impl Raising<'_> {
 
     /// Asks the first `count` nodes until every one of them is where it should be.
     fn wait(&mut self, count: usize) -> Result<Vec<Option<Facts>>, String> {
-        let Topology { folder, recipe, nodes, files } = self.topology;
+        let Topology { folder, recipe, nodes: all, own, files: all_files } = self.topology;
+        let (nodes, files) = (&all[..*own], &all_files[..*own]);
+        // A cluster is formed and grown before its proxy starts.
+        let is_shaping = count <= *own;
         let mut changed = Instant::now();
-        let mut form = recipe.form.filter(|_| !folder.is_formed);
-        let mut members = folder.members.filter(|members| *members < nodes.len());
+        let mut form = recipe.form.filter(|_| is_shaping && !folder.is_formed);
+        let mut members = folder.members.filter(|members| is_shaping && *members < nodes.len());
         loop {
             self.interrupt.check()?;
             let ask = |(node, files)| facts::ask(node, files);
-            let facts: Vec<Option<Facts>> = nodes.iter().zip(files).take(count).map(ask).collect();
+            let facts: Vec<Option<Facts>> = all.iter().zip(all_files).take(count).map(ask).collect();
             if facts.iter().all(|facts| facts.as_ref().is_some_and(|facts| facts.loading.is_none()))
                 && let Some(form) = form.take()
             {
@@ -276,7 +293,7 @@ impl Raising<'_> {
                 return Ok(facts);
             }
             if changed.elapsed() > PATIENCE {
-                let lacking = nodes.iter().zip(&self.states).take(count).filter(|(_, state)| *state != READY);
+                let lacking = all.iter().zip(&self.states).take(count).filter(|(_, state)| *state != READY);
                 let lacking: Vec<String> = lacking.map(|(node, state)| format!("{} {state}", node.name)).collect();
                 return Err(format!(
                     "timed out after {} s without progress: {}",

@@ -20,6 +20,7 @@ to a cluster if --primaries or --replicas is higher than before.
   --primaries <count>  number of cluster primaries (default 3)
   --replicas <count>   replicas per primary (default 2; in a cluster 1)
   --tls                accept only TLS connections, with generated certificates (needs openssl)
+  --proxy              start a proxy in front of a cluster or a Sentinel group, on the port below the first node
   --metrics-port <p>   metrics port of the first node; the others use consecutive ports. Files for
                        Prometheus and Grafana are written to monitoring/ in the directory
 
@@ -59,6 +60,7 @@ pub struct Up {
     pub wish: Wish,
     /// Nodes speak TLS.
     pub is_secure: bool,
+    pub has_proxy: bool,
     /// Where the first node serves metrics.
     pub metrics_port: Option<u16>,
 }
@@ -78,6 +80,7 @@ impl Up {
             folder: PathBuf::from(FOLDER),
             wish: Wish::default(),
             is_secure: false,
+            has_proxy: false,
             metrics_port: None,
         };
         let mut words = words.iter();
@@ -87,6 +90,7 @@ impl Up {
                 Some("-h" | "--help") => return Ok(Request::Help),
                 Some("--dir") => up.folder = folder(words.next())?,
                 Some("--tls") => up.is_secure = true,
+                Some("--proxy") => up.has_proxy = true,
                 Some("--base-port") => up.wish.base_port = Some(number("--base-port", value()?)?),
                 Some("--metrics-port") => up.metrics_port = Some(number("--metrics-port", value()?)?),
                 Some("--primaries") => up.wish.primaries = Some(number("--primaries", value()?)?),
@@ -96,6 +100,9 @@ impl Up {
             }
         }
         up.shape = shape.ok_or_else(|| format!("specify a topology: {}", Shape::names()))?;
+        if up.has_proxy && up.shape == Shape::PrimaryReplica {
+            return Err("--proxy needs the topology sentinel or cluster".to_owned());
+        }
         Ok(Request::Run(up))
     }
 }

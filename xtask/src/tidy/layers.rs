@@ -28,6 +28,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "sentinel",
             "discovery",
             "cluster-admin",
+            "proxy",
             "node",
         ],
     ),
@@ -38,7 +39,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// Edges that the order allows and the design does not.
-const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"]];
+const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"], &["node", "proxy"]];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     for member in members {

@@ -118,6 +118,8 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "optional",
         "URI",
         "replicated",
+        "replica",
+        "split",
         "normal 1mb 2mb 3",
     ];
     for text in words.iter().chain(&names) {

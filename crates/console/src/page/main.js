@@ -30,7 +30,7 @@ function turn() {
 
 function summary(state) {
   const having = test => state.nodes.filter(test).length
-  const roles = [['primary', 'primary', 'primaries'], ['replica', 'replica'], ['sentinel', 'Sentinel']]
+  const roles = [['primary', 'primary', 'primaries'], ['replica', 'replica'], ['sentinel', 'Sentinel'], ['proxy', 'proxy', 'proxies']]
     .map(([role, one, many]) => [having(node => node.role === role && node.state === 'up'), one, many])
     .filter(([number]) => number > 0).map(role => several(...role))
   const down = having(node => node.state === 'down')

@@ -48,7 +48,7 @@ async function hotKeys() {
 }
 
 export async function draw(state) {
-  nodeOptions($('now-node'), state.nodes.filter(node => node.role !== 'sentinel'), 'all')
+  nodeOptions($('now-node'), state.nodes.filter(node => node.role !== 'sentinel' && node.role !== 'proxy'), 'all')
   const place = chosen()
   const node = state.nodes.find(one => one.place === place)
   const hasReplicas = state.nodes.some(one => one.role === 'replica')

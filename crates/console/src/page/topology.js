@@ -29,6 +29,7 @@ function figures(node) {
   if (node.state === 'down') return h('p', { class: 'facts' }, `since ${clock(node.since)}: ${node.why}`)
   if (node.state === 'new') return null
   if (node.role === 'sentinel') return h('p', { class: 'facts' }, `monitors ${short(node.groups.join(', ')) || 'no primary'}`)
+  if (node.role === 'proxy') return facts([['clients', count(node.clients)]])
   const memory = node.maxmemory > 0 ? `${size(node.memory)} of ${size(node.maxmemory)}` : size(node.memory)
   return facts([['ops/s', count(node.ops)], ['memory', memory], ['keys', count(node.keys)], ['clients', count(node.clients)]])
 }
@@ -90,7 +91,7 @@ function server(node, state) {
       link ? h('span', { class: isHealthy ? 'tag' : 'tag warning' }, link) : null,
       node.busy && node.state === 'up' ? h('span', { class: 'tag' }, node.busy) : null, failoverButton(node, state)),
     figures(node),
-    node.state === 'up' && node.role !== 'sentinel'
+    node.state === 'up' && node.role !== 'sentinel' && node.role !== 'proxy'
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
     node.refused.length > 0 ? h('p', { class: 'refused' }, 'The ACL user lacks permissions. ', node.refused.join('; '), '.') : null)
@@ -100,7 +101,7 @@ function shards(state) {
   const byPlace = new Map(state.nodes.map(node => [node.place, node]))
   const groups = new Map()
   for (const node of state.nodes) {
-    if (node.role === 'sentinel') continue
+    if (node.role === 'sentinel' || node.role === 'proxy') continue
     // A chained replica belongs to the shard of the primary at the top.
     let head = node
     for (let steps = 0; head.role === 'replica' && byPlace.has(head.of) && steps < 5; steps += 1) head = byPlace.get(head.of)
@@ -120,9 +121,11 @@ function shards(state) {
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))
   })
-  const sentinels = state.nodes.filter(node => node.role === 'sentinel')
-  if (sentinels.length > 0) {
-    cards.push(h('section', { class: 'shard', 'data-id': 'sentinels', 'aria-label': 'Sentinels' }, h('h3', {}, 'Sentinels'), h('ul', {}, sentinels.map(one => server(one, state)))))
+  for (const [role, id, title] of [['sentinel', 'sentinels', 'Sentinels'], ['proxy', 'proxy', 'Proxy']]) {
+    const nodes = state.nodes.filter(node => node.role === role)
+    if (nodes.length > 0) {
+      cards.push(h('section', { class: 'shard', 'data-id': id, 'aria-label': title }, h('h3', {}, title), h('ul', {}, nodes.map(one => server(one, state)))))
+    }
   }
   return cards
 }

@@ -28,6 +28,7 @@ mod memory;
 mod migrate;
 mod page;
 mod partial_resync;
+mod proxy;
 mod redis_8_8;
 mod replicas;
 mod replicated;

@@ -12,6 +12,7 @@ mod console;
 mod manual;
 mod partitions;
 mod persistence;
+mod proxy;
 mod replication;
 mod scripts;
 mod sentinel;

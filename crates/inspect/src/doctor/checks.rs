@@ -7,6 +7,7 @@ mod failover;
 mod machine;
 mod memory;
 mod persistence;
+mod proxy;
 mod replication;
 mod sentinel;
 mod speed;
@@ -48,6 +49,8 @@ pub enum Look {
     Watched(fn(&Picture, &Server, &Fields) -> Option<Case>),
     /// Each server that runs on this machine, with the machine.
     Machine(fn(&Server, &Fields) -> Option<Case>),
+    /// Each proxy.
+    Proxy(fn(&Server) -> Option<Case>),
     /// All servers together.
     All(fn(&Picture) -> Option<Case>),
 }
@@ -102,6 +105,7 @@ const CHECKS: &[&[Check]] = &[
     replication::CHECKS,
     cluster::CHECKS,
     sentinel::CHECKS,
+    proxy::CHECKS,
     access::CHECKS,
     clients::CHECKS,
     speed::CHECKS,
@@ -131,6 +135,10 @@ fn cases(check: &Check, picture: &Picture) -> Vec<Case> {
             let machine = picture.machine.clone().unwrap_or_default();
             let here = picture.data().filter(|server| !server.process.is_empty());
             here.filter_map(|server| at(server, look(server, &machine))).collect()
+        }
+        Look::Proxy(look) => {
+            let proxies = picture.servers.iter().filter(|server| server.info.is_proxy());
+            proxies.filter_map(|proxy| at(proxy, look(proxy))).collect()
         }
         Look::All(look) => look(picture).into_iter().collect(),
     }

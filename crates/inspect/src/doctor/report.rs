@@ -53,7 +53,7 @@ fn line(server: &Server) -> String {
     }
     let (program, version) = server.program();
     let mut line = format!("{address}  {program} {}, {}", shown(version), server.role());
-    if server.is_sentinel() {
+    if !server.holds_data() {
         return line;
     }
     let used = bytes(server.info.int("used_memory").unwrap_or(0));

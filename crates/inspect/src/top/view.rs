@@ -198,9 +198,13 @@ fn server(place: Cell, span: &Span<'_>, spans: &[Span<'_>]) -> Row {
     } else {
         Cell::number(lag(span, spans), |s| format!("{s:.0}s"))
     };
-    let is_data = !server.is_sentinel();
+    let is_data = server.holds_data();
     Row {
-        style: if is_cut_off || is_full { Style::Alarm } else { Style::Plain },
+        style: if is_cut_off || is_full || info.get("proxy_status").is_some_and(|status| status != "ok") {
+            Style::Alarm
+        } else {
+            Style::Plain
+        },
         cells: vec![
             place,
             Cell::Text(server.role().to_owned()),

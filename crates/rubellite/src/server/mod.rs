@@ -17,13 +17,13 @@ mod control;
 mod disk;
 mod host;
 mod migrator;
-mod page;
+pub mod page;
 mod replica;
 mod sentinel;
-mod settings;
-mod start;
+pub mod settings;
+pub mod start;
 mod thread;
-mod tls;
+pub mod tls;
 mod traces;
 mod watchdog;
 

@@ -19,10 +19,10 @@ use node::server::Server;
 use runtime::listen::{self, Listener, TcpOptions};
 use runtime::log;
 
-const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-const PROTECTED_MODE: &str = "DENIED The server is running in protected mode: the default user has no password, so only \
+pub const PROTECTED_MODE: &str = "DENIED The server is running in protected mode: the default user has no password, so only \
                               loopback clients are served. Set a password, or set 'protected-mode no'.\n";
 
 /// Serves the port, if one is configured, as long as the process lives. The error is a line for the log.

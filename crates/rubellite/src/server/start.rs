@@ -75,7 +75,7 @@ fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
 }
 
 /// Files and folders for the configuration's reader.
-struct Files;
+pub struct Files;
 
 impl Surroundings for Files {
     fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
@@ -130,6 +130,11 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
     // A file without the directive is rewritten with it, and may be used from elsewhere then.
     loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
     settings::check_log(&loaded.config).map_err(whole)?;
+    if loaded.config.proxy != Default::default() {
+        return Err(whole(Reason::new(
+            "upstream and the other proxy directives are for `rubellite proxy` only".to_owned(),
+        )));
+    }
     let registry = settings::registry(&loaded.renames, mode).map_err(refused)?;
     let users = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
     let machine = is_sentinel.then(|| sentinel::machine(&loaded)).transpose().map_err(refused)?;
@@ -144,7 +149,7 @@ fn check_state_file(file: Option<&Path>) -> Result<(), String> {
 }
 
 /// What was being done when the system did not let us.
-fn during(step: &'static str) -> impl Fn(io::Error) -> String {
+pub fn during(step: &'static str) -> impl Fn(io::Error) -> String {
     move |e| format!("Fatal: {step}: {}", errno::text(&e))
 }
 
@@ -297,7 +302,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
 }
 
 /// Who supervises this process, if anybody is to.
-fn supervisor(config: &Config) -> Option<Supervisor> {
+pub fn supervisor(config: &Config) -> Option<Supervisor> {
     let wanted = match config.process.supervised {
         Supervised::No => return None,
         Supervised::Auto => daemon::detect_supervisor()?,
@@ -452,7 +457,7 @@ fn recover_data(server: &Server, config: &Config, executor: usize, outside: &Out
 }
 
 /// A server without its pid file is a server.
-fn write_pid_file(path: &Path) -> Option<PidFile> {
+pub fn write_pid_file(path: &Path) -> Option<PidFile> {
     let shown = path.display().to_string();
     let written = PidFile::write(path);
     match &written {
@@ -463,7 +468,7 @@ fn write_pid_file(path: &Path) -> Option<PidFile> {
     written.ok().flatten()
 }
 
-fn pid_path(config: &Config) -> Option<PathBuf> {
+pub fn pid_path(config: &Config) -> Option<PathBuf> {
     match &config.general.pidfile {
         Some(path) => Some(PathBuf::from(OsStr::from_bytes(path))),
         None if config.process.daemonize => Some(PathBuf::from("/var/run/redis.pid")),

@@ -18,6 +18,8 @@ pub mod client;
 pub mod host;
 mod migrator;
 pub mod operator;
+pub mod proxy;
+pub mod proxy_client;
 pub mod roamer;
 pub mod script;
 pub mod sentinel;
@@ -84,6 +86,8 @@ pub enum Program<'s> {
     Client(Box<ClientProgram>),
     /// Somebody who does one thing after the other.
     Script(Box<ScriptProgram>),
+    /// The proxy with its clients.
+    Proxy(Box<self::proxy::ProxyProgram>),
 }
 
 /// What has come for a process that is paused.
@@ -193,6 +197,7 @@ impl<'s> Process<'s> {
             Some(Program::Server(server) | Program::Sentinel(server)) => server.deadline(),
             Some(Program::Client(client)) => client.deadline(),
             Some(Program::Script(script)) => script.deadline(),
+            Some(Program::Proxy(proxy)) => proxy.deadline(),
         };
         let due = due.max(u.now + 1);
         if due < self.timer {
@@ -214,6 +219,7 @@ impl<'s> Process<'s> {
             Some(Program::Server(server) | Program::Sentinel(server)) => server.live(|server| server.timeout(u)),
             Some(Program::Client(client)) => client.timeout(u),
             Some(Program::Script(script)) => script.timeout(u),
+            Some(Program::Proxy(proxy)) => proxy.turn(u),
             None => {}
         }
         self.arm(u);
@@ -228,7 +234,7 @@ impl<'s> Process<'s> {
             Some(Program::Server(server) | Program::Sentinel(server)) => {
                 server.live(|server| server.accepted(conn, from, u))
             }
-            Some(Program::Client(_) | Program::Script(_)) | None => u.close(conn, CALLED),
+            Some(Program::Client(_) | Program::Script(_) | Program::Proxy(_)) | None => u.close(conn, CALLED),
         }
         self.arm(u);
     }
@@ -244,6 +250,7 @@ impl<'s> Process<'s> {
             }
             Some(Program::Client(client)) => client.connected(conn, u),
             Some(Program::Script(script)) => script.connected(conn, u),
+            Some(Program::Proxy(proxy)) => proxy.connected(conn, u),
             None => {}
         }
         self.arm(u);
@@ -260,6 +267,7 @@ impl<'s> Process<'s> {
             }
             Some(Program::Client(client)) => client.received(conn, &bytes, u),
             Some(Program::Script(script)) => script.received(conn, &bytes, u),
+            Some(Program::Proxy(proxy)) => proxy.received(conn, &bytes, u),
             None => {}
         }
         self.arm(u);
@@ -276,6 +284,7 @@ impl<'s> Process<'s> {
             }
             Some(Program::Client(client)) => client.closed(conn, u),
             Some(Program::Script(script)) => script.closed(conn, u),
+            Some(Program::Proxy(proxy)) => proxy.closed(conn, u),
             None => {}
         }
         self.arm(u);

@@ -139,6 +139,11 @@ impl Watch {
         self.synced[pid.index()] == Some((life, shard))
     }
 
+    /// The hash tags that clients use.
+    pub fn tags(&self) -> Vec<String> {
+        self.tags.iter().map(|(tag, _)| tag.clone()).collect()
+    }
+
     fn owner(&self, tag: usize) -> Option<Pid> {
         self.owners[tag].map(|owner| owner.pid)
     }

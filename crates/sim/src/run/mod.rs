@@ -11,6 +11,7 @@ mod files;
 mod happen;
 mod neighbor;
 mod operator;
+mod proxy;
 mod watch;
 
 use std::cell::OnceCell;
@@ -296,13 +297,18 @@ impl<'s> World<'s> {
                 self.watch_writers()?;
             }
             self.heal()?;
-            return if self.converge()? { self.complete_history().and(self.last_checks_of_cluster()) } else { Ok(()) };
+            return if self.converge()? {
+                self.complete_history().and(self.last_checks_of_cluster()).and_then(|()| self.check_proxy())
+            } else {
+                Ok(())
+            };
         }
         if self.sentinels > 0 {
             // Replicas that are there when a Sentinel first asks are known at once.
             self.pass(HEAD_START)?;
         }
         self.begin();
+        self.begin_proxy();
         while self.u.now < run {
             self.pass((self.u.now + SLICE).min(run))?;
             if self.sentinels == 0 {
@@ -310,7 +316,11 @@ impl<'s> World<'s> {
             }
         }
         self.heal()?;
-        if self.converge()? { self.complete_history().and(self.last_checks()) } else { Ok(()) }
+        if self.converge()? {
+            self.complete_history().and(self.last_checks()).and_then(|()| self.check_proxy())
+        } else {
+            Ok(())
+        }
     }
 
     /// The operator makes a cluster of the nodes, and clients begin to use it.
@@ -327,6 +337,7 @@ impl<'s> World<'s> {
             Some(_) => self.begin_appending(self.servers + 1),
             None => self.begin_roaming(),
         }
+        self.begin_proxy();
         self.begin_second_cluster();
         Ok(())
     }
@@ -450,6 +461,7 @@ impl<'s> World<'s> {
         for n in 0..self.servers + self.sentinels {
             self.revive(Pid(n as u16));
         }
+        self.quieten_proxy();
         for process in &mut self.processes[self.servers..] {
             if let Some(client) = process.client_mut() {
                 client.quiet = true;

@@ -41,7 +41,7 @@ pub fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
     let own = facts[at].as_ref()?;
     match &own.role {
         Role::Replica { link_is_up: false, .. } => Some("is waiting for its primary".to_owned()),
-        Role::Replica { .. } | Role::Sentinel { .. } => None,
+        Role::Replica { .. } | Role::Sentinel { .. } | Role::Proxy { .. } => None,
         Role::Primary { online } => {
             let port = nodes[at].port;
             let follows = |facts: &&Facts| matches!(facts.role, Role::Replica { primary, .. } if primary == port);

@@ -26,6 +26,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     replication::EXAMPLES,
     cluster::EXAMPLES,
     sentinel::EXAMPLES,
+    proxy::EXAMPLES,
     access::EXAMPLES,
     clients::EXAMPLES,
     speed::EXAMPLES,

@@ -1,0 +1,40 @@
+//! `up --proxy`, and `doctor`, `top` and the console with a proxy's address.
+
+use e2e::{Connection, ports, wait};
+
+use crate::support::console::Console;
+use crate::support::doctor::run;
+use crate::support::topology::Topology;
+
+#[test]
+fn up_starts_a_proxy_that_the_tools_know() {
+    for (shape, replicas) in [("cluster", "0"), ("sentinel", "2")] {
+        let (topology, port) = (Topology::new().unwrap(), ports::claim_row(7));
+        let place = format!("127.0.0.1:{port}");
+        let up =
+            topology.run(&["up", shape, "--proxy", "--replicas", replicas, "--base-port", &(port + 1).to_string()]);
+        assert!(up.status.success() && up.stdout.contains(&format!("-p {port} MSET")), "{up:?}");
+        Connection::open(port).unwrap().expect("MSET a 1 b 2 c 3", "OK");
+        let status = topology.run(&["status"]);
+        assert!(status.status.success() && status.stdout.contains(&place), "{status:?}");
+
+        let last = format!("127.0.0.1:{}", port + 3);
+        let shows_both = |text: &str| {
+            text.lines().any(|line| line.contains(&place) && line.contains("proxy")) && text.contains(&last)
+        };
+        let (_, text) = run(&["doctor", &place]).unwrap();
+        assert!(shows_both(&text) && !text.contains("[proxy-"), "{text}");
+        let (_, text) = run(&["top", "--once", &place]).unwrap();
+        assert!(shows_both(&text), "{text}");
+        let console = Console::start(&[&place]);
+        wait::until("the console to find the servers", || {
+            let state = console.get("api/state");
+            state.contains(r#""role":"proxy""#) && state.contains(&last)
+        });
+
+        assert!(topology.run(&["down"]).stdout.starts_with("proxy stopped"));
+        // The proxy stays part of the topology without the flag.
+        assert!(topology.run(&["up", shape]).status.success());
+        Connection::open(port).unwrap().expect("EXISTS a b c", "(integer) 3");
+    }
+}

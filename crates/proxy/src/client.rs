@@ -1,0 +1,295 @@
+//! One client: its connection state, and its queue of parts in request order.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use resp::{Error, OwnedArgs, Reply};
+use smallvec::SmallVec;
+
+use crate::part::{Delivery, Join, Part, State, Via};
+use crate::pool::Pool;
+use crate::slab::Key;
+use crate::subscription::Subscriptions;
+
+/// No request is forwarded while so many bytes of requests and replies are buffered.
+pub const WINDOW_BYTES: usize = 4 << 20;
+/// The number of parts in the queue starts small, because reply sizes are unknown, and grows with each small reply.
+const FIRST_WINDOW: usize = 4;
+const LARGEST_WINDOW: usize = 256;
+
+/// Whether a client may send commands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It is not known yet whether the default user needs a password.
+    Unchecked,
+    /// The check failed. This error answers the requests that have been received.
+    Unavailable(Error),
+    NeedsAuth,
+    Granted,
+}
+
+/// The commands after `MULTI`.
+#[derive(Default)]
+pub struct Transaction {
+    /// There are several only if the keys are in several slots.
+    pub runs: Vec<Run>,
+    /// For each command, how its pieces are joined if it was split.
+    pub joins: Vec<Option<Join>>,
+    pub bytes: usize,
+    pub is_aborted: bool,
+}
+
+/// Consecutive commands of a transaction that are in one slot.
+#[derive(Default)]
+pub struct Run {
+    /// The slot and the first key, unless no command has one.
+    pub place: Option<(u16, Vec<u8>)>,
+    pub has_several_keys: bool,
+    pub writes: bool,
+    pub commands: u32,
+    pub requests: Vec<u8>,
+}
+
+/// The keys after `WATCH`, which are all in one slot.
+pub struct Watch {
+    pub key: Vec<u8>,
+    /// `None` if the keys were watched on different links, so that `EXEC` has to fail.
+    pub link: Option<Key>,
+    pub is_asking: bool,
+}
+
+/// Client-side caching.
+pub struct Tracking {
+    /// The `CLIENT TRACKING` commands that every private link is greeted with.
+    pub commands: Vec<OwnedArgs>,
+    /// Invalidations were dropped, so the whole cache must be invalidated.
+    pub owes_flush: bool,
+}
+
+/// The state of a client whose parts wait to be retried.
+#[derive(Clone, Copy, Default)]
+pub struct Recovery {
+    /// When its requests began to wait.
+    pub since: u64,
+    pub retry_at: u64,
+    /// When a part last failed because `failover-wait` had passed.
+    pub gave_up_at: Option<u64>,
+    /// A part was refused while later ones were in flight.
+    pub may_be_overtaken: bool,
+    /// Retries wait for the client to read its replies.
+    pub is_stalled: bool,
+}
+
+pub struct Client {
+    pub key: Key,
+    pub id: u64,
+    pub is_local: bool,
+    pub access: Access,
+    pub pool: Rc<Pool>,
+    /// The pool of [`Via::Trial`].
+    pub trial: Option<Rc<Pool>>,
+    pub out: Reply,
+
+    pub queue: VecDeque<Part>,
+    /// The number of the first part in the queue. Parts are numbered consecutively.
+    pub first: u64,
+    /// The bytes in the queue.
+    pub queued_bytes: usize,
+    pub in_flight: usize,
+    pub waiting: usize,
+    window: usize,
+    /// The router's epoch in which the parts in flight were sent.
+    pub epoch: u64,
+    /// The slots of multi-key parts that may be in flight, and whether each writes.
+    pub guards: Vec<(u16, bool)>,
+    /// The parts in flight went to replicas.
+    pub reads_replicas: bool,
+    /// Later requests wait until the queue is empty.
+    pub is_exclusive: bool,
+    pub recovery: Recovery,
+    /// The finished parts of the running task.
+    pub results: Vec<Part>,
+
+    /// The links that belong to this client.
+    pub links: Vec<Key>,
+    /// All requests use private links.
+    pub is_dedicated: bool,
+    /// The links that carried writes since the last `WAIT`.
+    pub written: SmallVec<[Key; 4]>,
+    /// The links that the last `WAIT` covered.
+    pub waited: Vec<Key>,
+    /// A link in `written` was lost.
+    pub has_lost_writes: bool,
+
+    pub transaction: Option<Transaction>,
+    pub watch: Option<Watch>,
+    pub subscriptions: Subscriptions,
+    /// The subscriber link whose ordinary messages it receives.
+    pub home: Option<Key>,
+    pub tracking: Option<Tracking>,
+    /// `CLIENT CACHING` for the current request, and for the next one.
+    pub caching: Option<bool>,
+    pub next_caching: Option<bool>,
+    /// A subscription is waiting for its confirmations.
+    pub is_subscribing: bool,
+    /// Its subscriptions or tracking links may be missing on some node.
+    pub needs_restore: bool,
+
+    /// The reply to the current request is dropped.
+    pub is_silent: bool,
+    pub replies_off: bool,
+    pub skips_reply: bool,
+    /// It sends no more requests and is closed after its last reply.
+    pub is_closing: bool,
+    /// It has disconnected, and the writes that it sent are still being forwarded.
+    pub is_gone: bool,
+}
+
+impl Client {
+    pub fn new(key: Key, id: u64, is_local: bool, pool: Rc<Pool>) -> Client {
+        Client {
+            key,
+            id,
+            is_local,
+            access: Access::Unchecked,
+            pool,
+            trial: None,
+            out: Reply::default(),
+            queue: VecDeque::new(),
+            first: 0,
+            queued_bytes: 0,
+            in_flight: 0,
+            waiting: 0,
+            window: FIRST_WINDOW,
+            epoch: 0,
+            guards: Vec::new(),
+            reads_replicas: false,
+            is_exclusive: false,
+            recovery: Recovery::default(),
+            results: Vec::new(),
+            links: Vec::new(),
+            is_dedicated: false,
+            written: SmallVec::new(),
+            waited: Vec::new(),
+            has_lost_writes: false,
+            transaction: None,
+            watch: None,
+            subscriptions: Subscriptions::default(),
+            home: None,
+            tracking: None,
+            caching: None,
+            next_caching: None,
+            is_subscribing: false,
+            needs_restore: false,
+            is_silent: false,
+            replies_off: false,
+            skips_reply: false,
+            is_closing: false,
+            is_gone: false,
+        }
+    }
+
+    /// The bytes of requests and replies that the proxy holds for this client, apart from its input.
+    #[inline]
+    pub fn backlog(&self) -> usize {
+        self.queued_bytes + self.out.len()
+    }
+
+    /// Whether another request may be started.
+    #[inline]
+    pub fn has_room(&self) -> bool {
+        self.waiting == 0
+            && self.queue.len() < self.window
+            && self.backlog() < WINDOW_BYTES
+            && (!self.is_exclusive || self.queue.is_empty())
+    }
+
+    /// Adapts the window so that it holds about `WINDOW_BYTES` of replies of this size.
+    #[inline]
+    pub fn observe_reply(&mut self, len: usize) {
+        self.window = (self.window + 1).min(LARGEST_WINDOW);
+        if len > WINDOW_BYTES / LARGEST_WINDOW {
+            self.window = self.window.min(WINDOW_BYTES / len).max(1);
+        }
+    }
+
+    /// The link that an ordinary request uses.
+    #[inline]
+    pub fn via(&self) -> Via {
+        if self.is_dedicated || self.tracking.is_some() { Via::Private } else { Via::Shared }
+    }
+
+    #[inline]
+    pub fn delivery(&self) -> Delivery {
+        if self.is_silent { Delivery::Discard } else { Delivery::Client }
+    }
+
+    /// Changes the state and the reply of the part at `index`, and keeps the counters right.
+    #[inline]
+    pub fn update(&mut self, index: usize, state: State, change: impl FnOnce(&mut Part)) {
+        let part = &mut self.queue[index];
+        self.in_flight -= usize::from(part.state == State::Sent);
+        self.waiting -= usize::from(part.state == State::Waiting);
+        self.queued_bytes -= part.size();
+        change(part);
+        part.state = state;
+        self.queued_bytes += part.size();
+        self.in_flight += usize::from(state == State::Sent);
+        self.waiting += usize::from(state == State::Waiting);
+    }
+
+    /// Appends a part and returns its index.
+    #[inline]
+    pub fn enqueue(&mut self, part: Part) -> usize {
+        self.queued_bytes += part.size();
+        self.waiting += usize::from(part.state == State::Waiting);
+        self.queue.push_back(part);
+        self.queue.len() - 1
+    }
+
+    /// Removes the first part, which is done.
+    #[inline]
+    pub fn dequeue(&mut self) -> Option<Part> {
+        let part = self.queue.pop_front()?;
+        self.first += 1;
+        self.queued_bytes -= part.size();
+        Some(part)
+    }
+
+    /// Answers the current request, after all earlier ones.
+    pub fn answer(&mut self, write: impl FnOnce(&mut Reply)) {
+        if self.is_silent {
+        } else if self.queue.is_empty() {
+            write(&mut self.out);
+        } else {
+            let mut reply = Reply::new(self.out.proto);
+            write(&mut reply);
+            self.enqueue(Part::local(reply.bytes.into_vec()));
+        }
+    }
+
+    pub fn answer_frame(&mut self, frame: &[u8]) {
+        self.answer(|reply| reply.raw(frame));
+    }
+
+    pub fn answer_error(&mut self, error: &Error) {
+        self.answer(|reply| reply.error(error));
+    }
+
+    /// Sends a push. It must not overtake a reply that arrived before it: the client could cache that reply after its
+    /// invalidation.
+    pub fn push(&mut self, frame: &[u8]) {
+        if self.queue.len() == self.in_flight + self.waiting {
+            self.out.raw(frame);
+        } else {
+            self.enqueue(Part::local(frame.to_vec()));
+        }
+    }
+
+    /// Makes a tracking client drop its whole cache.
+    pub fn invalidate_all(&mut self) {
+        if let Some(tracking) = &mut self.tracking {
+            tracking.owes_flush = true;
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Decides what happens to each request.
+
+mod blocking;
+mod connection;
+mod fan_out;
+mod foreign;
+mod forward;
+mod info;
+mod list_pop;
+pub mod merge;
+mod scan;
+pub mod session;
+mod split;
+mod subscribe;
+pub mod task;
+mod tracking;
+mod transaction;
+mod wait;
+
+use command::traits::Traits;
+use command::{Flags, Lookup, Row};
+use resp::Args;
+use resp::error::{common, multi, proxy as errors};
+
+use self::task::{Flow, answer, reject};
+use crate::class::{Class, Handling, Merge};
+use crate::client::{Access, Client};
+use crate::part::{Form, Via};
+use crate::router::Router;
+use crate::scripts;
+
+#[inline]
+pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flow {
+    let id = match router.shared.registry.lookup(&args) {
+        Lookup::Found(id) => id,
+        Lookup::UnknownCommand => return foreign::dispatch(router, client, args),
+        Lookup::UnknownSubcommand(_) => return reject(client, &common::unknown_subcommand(&args[0], &args[1])),
+    };
+    let row = router.shared.registry.row(id);
+    let handling = router.shared.handling[id.index()];
+    if !row.accepts(args.len()) {
+        return reject(client, &common::wrong_arity(row.fullname));
+    }
+    let is_ordinary =
+        client.access == Access::Granted && client.transaction.is_none() && client.subscriptions.is_empty();
+    if is_ordinary && handling.class == Class::Forward {
+        return forward::command(router, client, row, args, handling.writes, Form::Command);
+    }
+    dispatch_slowly(router, client, row, handling, args)
+}
+
+fn dispatch_slowly(
+    router: &mut Router,
+    client: &mut Client,
+    row: &'static Row,
+    handling: Handling,
+    args: Args<'_>,
+) -> Flow {
+    let Handling { class, writes } = handling;
+    match &client.access {
+        Access::Unavailable(error) if class != Class::Quit => return reject(client, &error.clone()),
+        Access::NeedsAuth if !row.has(Flags::NO_AUTH) => return reject(client, &common::NOAUTH),
+        _ => {}
+    }
+    if session::is_subscriber_only(client) && !row.is(Traits::WHILE_SUBSCRIBED) {
+        return reject(client, &common::not_in_pubsub(row.fullname));
+    }
+    match class {
+        Class::Eval => remember_script(router, &args[1]),
+        Class::ScriptLoad => remember_script(router, &args[2]),
+        Class::ScriptFlush => *router.shared.scripts.lock() = Default::default(),
+        _ => {}
+    }
+    if client.transaction.is_some() && !matches!(class, Class::Exec | Class::Discard | Class::Reset | Class::Quit) {
+        if row.has(Flags::NO_MULTI) {
+            return reject(client, &multi::not_in_multi(row.fullname));
+        }
+        return transaction::queue(router, client, row, handling, args);
+    }
+    let is_cluster = router.topology.is_cluster();
+    match class {
+        Class::Refused => reject(client, &errors::unsupported(row.fullname)),
+        Class::PerNode if is_cluster => reject(client, &errors::unsupported(row.fullname)),
+        Class::Split(merge) if is_cluster => split::command(router, client, row, args, merge, writes),
+        Class::Scan if is_cluster => scan::scan(client, args),
+        Class::Primaries(merge) if is_cluster => fan_out::primaries(args, merge, writes, client.via()),
+        Class::ScriptLoad | Class::ScriptFlush if is_cluster => {
+            fan_out::primaries(args, Merge::First, false, client.via())
+        }
+        Class::Nodes(merge) => fan_out::nodes(args, merge, writes),
+        Class::Kill => fan_out::primaries(args, Merge::Any, false, Via::Private),
+        Class::Stateful => {
+            client.is_dedicated = true;
+            fan_out::primaries(args, Merge::First, false, Via::Private)
+        }
+        Class::Forward
+        | Class::PerNode
+        | Class::Split(_)
+        | Class::Scan
+        | Class::Primaries(_)
+        | Class::ScriptLoad
+        | Class::ScriptFlush => forward::command(router, client, row, args, writes, Form::Command),
+        Class::Eval | Class::EvalSha | Class::Fcall => {
+            forward::command(router, client, row, args, writes, Form::Script)
+        }
+        Class::Blocking => blocking::command(router, client, row, args, writes),
+        Class::Wait => wait::wait(args),
+        Class::Multi => transaction::multi(client),
+        Class::Exec => transaction::exec(router, client),
+        Class::Discard => transaction::discard(router, client),
+        Class::Watch => transaction::watch(router, client, args),
+        Class::Unwatch => {
+            transaction::unwatch(router, client);
+            answer(client, |reply| reply.ok())
+        }
+        Class::Subscribe(topic) => subscribe::subscribe(topic, args),
+        Class::Unsubscribe(topic) => subscribe::unsubscribe(topic, args),
+        Class::Auth => session::auth(client, args),
+        Class::Hello => session::hello(client, args),
+        Class::Select => session::select(client, args),
+        Class::Reset => session::reset(),
+        Class::Quit => {
+            client.is_closing = true;
+            answer(client, |reply| reply.ok())
+        }
+        Class::Ping => session::ping(client, args),
+        Class::Echo => answer(client, |reply| reply.bulk(&args[1])),
+        Class::Role => answer(client, |reply| {
+            reply.array(3);
+            reply.bulk(b"master");
+            reply.integer(0);
+            reply.empty_array();
+        }),
+        Class::Info => info::info(args),
+        Class::Client => connection::command(router, client, row, args),
+    }
+}
+
+fn remember_script(router: &Router, body: &[u8]) {
+    let sha = scripts::sha(body);
+    router.shared.scripts.lock().insert(sha, body);
+}

@@ -1,0 +1,181 @@
+//! `CLIENT`: its subcommands describe and control the proxy's own clients.
+
+use command::Row;
+use resp::error::{client as client_errors, common, proxy as errors};
+use resp::{Args, Error, Reply, integer};
+
+use super::session::{is_printable, update_card};
+use super::task::{Flow, answer, call, fail, finish, reject, start};
+use super::{forward, tracking};
+use crate::client::Client;
+use crate::frame;
+use crate::part::{Form, Part, Target};
+use crate::router::Router;
+use crate::shared::Card;
+
+pub fn command(router: &mut Router, client: &mut Client, row: &'static Row, args: Args<'_>) -> Flow {
+    match row.name() {
+        "id" => {
+            let id = client.id as i64;
+            answer(client, |reply| reply.integer(id))
+        }
+        "getname" => {
+            let name = router.shared.cards.lock().get(&client.id).map(|card| card.name.clone()).unwrap_or_default();
+            answer(client, |reply| if name.is_empty() { reply.null() } else { reply.bulk(&name) })
+        }
+        "setname" if !is_printable(&args[2]) => reject(client, &client_errors::NAME),
+        "setname" => {
+            update_card(router, client, |card| card.name = args[2].to_vec());
+            answer(client, Reply::ok)
+        }
+        "setinfo" => set_info(router, client, args),
+        "info" => {
+            let line = router.shared.cards.lock().get(&client.id).map(|card| describe(client.id, card, router.now));
+            answer(client, |reply| reply.verbatim(b"txt", line.unwrap_or_default().as_bytes()))
+        }
+        "list" | "kill" => match Filter::parse(row, args) {
+            Ok(filter) => list_or_kill(row.name(), filter),
+            Err(error) => reject(client, &error),
+        },
+        "reply" => reply_mode(client, &args[2]),
+        "tracking" => tracking::tracking(client, args),
+        "caching" => tracking::caching(client, args),
+        "trackinginfo" | "getredir" => forward::request(router, client, args, None, false, Form::Command, false),
+        // The proxy sends no redirections, so no capability makes a difference.
+        "capa" => answer(client, Reply::ok),
+        _ => reject(client, &errors::unsupported(row.fullname)),
+    }
+}
+
+fn set_info(router: &Router, client: &mut Client, args: Args<'_>) -> Flow {
+    let is_name = args[2].eq_ignore_ascii_case(b"lib-name");
+    if !is_name && !args[2].eq_ignore_ascii_case(b"lib-ver") {
+        return reject(client, &client_errors::setinfo_option(&args[2]));
+    }
+    if !is_printable(&args[3]) {
+        return reject(client, &client_errors::setinfo_value(&args[2]));
+    }
+    update_card(router, client, |card| {
+        *if is_name { &mut card.lib_name } else { &mut card.lib_version } = args[3].to_vec()
+    });
+    answer(client, Reply::ok)
+}
+
+fn reply_mode(client: &mut Client, mode: &[u8]) -> Flow {
+    match &mode.to_ascii_lowercase()[..] {
+        b"on" => {
+            (client.replies_off, client.is_silent) = (false, false);
+            return answer(client, Reply::ok);
+        }
+        b"off" => client.replies_off = true,
+        b"skip" => client.skips_reply = true,
+        _ => return reject(client, &common::SYNTAX),
+    }
+    Flow::Done
+}
+
+fn describe(id: u64, card: &Card, now: u64) -> String {
+    let [channels, patterns, shard_channels] = card.subscriptions;
+    format!(
+        "id={id} addr={} laddr={} name={} age={} flags={} db={} sub={channels} psub={patterns} ssub={shard_channels} user={} \
+         resp={} lib-name={} lib-ver={}\n",
+        card.peer.address,
+        card.peer.local_address,
+        String::from_utf8_lossy(&card.name),
+        now.saturating_sub(card.connected_at) / 1000,
+        if is_subscriber(card) { 'P' } else { 'N' },
+        card.db,
+        card.user.escape_ascii(),
+        card.resp,
+        String::from_utf8_lossy(&card.lib_name),
+        String::from_utf8_lossy(&card.lib_version),
+    )
+}
+
+fn is_subscriber(card: &Card) -> bool {
+    card.subscriptions != [0; 3]
+}
+
+/// Which clients `CLIENT LIST` or `CLIENT KILL` means.
+#[derive(Default)]
+struct Filter {
+    ids: Vec<u64>,
+    /// Lower-case names of options, with their values.
+    options: Vec<(Vec<u8>, Vec<u8>)>,
+    skips_self: bool,
+    /// `CLIENT KILL address`, which answers `OK` or an error.
+    is_old_form: bool,
+}
+
+impl Filter {
+    fn parse(row: &Row, args: Args<'_>) -> Result<Filter, Error> {
+        let mut filter = Filter { skips_self: row.name() == "kill", ..Filter::default() };
+        if filter.skips_self && args.len() == 3 {
+            let options = vec![(b"addr".to_vec(), args[2].to_vec())];
+            return Ok(Filter { options, is_old_form: true, ..Filter::default() });
+        }
+        let mut words = args.from(2).iter().peekable();
+        while let Some(option) = words.next().map(<[u8]>::to_ascii_lowercase) {
+            let value = words.next().ok_or(common::SYNTAX)?;
+            match &option[..] {
+                b"id" => {
+                    let id = |word: &[u8]| integer::parse_unsigned(word).filter(|&id| id > 0);
+                    filter.ids.push(id(value).ok_or(client_errors::CLIENT_ID)?);
+                    while let Some(more) = words.next_if(|word| id(word).is_some()) {
+                        filter.ids.extend(id(more));
+                    }
+                }
+                b"skipme" => filter.skips_self = value.eq_ignore_ascii_case(b"yes"),
+                b"addr" | b"laddr" | b"user" | b"name" | b"type" => filter.options.push((option, value.to_vec())),
+                _ => return Err(errors::unsupported(&format!("{} {}", row.fullname, option.escape_ascii()))),
+            }
+        }
+        Ok(filter)
+    }
+
+    fn matches(&self, id: u64, card: &Card, own_id: u64) -> bool {
+        let holds = |(option, value): &(Vec<u8>, Vec<u8>)| match &option[..] {
+            b"addr" => card.peer.address.as_bytes() == value,
+            b"laddr" => card.peer.local_address.as_bytes() == value,
+            b"user" => card.user == *value,
+            b"name" => card.name == *value,
+            _ => value.eq_ignore_ascii_case(if is_subscriber(card) { b"pubsub" } else { b"normal" }),
+        };
+        !card.is_killed
+            && (self.ids.is_empty() || self.ids.contains(&id))
+            && !(self.skips_self && id == own_id)
+            && self.options.iter().all(holds)
+    }
+}
+
+/// The servers decide whether the user may run the command: it is first sent with an ID that no client has.
+fn list_or_kill(name: &'static str, filter: Filter) -> Flow {
+    let check = Part::ask(&["CLIENT", name, "ID", &i64::MAX.to_string()], Target::Any);
+    start(move |router, client| {
+        call(router, client, check, move |router, client, part| {
+            if frame::error(part.reply()).is_some() {
+                return finish(client, part.reply());
+            }
+            let mut cards = router.shared.cards.lock();
+            let own_id = client.id;
+            let matching = cards.iter_mut().filter(|(id, card)| filter.matches(**id, card, own_id));
+            if name == "list" {
+                let text: String = matching.map(|(&id, card)| describe(id, card, router.now)).collect();
+                client.answer(|reply| reply.verbatim(b"txt", text.as_bytes()));
+                return None;
+            }
+            let mut killed = 0;
+            for (&id, card) in matching {
+                // The caller still gets its reply.
+                *if id == own_id { &mut client.is_closing } else { &mut card.is_killed } = true;
+                killed += 1;
+            }
+            router.shared.process.wake_workers();
+            if filter.is_old_form && killed == 0 {
+                return fail(client, &client_errors::NO_SUCH_CLIENT);
+            }
+            client.answer(|reply| if filter.is_old_form { reply.ok() } else { reply.integer(killed) });
+            None
+        })
+    })
+}

@@ -1,0 +1,94 @@
+//! `SUBSCRIBE`, `UNSUBSCRIBE` and their pattern and shard forms.
+//!
+//! The proxy keeps each client's subscriptions and writes the confirmations itself, because their counts span several
+//! links. Each name is subscribed to with a command of its own, so that every command has exactly one reply.
+
+use resp::Args;
+
+use super::session::update_card;
+use super::task::{Flow, Task, finish, start, words};
+use crate::class::Topic;
+use crate::client::Client;
+use crate::frame;
+use crate::link::Purpose;
+use crate::part::{Part, Target, Via};
+use crate::router::Router;
+
+pub fn subscribe(topic: Topic, args: Args<'_>) -> Flow {
+    let names = words(args, 1);
+    start(move |router, client| {
+        let epoch = router.epoch;
+        client.is_subscribing = true;
+        let first = router.topology.shards.first().map(|shard| shard.primary);
+        let stayed = client.home.filter(|_| router.home_of(client).is_some_and(|node| Some(node) != first));
+        for name in &names {
+            for target in topic.targets(name, &router.topology) {
+                let target = stayed.filter(|_| target == Target::Home).map_or(target, Target::Link);
+                router.submit(client, Part::ask(&[topic.subscribe(), name], target).via(Via::Subscriber));
+            }
+        }
+        Some(Task::new(move |router, client, parts| {
+            client.is_subscribing = false;
+            client.needs_restore |= router.epoch != epoch;
+            if let Some(refused) = parts.iter().find(|part| frame::error(part.reply()).is_some()) {
+                // As in a server, one forbidden name refuses them all.
+                client.needs_restore = true;
+                return finish(client, refused.reply());
+            }
+            if router.home_of(client).is_none() {
+                client.home = parts.iter().find(|part| part.target == Target::Home).and_then(|part| part.link);
+            }
+            for name in names {
+                client.subscriptions.of_mut(topic).insert(name.clone());
+                confirm(client, topic, topic.subscribe(), Some(&name));
+            }
+            changed(router, client)
+        }))
+    })
+}
+
+pub fn unsubscribe(topic: Topic, args: Args<'_>) -> Flow {
+    let mut names = words(args, 1);
+    start(move |router, client| {
+        if names.is_empty() {
+            names.extend(client.subscriptions.of(topic).iter().cloned());
+        }
+        for key in client.links.clone() {
+            for name in &names {
+                if router.links.get(key).is_some_and(|link| link.subscriptions.of(topic).contains(name)) {
+                    router.submit(client, Part::ask(&[topic.unsubscribe(), name], Target::Link(key)));
+                }
+            }
+        }
+        Some(Task::new(move |router, client, _| {
+            if names.is_empty() {
+                confirm(client, topic, topic.unsubscribe(), None);
+            }
+            for name in names {
+                client.subscriptions.of_mut(topic).remove(&name);
+                confirm(client, topic, topic.unsubscribe(), Some(&name));
+            }
+            if client.subscriptions.is_empty() {
+                router.release(client, |link| link.purpose == Purpose::Subscriber);
+            }
+            changed(router, client)
+        }))
+    })
+}
+
+/// Confirmations are pushes, so `CLIENT REPLY OFF` does not suppress them.
+fn confirm(client: &mut Client, topic: Topic, word: &[u8], name: Option<&[u8]>) {
+    let out = &mut client.out;
+    out.push(3);
+    out.bulk(word);
+    match name {
+        Some(name) => out.bulk(name),
+        None => out.null(),
+    }
+    out.length(client.subscriptions.count(topic));
+}
+
+fn changed(router: &Router, client: &Client) -> Option<Task> {
+    update_card(router, client, |card| card.subscriptions = client.subscriptions.counts());
+    None
+}

@@ -1,0 +1,151 @@
+//! The commands of one refresh, and what their replies say.
+
+use discovery::sentinel::{self, Instance};
+use discovery::{Address, Role, SlotMap};
+use resp::Value;
+use resp::error::{cluster, common};
+
+use crate::topology::{Kind, Node, Topology};
+
+pub const IS_REPLICA: &str = "it is a replica";
+
+pub enum Question {
+    /// What kind of server is this? With the configured `upstream-name`.
+    Identify(Option<String>),
+    Standalone,
+    Cluster,
+    Sentinel(String),
+}
+
+pub enum Finding {
+    /// The seed is a Sentinel that monitors this group.
+    Sentinel(String),
+    /// The primary changed between two of the replies.
+    Changing,
+    View {
+        topology: Topology,
+        epoch: u64,
+        is_failing_over: bool,
+    },
+}
+
+impl Question {
+    pub fn new(kind: Kind, name: Option<String>) -> Question {
+        match kind {
+            Kind::Unknown => Question::Identify(name),
+            Kind::Standalone => Question::Standalone,
+            Kind::Cluster => Question::Cluster,
+            Kind::Sentinel => Question::Sentinel(name.unwrap_or_default()),
+        }
+    }
+
+    pub fn commands(&self) -> Vec<Vec<&str>> {
+        match self {
+            Question::Identify(_) => vec![vec!["ROLE"], vec!["CLUSTER", "NODES"]],
+            Question::Standalone => vec![vec!["ROLE"]],
+            Question::Cluster => vec![vec!["CLUSTER", "NODES"]],
+            Question::Sentinel(name) => {
+                ["GET-MASTER-ADDR-BY-NAME", "MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS", "SENTINELS"]
+                    .map(|subcommand| vec!["SENTINEL", subcommand, name])
+                    .into()
+            }
+        }
+    }
+
+    /// The error continues "cannot read the topology from the server:". `has_choice` says that there are other seeds.
+    pub fn read(
+        &self,
+        replies: &[Value],
+        asked: &Address,
+        login_error: Option<&str>,
+        has_choice: bool,
+    ) -> Result<Finding, String> {
+        let explain = |reply: &Value| {
+            let error = String::from_utf8_lossy(reply.as_error().unwrap_or(b"its reply has an unexpected format"));
+            match login_error {
+                _ if !error.starts_with("NOAUTH") && !error.starts_with("NOPERM") => error.into_owned(),
+                Some(error) => format!("{error} Check upstream-user and upstream-password."),
+                None => format!("{error} Check upstream-user and upstream-password."),
+            }
+        };
+        match (self, replies) {
+            (Question::Identify(name), [role, nodes]) => match (Role::parse(role), name) {
+                (Ok(Role::Sentinel(names)), name) => choose_group(names, name.as_ref()).map(Finding::Sentinel),
+                (Ok(_), Some(_)) => Err("upstream-name is set, but it is not a Sentinel".to_owned()),
+                (Err(_), Some(_)) => Err(explain(role)),
+                (_, None) => match nodes.as_error() {
+                    Some(error)
+                        if error == cluster::DISABLED.text()
+                            || (common::is_unknown_command(error) && role.as_error().is_none()) =>
+                    {
+                        standalone(role, asked, has_choice)
+                    }
+                    _ => cluster(nodes, asked).ok_or_else(|| explain(nodes)),
+                },
+            },
+            (Question::Standalone, [role]) => standalone(role, asked, has_choice),
+            (Question::Cluster, [nodes]) => cluster(nodes, asked).ok_or_else(|| explain(nodes)),
+            (Question::Sentinel(_), [before, _, after, ..]) if before != after => Ok(Finding::Changing),
+            (Question::Sentinel(_), [address, group, _, replicas, sentinels]) => {
+                let found = sentinel::primary_address(address).ok().flatten().zip(Instance::parse(group));
+                let (address, group) = found.ok_or_else(|| explain(group))?;
+                Ok(monitored(address, &group, replicas, sentinels, asked))
+            }
+            _ => Err(explain(&Value::Null)),
+        }
+    }
+}
+
+fn choose_group(names: Vec<String>, wanted: Option<&String>) -> Result<String, String> {
+    match (wanted, &names[..]) {
+        (Some(name), _) if names.contains(name) => Ok(name.clone()),
+        (None, [only]) => Ok(only.clone()),
+        (_, []) => Err("this Sentinel monitors no primary".to_owned()),
+        _ => Err(format!("set upstream-name to a primary that this Sentinel monitors: {}", names.join(", "))),
+    }
+}
+
+fn standalone(role: &Value, asked: &Address, has_choice: bool) -> Result<Finding, String> {
+    if has_choice && matches!(Role::parse(role), Ok(Role::Replica { .. })) {
+        return Err(IS_REPLICA.to_owned());
+    }
+    let primary = Node { address: asked.clone(), is_replica: false, is_failed: false };
+    Ok(Finding::View {
+        topology: Topology::of_group(Kind::Standalone, primary, Vec::new()),
+        epoch: 0,
+        is_failing_over: false,
+    })
+}
+
+fn cluster(reply: &Value, asked: &Address) -> Option<Finding> {
+    let Address::Tcp { host, .. } = asked else { return None };
+    let nodes = discovery::Node::parse_all(reply).ok()?;
+    let topology = Topology::of_cluster(&SlotMap::from_nodes(&nodes, host));
+    let epoch =
+        nodes.iter().filter(|node| !node.slots.is_empty()).map(|node| node.config_epoch.saturating_add(1)).max();
+    Some(Finding::View { topology, epoch: epoch.unwrap_or(0), is_failing_over: false })
+}
+
+/// After a promotion, and until the failover ends, `group` still describes the old primary.
+fn monitored(address: Address, group: &Instance, replicas: &Value, sentinels: &Value, asked: &Address) -> Finding {
+    let is_down = |instance: &Instance| instance.has_flag("s_down") || instance.has_flag("o_down");
+    let mut others: Vec<Instance> = sentinel::instances(replicas).chain([group.clone()]).collect();
+    others.sort_by(|one, other| one.address.cmp(&other.address));
+    let is_failed = others.iter().any(|instance| instance.address == address && is_down(instance));
+    let replica = |instance: &Instance| {
+        (
+            Node { address: instance.address.clone(), is_replica: true, is_failed: is_down(instance) },
+            instance.is_healthy_replica(),
+        )
+    };
+    let others = others.iter().filter(|instance| instance.address != address).map(replica).collect();
+    let mut topology = Topology::of_group(Kind::Sentinel, Node { address, is_replica: false, is_failed }, others);
+    let known = sentinel::instances(sentinels).map(|instance| (instance.address.clone(), !is_down(&instance)));
+    topology.sentinels = known.chain([(asked.clone(), true)]).collect();
+    topology.sentinels.sort();
+    Finding::View {
+        topology,
+        epoch: group.fields.number("config-epoch"),
+        is_failing_over: group.has_flag("failover_in_progress"),
+    }
+}

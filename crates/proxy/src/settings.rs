@@ -1,0 +1,74 @@
+//! The directives that the routing core reads.
+
+use config::directives::proxy::{CrossSlot, ReadFrom};
+use config::{Config, OutputBufferLimits};
+use discovery::Address;
+
+/// The proxy's configuration, validated.
+#[derive(Clone)]
+pub struct Settings {
+    pub seeds: Vec<Address>,
+    /// What `INFO` shows for this process. The caller fills these in.
+    pub run_id: String,
+    pub config_file: String,
+    pub(crate) name: Option<String>,
+    /// The arguments of `AUTH` for reading the topology; empty without a password.
+    pub(crate) login: Vec<Vec<u8>>,
+    pub(crate) timeout_ms: Option<u64>,
+    pub(crate) failover_wait_ms: u64,
+    pub(crate) reads_from_replicas: bool,
+    pub(crate) splits: bool,
+    pub(crate) protected_mode: bool,
+    pub(crate) port: u16,
+    pub(crate) max_clients: u64,
+    pub(crate) idle_timeout_ms: Option<u64>,
+    pub(crate) max_bulk_len: u64,
+    pub(crate) max_input: usize,
+    pub(crate) max_output: OutputBufferLimits,
+    pub(crate) max_memory: Option<u64>,
+}
+
+impl Settings {
+    /// The error is a message for the operator.
+    pub fn new(config: &Config) -> Result<Settings, String> {
+        let proxy = &config.proxy;
+        if proxy.upstream.is_empty() {
+            return Err(
+                "No upstream is configured. Name a server, cluster node or Sentinel: --upstream host:port".into()
+            );
+        }
+        if proxy.upstream_user.is_some() && proxy.upstream_password.is_none() {
+            return Err("upstream-user needs upstream-password".into());
+        }
+        let millis = |seconds: u32| (seconds > 0).then_some(u64::from(seconds) * 1000);
+        Ok(Settings {
+            seeds: proxy.upstream.iter().map(|word| seed(word)).collect::<Result<_, _>>()?,
+            run_id: String::new(),
+            config_file: String::new(),
+            name: proxy.upstream_name.as_deref().map(|name| String::from_utf8_lossy(name).into_owned()),
+            login: proxy.upstream_user.iter().chain(&proxy.upstream_password).cloned().collect(),
+            timeout_ms: millis(proxy.upstream_timeout),
+            failover_wait_ms: millis(proxy.failover_wait).unwrap_or(0),
+            reads_from_replicas: proxy.read_from == ReadFrom::Replica,
+            splits: proxy.cross_slot == CrossSlot::Split,
+            protected_mode: config.network.protected_mode,
+            port: config.main_port(),
+            max_clients: config.clients.maxclients.into(),
+            idle_timeout_ms: millis(config.network.timeout),
+            max_bulk_len: config.clients.proto_max_bulk_len,
+            max_input: usize::try_from(config.clients.client_query_buffer_limit).unwrap_or(usize::MAX),
+            max_output: config.clients.client_output_buffer_limit,
+            max_memory: config.clients.maxmemory_clients.of(config.memory.maxmemory).filter(|&bytes| bytes > 0),
+        })
+    }
+}
+
+fn seed(word: &[u8]) -> Result<Address, String> {
+    let parse = || {
+        let (host, port) = std::str::from_utf8(word).ok()?.rsplit_once(':')?;
+        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let port = port.parse().ok().filter(|&port| port > 0)?;
+        (!host.is_empty() && !host.contains(['/', '@'])).then(|| Address::tcp(host, port))
+    };
+    parse().ok_or_else(|| format!("upstream: '{}' is not host:port", word.escape_ascii()))
+}

@@ -1,0 +1,160 @@
+//! What the workers and the monitor of one proxy have in common.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use command::{Mode, Registry};
+use newtypes::LogLevel;
+use parking_lot::Mutex;
+
+use crate::class::Handling;
+use crate::scripts::Scripts;
+use crate::settings::Settings;
+use crate::stats::{self, Stat, Totals};
+use crate::topology::Topology;
+
+/// What the core needs from the program that runs it.
+pub trait Process: Send + Sync {
+    /// Makes every worker's thread call [`crate::Worker::woken`].
+    fn wake_workers(&self);
+    /// Makes the monitor's thread call [`crate::Monitor::tick`].
+    fn wake_monitor(&self);
+    fn log(&self, level: LogLevel, line: &str);
+    fn id(&self) -> u32;
+}
+
+/// Where a client connects from.
+#[derive(Clone, Debug, Default)]
+pub struct Peer {
+    pub address: String,
+    pub local_address: String,
+    /// It uses a loopback address or a Unix socket.
+    pub is_local: bool,
+}
+
+/// What `CLIENT LIST` shows of a client.
+#[derive(Default)]
+pub(crate) struct Card {
+    pub peer: Peer,
+    pub connected_at: u64,
+    pub name: Vec<u8>,
+    pub lib_name: Vec<u8>,
+    pub lib_version: Vec<u8>,
+    pub user: Vec<u8>,
+    pub db: u32,
+    pub resp: i64,
+    /// The numbers of channels, patterns and shard channels.
+    pub subscriptions: [usize; 3],
+    pub is_killed: bool,
+}
+
+/// The state of one proxy that all its threads use.
+pub struct Shared {
+    pub settings: Settings,
+    pub(crate) process: Box<dyn Process>,
+    pub(crate) threads: usize,
+    pub(crate) started_at: u64,
+    pub(crate) registry: Registry,
+    /// By row of the registry.
+    pub(crate) handling: Vec<Handling>,
+    pub(crate) scripts: Mutex<Scripts>,
+    pub(crate) totals: Totals,
+    /// By client ID.
+    pub(crate) cards: Mutex<BTreeMap<u64, Card>>,
+    pub(crate) last_id: AtomicU64,
+    topology: Mutex<Arc<Topology>>,
+    wants_refresh: AtomicBool,
+    needs_password: AtomicBool,
+    is_stopping: AtomicBool,
+}
+
+impl Shared {
+    pub fn new(settings: Settings, threads: usize, process: Box<dyn Process>, now: u64) -> Shared {
+        Shared {
+            needs_password: AtomicBool::new(!settings.login.is_empty()),
+            settings,
+            process,
+            threads,
+            started_at: now,
+            registry: Registry::new(Mode::Server),
+            handling: command::table::rows().map(Handling::of).collect(),
+            scripts: Mutex::default(),
+            totals: Totals::default(),
+            cards: Mutex::default(),
+            last_id: AtomicU64::new(0),
+            topology: Mutex::default(),
+            wants_refresh: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
+        }
+    }
+
+    pub fn topology(&self) -> Arc<Topology> {
+        self.topology.lock().clone()
+    }
+
+    pub(crate) fn publish(&self, topology: Topology) {
+        *self.topology.lock() = Arc::new(topology);
+        self.process.wake_workers();
+    }
+
+    /// Asks the monitor to read the topology soon.
+    pub(crate) fn request_refresh(&self) {
+        if !self.wants_refresh.swap(true, Ordering::AcqRel) {
+            self.process.wake_monitor();
+        }
+    }
+
+    pub(crate) fn wants_refresh(&self) -> bool {
+        self.wants_refresh.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn take_refresh_request(&self) -> bool {
+        self.wants_refresh.swap(false, Ordering::AcqRel)
+    }
+
+    pub(crate) fn set_needs_password(&self, needs: bool) {
+        self.needs_password.store(needs, Ordering::Relaxed);
+    }
+
+    /// Whether protected mode refuses other hosts: the servers were last seen to need no password.
+    pub fn is_protected(&self) -> bool {
+        self.settings.protected_mode && !self.needs_password.load(Ordering::Relaxed)
+    }
+
+    /// Begins a graceful shutdown: workers answer what they have received and then close their clients.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+        self.process.wake_workers();
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
+    /// The page for `/metrics`, in Prometheus' text format.
+    pub fn metrics(&self) -> String {
+        let mut page = String::new();
+        let mut metric = |field: &str, kind: &str, help: &str, value: i64| {
+            let name = format!("rubellite_proxy_{field}{}", if kind == "counter" { "_total" } else { "" });
+            let _ = writeln!(page, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
+        };
+        let topology = self.topology();
+        metric(
+            "ready",
+            "gauge",
+            "1 if every slot has a primary that is not known to be down.",
+            topology.unready().is_none().into(),
+        );
+        metric("primaries", "gauge", "Primaries that serve slots.", topology.shards.len() as i64);
+        for &(stat, field, kind, help) in stats::ALL {
+            metric(field, kind, help, self.totals.get(stat));
+        }
+        page
+    }
+
+    pub(crate) fn count(&self, stat: Stat) {
+        self.totals.add(stat, 1);
+    }
+}

@@ -1,0 +1,138 @@
+//! Which answers the monitor believes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use discovery::Address;
+use resp::Reply;
+
+use super::rig::{commands, nodes, shared};
+use crate::{Action, ConnId, Monitor, Shared};
+
+/// A monitor with servers that are functions from a port and a command to a reply. `None` refuses the connection.
+struct Scene {
+    shared: Arc<Shared>,
+    monitor: Monitor,
+    ports: BTreeMap<ConnId, u16>,
+    listeners: BTreeMap<u16, ConnId>,
+    now: u64,
+}
+
+impl Scene {
+    fn new(seeds: &str) -> Scene {
+        let shared = shared(&[("upstream", seeds)]);
+        Scene {
+            monitor: Monitor::new(shared.clone()),
+            shared,
+            ports: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            now: 0,
+        }
+    }
+
+    fn run(&mut self, ms: u64, server: impl Fn(u16, &str) -> Option<Vec<u8>>) {
+        for _ in 0..ms / 10 {
+            self.now += 10;
+            self.monitor.tick(self.now);
+            for action in self.monitor.take_actions() {
+                match action {
+                    Action::Connect(id, Address::Tcp { port, .. }) => drop(self.ports.insert(id, port)),
+                    Action::Send(id, bytes) => match (&commands(bytes)[0], self.ports[&id]) {
+                        (command, port) if command.starts_with("SUBSCRIBE") => drop(self.listeners.insert(port, id)),
+                        (command, port) => match server(port, command) {
+                            Some(reply) => self.monitor.received(id, &reply, self.now),
+                            None => self.monitor.closed(id, "Connection refused", self.now),
+                        },
+                    },
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn primaries(&self) -> String {
+        self.shared.topology().primaries().map(|node| node.address.to_string()).collect::<Vec<_>>().join(" ")
+    }
+}
+
+fn bulk(text: &str) -> Option<Vec<u8>> {
+    Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes())
+}
+
+fn array(words: &str) -> Vec<u8> {
+    crate::link::request(&words.split(' ').collect::<Vec<_>>())
+}
+
+/// Sentinels 21 and 22, which report this primary and epoch.
+fn sentinel(port: u16, command: &str, primary: u16, epoch: u64, flags: &str) -> Option<Vec<u8>> {
+    let mut reply = Reply::default();
+    match command.split(' ').take(2).last()? {
+        "ROLE" => reply.raw(&[b"*2\r\n$8\r\nsentinel\r\n", &array("group")[..]].concat()),
+        "GET-MASTER-ADDR-BY-NAME" => reply.raw(&array(&format!("host {primary}"))),
+        "MASTER" => reply.raw(&array(&format!("ip host port {primary} flags {flags} config-epoch {epoch}"))),
+        "SENTINELS" => {
+            reply.raw(&[b"*1\r\n", &array(&format!("ip host port {} flags sentinel", 43 - port))[..]].concat())
+        }
+        _ => reply.empty_array(),
+    }
+    Some(reply.bytes.into_vec())
+}
+
+#[test]
+fn a_dead_seed_is_replaced_by_a_node_that_it_listed() {
+    let mut scene = Scene::new("host:1");
+    scene.run(100, |_, _| bulk(&nodes([1, 2, 3], 1)));
+    assert_eq!(scene.primaries(), "host:1 host:2 host:3");
+    scene.run(1100, |port, _| bulk(&nodes([4, 2, 3], 2)).filter(|_| port != 1));
+    assert_eq!((scene.primaries(), scene.shared.topology().unready()), ("host:4 host:2 host:3".into(), None));
+    scene.run(1500, |_, _| None);
+    assert_eq!(scene.primaries(), "host:4 host:2 host:3");
+    assert!(scene.shared.topology().unready().unwrap().contains("Connection refused"));
+}
+
+#[test]
+fn complaints_replace_a_source_that_is_cut_off() {
+    let mut scene = Scene::new("host:1");
+    let views = |port, _: &str| bulk(&if port == 1 { nodes([1, 2, 3], 1) } else { nodes([4, 2, 3], 2) });
+    scene.run(3000, views);
+    assert_eq!(scene.primaries(), "host:1 host:2 host:3");
+    for round in 0..20 {
+        scene.shared.request_refresh();
+        scene.run(300, views);
+        assert!(round == 0 || scene.primaries() == "host:4 host:2 host:3", "round {round}");
+    }
+}
+
+#[test]
+fn an_older_view_is_believed_only_when_no_newer_one_is_left() {
+    let mut scene = Scene::new("host:1");
+    scene.run(100, |_, _| bulk(&nodes([4, 2, 3], 5)));
+    scene.run(9000, |_, _| bulk(&nodes([1, 2, 3], 1)));
+    assert_eq!(scene.primaries(), "host:4 host:2 host:3");
+    scene.run(2000, |_, _| bulk(&nodes([1, 2, 3], 1)));
+    assert_eq!(scene.primaries(), "host:1 host:2 host:3");
+}
+
+#[test]
+fn a_sentinel_failover_holds_requests_until_it_ends_or_is_aborted() {
+    for (primary, epoch) in [(2, 1), (1, 0)] {
+        let mut scene = Scene::new("host:21");
+        scene.run(100, |port, command| sentinel(port, command, 1, 0, "master"));
+        let event = crate::link::request(&["message", "+elected-leader", "master group host 1"]);
+        scene.monitor.received(scene.listeners[&22], &event, scene.now);
+        assert!(scene.shared.topology().is_held);
+        scene.run(2000, |port, command| {
+            sentinel(port, command, 1, 0, if port == 22 { "master,failover_in_progress" } else { "master" })
+        });
+        assert!(scene.shared.topology().is_held);
+        // Sentinel 21 has not heard of it.
+        scene.run(500, |port, command| {
+            if port == 22 {
+                sentinel(port, command, primary, epoch, "master")
+            } else {
+                sentinel(port, command, 1, 0, "master")
+            }
+        });
+        assert_eq!((scene.primaries(), scene.shared.topology().is_held), (format!("host:{primary}"), false));
+    }
+}

@@ -1,0 +1,201 @@
+//! What is retried, and what never is.
+
+use super::rig::Rig;
+
+#[test]
+fn after_a_lost_link_reads_are_retried_and_writes_are_reported_as_unknown() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["INCR b", "GET {b}other"]);
+    let link = rig.expect(1, &["INCR b", "GET {b}other"]);
+    rig.close(link);
+    rig.serve(1, &["GET {b}other"], "$-1");
+    assert_eq!(
+        rig.replies(client),
+        "-ERR The outcome is unknown: the request was sent to host:1, but the connection was closed|$-1"
+    );
+}
+
+#[test]
+fn a_blocking_pop_is_not_repeated_after_a_lost_link() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["BLPOP b 0"]);
+    let link = rig.expect(1, &["BLPOP b 0"]);
+    rig.close(link);
+    assert!(rig.replies(client).starts_with("-LOADING The outcome is unknown"));
+    rig.expect(1, &[]);
+}
+
+#[test]
+fn a_write_that_never_left_is_retried() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["GET b"]);
+    let link = rig.expect(1, &["GET b"]);
+    rig.answer(link, "$-1");
+    rig.set_full(link, true);
+    rig.send(client, &["INCR b"]);
+    rig.close(link);
+    rig.serve(1, &["INCR b"], ":1");
+    assert_eq!(rig.replies(client), "$-1|:1");
+}
+
+#[test]
+fn a_silent_or_malformed_server_loses_its_link() {
+    let mut rig = Rig::cluster(&[("upstream-timeout", "5")]);
+    let client = rig.client();
+    for reply in [None, Some("?")] {
+        rig.send(client, &["INCR b"]);
+        let link = rig.expect(1, &["INCR b"]);
+        rig.pass(4900);
+        assert!(rig.is_open(link));
+        match reply {
+            Some(reply) => rig.answer(link, reply),
+            None => rig.pass(400),
+        }
+        assert!(!rig.is_open(link));
+        assert!(rig.replies(client).starts_with("-ERR The outcome is unknown"));
+        rig.expect(1, &[]);
+    }
+}
+
+#[test]
+fn requests_wait_for_a_failover_while_other_clients_continue() {
+    let mut rig = Rig::cluster(&[]);
+    let (client, other) = (rig.client(), rig.client());
+    rig.down.push(3);
+    rig.send(client, &["INCR a"]);
+    rig.pass(19_000);
+    rig.send(other, &["INCR b"]);
+    rig.serve(1, &["INCR b"], ":1");
+    assert_eq!((rig.replies(client), rig.replies(other)), ("".into(), ":1".into()));
+    rig.set_primaries([1, 2, 4]);
+    rig.serve(4, &["INCR a"], ":1");
+    assert_eq!(rig.replies(client), ":1");
+}
+
+#[test]
+fn a_whole_pipeline_fails_after_one_failover_wait() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.down.push(3);
+    for _ in 0..2 {
+        rig.send(client, &["INCR a"; 50]);
+        rig.pass(19_900);
+        assert_eq!(rig.replies(client), "");
+        rig.pass(500);
+        assert_eq!(
+            rig.replies(client),
+            ["-TRYAGAIN The request was not executed: host:3: Connection refused"; 50].join("|")
+        );
+    }
+}
+
+#[test]
+fn a_redirection_to_an_unlisted_node_is_not_followed() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["GET b"]);
+    rig.serve(1, &["GET b"], "-MOVED 3300 host:9");
+    rig.expect(9, &[]);
+    rig.expect(1, &["GET b"]);
+    assert!(rig.shared.wants_refresh());
+}
+
+#[test]
+fn a_transaction_is_retried_whole_and_only_if_it_was_aborted() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    let transaction = ["MULTI", "INCR b", "EXEC"];
+    rig.send(client, &transaction);
+    rig.serve(1, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(1, &transaction, "+OK|-MOVED 3300 host:4|-EXECABORT Transaction discarded because of previous errors.");
+    rig.serve(4, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(4, &transaction, "+OK|+QUEUED|*1|-TRYAGAIN inside");
+    assert_eq!(rig.replies(client), "+OK|+QUEUED|*1|-TRYAGAIN inside");
+}
+
+#[test]
+fn a_split_transaction_stops_at_a_failure_and_says_what_was_applied() {
+    let mut rig = Rig::cluster(&[("cross-slot", "split")]);
+    let client = rig.client();
+    rig.send(client, &["MULTI", "INCR b", "MSET b 1 c 1", "INCR a", "EXEC"]);
+    rig.serve(1, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(1, &["MULTI", "INCR b", "MSET b 1", "EXEC"], "+OK|+QUEUED|+QUEUED|*2|:1|+OK");
+    rig.serve(2, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(2, &["MULTI", "MSET c 1", "EXEC"], "+OK|-OOM full|-EXECABORT Transaction discarded");
+    rig.expect(3, &[]);
+    let replies = rig.replies(client);
+    assert!(
+        replies.contains("first 1 of its 3 commands and part of the next") && replies.ends_with("OOM full"),
+        "{replies}"
+    );
+}
+
+#[test]
+fn a_failed_part_fails_a_split_write() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["MSET a 1 b 2"]);
+    rig.serve(1, &["MSET b 2"], "+OK");
+    rig.serve(3, &["MSET a 1"], "-OOM full");
+    assert_eq!(rig.replies(client), "-OOM full (the command was split by slot, and other parts of it were applied)");
+}
+
+#[test]
+fn errors_that_a_script_raises_are_final() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    for error in [
+        "-TRYAGAIN busy",
+        "-MOVED 1 host:4",
+        "-READONLY You can't write against a read only replica. script: 1a, on @user_script:1.",
+    ] {
+        rig.send(client, &["EVAL x 1 b"]);
+        rig.serve(1, &["EVAL x 1 b"], error);
+        assert_eq!(rig.replies(client), error);
+    }
+}
+
+#[test]
+fn noscript_is_repaired_once() {
+    const SHA: &str = "11f6ad8ec52a2984abaafd7c3b516503785c2072";
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    let call = format!("EVALSHA {SHA} 1 a");
+    rig.send(client, &["EVAL x 1 b", &call]);
+    rig.serve(1, &["EVAL x 1 b"], ":1");
+    rig.serve(3, &[&call], "-NOSCRIPT No matching script.");
+    rig.serve(3, &["SCRIPT LOAD x", &call], "-NOPERM no|-NOSCRIPT No matching script.");
+    assert_eq!(rig.replies(client), ":1|-NOSCRIPT No matching script.");
+}
+
+#[test]
+fn a_blocked_client_moves_to_the_new_primary_with_its_remaining_timeout() {
+    let mut rig = Rig::cluster(&[("upstream-timeout", "1")]);
+    let client = rig.client();
+    rig.send(client, &["BLPOP b 10"]);
+    let link = rig.expect(1, &["BLPOP b 10"]);
+    rig.pass(4000);
+    rig.set_primaries([4, 2, 3]);
+    rig.serve(1, &[&format!("CLIENT UNBLOCK {link}")], ":1");
+    rig.answer(link, "*-1");
+    let link = rig.expect(4, &["BLPOP b 6.000"]);
+    rig.close(client);
+    assert!(!rig.is_open(link));
+}
+
+#[test]
+fn a_reply_for_a_client_that_has_left_reaches_nobody_else() {
+    let mut rig = Rig::cluster(&[("client-query-buffer-limit", "1mb")]);
+    let first = rig.client();
+    rig.send(first, &["GET b"]);
+    let link = rig.expect(1, &["GET b"]);
+    rig.send(first, &[&format!("SET b {}", "x".repeat(2 << 20))]);
+    assert!(!rig.is_open(first));
+    let second = rig.client();
+    rig.send(second, &["GET {b}2"]);
+    rig.answer(link, "+first|+second");
+    assert_eq!(rig.replies(second), "+second");
+}

@@ -1,0 +1,105 @@
+//! Errors of `rubellite proxy`, and the servers' errors that it has to recognise.
+
+use std::fmt::Display;
+
+use super::{Error, cut_to, formatted};
+
+pub const PROTECTED_MODE: Error = Error::fixed(
+    "DENIED The proxy is running in protected mode: the upstream's default user has no password, so only loopback \
+     clients are served. Set a password on the servers, or start the proxy with '--protected-mode no'.",
+);
+pub const TRACKING_NEEDS_RESP3: Error =
+    Error::fixed("ERR Client-side caching through the proxy needs RESP3 (HELLO 3), without REDIRECT");
+pub const SCAN_CURSOR_TOO_LARGE: Error =
+    Error::fixed("ERR SCAN through the proxy needs permission to run CLUSTERSCAN on these servers");
+pub const UNEXPECTED_REPLY: Error = Error::fixed("ERR The proxy received an unexpected reply from a server");
+
+pub fn unsupported(fullname: &str) -> Error {
+    formatted(format_args!("ERR The proxy does not support '{fullname}'; connect to a server directly"))
+}
+
+pub fn unsupported_in_multi(fullname: &str) -> Error {
+    formatted(format_args!("ERR The proxy does not support '{fullname}' inside a transaction"))
+}
+
+/// `can_split` says whether `cross-slot split` would allow the request.
+pub fn cross_slot(one: &[u8], other: &[u8], can_split: bool) -> Error {
+    let split: &[u8] = if can_split { b", or start the proxy with '--cross-slot split'" } else { b"" };
+    Error::composed(&[
+        b"CROSSSLOT Keys in request don't hash to the same slot: '",
+        cut_to(one, 128),
+        b"' and '",
+        cut_to(other, 128),
+        b"'. Give them a common hash tag, as in {user1}:a and {user1}:b",
+        split,
+    ])
+}
+
+/// The request never reached a server.
+pub fn unavailable(reason: impl Display) -> Error {
+    formatted(format_args!("TRYAGAIN The request was not executed: {reason}"))
+}
+
+/// The request was sent, and the connection ended before its reply.
+pub fn outcome_unknown(server: impl Display, reason: impl Display) -> Error {
+    formatted(format_args!("ERR The outcome is unknown: the request was sent to {server}, but {reason}"))
+}
+
+/// The same for a blocking pop. Job workers spend their time in one, and exit on an `ERR`. Libraries treat `LOADING` like a
+/// lost connection, after which a worker pops again.
+pub fn pop_outcome_unknown(server: impl Display, reason: impl Display) -> Error {
+    formatted(format_args!("LOADING The outcome is unknown: the blocking request was sent to {server}, but {reason}"))
+}
+
+/// One part of a split write failed after others had succeeded.
+pub fn partly_applied(error: &[u8]) -> Error {
+    Error::composed(&[error, b" (the command was split by slot, and other parts of it were applied)"])
+}
+
+/// A split transaction failed after `done` of its commands had run. `partly` says that part of the next one ran too.
+pub fn transaction_cut(done: usize, partly: bool, total: usize, error: &[u8]) -> Error {
+    let next = if partly { " and part of the next" } else { "" };
+    let head = format!(
+        "ERR The transaction was split by slot, and only the first {done} of its {total} commands{next} were applied \
+         before this error: "
+    );
+    Error::composed(&[head.as_bytes(), error])
+}
+
+/// Why a transaction was discarded, if the error says so.
+pub fn execabort_cause(error: &[u8]) -> Option<&[u8]> {
+    error.strip_prefix(b"EXECABORT Transaction discarded because of: ")
+}
+
+/// Whether the server ended a blocking command, unexecuted, because its role changed.
+pub fn is_forced_unblock(error: &[u8]) -> bool {
+    error.starts_with(b"UNBLOCKED force unblock")
+}
+
+pub fn is_noscript(error: &[u8]) -> bool {
+    error.starts_with(b"NOSCRIPT No matching script") && !is_raised_in_script(error)
+}
+
+/// Whether the error is one with which a server rejects a script before it starts. A script that has already written can
+/// raise an error with the same code, but not with these texts unless it imitates them.
+pub fn is_refusal_before_script(error: &[u8]) -> bool {
+    const TEXTS: [&[u8]; 6] = [
+        b"TRYAGAIN Multiple keys request during rehashing of slot",
+        b"CLUSTERDOWN The cluster is down",
+        b"CLUSTERDOWN Hash slot not served",
+        b"READONLY Can not run script with write flag on readonly replica",
+        b"READONLY You can't write against a read only replica.",
+        b"MASTERDOWN Link with MASTER is down",
+    ];
+    let is_loading = error.starts_with(b"LOADING ") && error.ends_with(b" is loading the dataset in memory");
+    (is_loading || TEXTS.iter().any(|text| error.starts_with(text))) && !is_raised_in_script(error)
+}
+
+fn is_raised_in_script(error: &[u8]) -> bool {
+    memchr::memmem::find(error, b" script: ").is_some()
+}
+
+/// Whether the server has refused the connection because of one of its `maxclients` limits.
+pub fn is_connection_limit(error: &[u8]) -> bool {
+    error.starts_with(b"ERR max number of clients")
+}

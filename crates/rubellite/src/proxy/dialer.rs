@@ -1,0 +1,111 @@
+//! Begins upstream connections. Host names are resolved on other threads, because a resolver may take very long.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::ffi::OsStrExt;
+use std::sync::Arc;
+
+use config::Config;
+use parking_lot::Mutex;
+use proxy::Address;
+use runtime::dial::{Names, Source};
+use runtime::{Reenter, errno, resolve};
+use tls::{Caller, Flags};
+
+use crate::server::tls::keys;
+
+/// A name is resolved again when it is used after this time.
+const NAME_VALID_MS: u64 = 1000;
+
+#[derive(Default)]
+struct Name {
+    ip: Option<IpAddr>,
+    /// `None` while it is being resolved.
+    resolved_at: Option<u64>,
+}
+
+enum Security {
+    Plain,
+    /// The proxy's own certificate, which may be reloaded.
+    Mutual,
+    Anonymous(Arc<Caller>),
+}
+
+pub struct Dialer {
+    source: Source,
+    security: Security,
+    chooser: Names,
+    names: Mutex<HashMap<(String, u16), Name>>,
+}
+
+impl Dialer {
+    /// Resolves the seeds, so that the first connections need not wait.
+    pub fn new(config: &Config, seeds: &[Address]) -> Result<Arc<Dialer>, String> {
+        let source = config.network.bind_source_addr.as_deref();
+        let (security, chooser) = (security(config)?, Names::new(source));
+        let dialer = Dialer { source: Source::new(source), security, chooser, names: Mutex::default() };
+        for seed in seeds {
+            if let Address::Tcp { host, port } = seed {
+                dialer.learn(host, *port, resolve::all(host.as_bytes()));
+            }
+        }
+        Ok(Arc::new(dialer))
+    }
+
+    /// The token of the new connection, or why there is none.
+    pub fn connect(self: &Arc<Self>, address: &Address, io: &mut dyn Reenter) -> Result<usize, String> {
+        let Address::Tcp { host, port } = address else { return Err("it is not a TCP address".to_owned()) };
+        let ip = host.parse().ok().or_else(|| self.look_up(host, *port)).ok_or("its name is not resolved")?;
+        let caller = match &self.security {
+            Security::Plain => None,
+            Security::Mutual => Some(keys().for_links().ok_or("TLS is not configured")?),
+            Security::Anonymous(caller) => Some(caller.clone()),
+        };
+        io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), caller.as_deref())
+            .map_err(|e| errno::text(&e))
+    }
+
+    /// The last known address of a name.
+    fn look_up(self: &Arc<Self>, host: &str, port: u16) -> Option<IpAddr> {
+        let mut names = self.names.lock();
+        let is_new = !names.contains_key(&(host.to_owned(), port));
+        let name = names.entry((host.to_owned(), port)).or_default();
+        let (ip, is_due) = (name.ip, name.resolved_at.take_if(|at| super::now() > *at + NAME_VALID_MS).is_some());
+        drop(names);
+        if is_new || is_due {
+            let (dialer, host) = (self.clone(), host.to_owned());
+            resolve::later(host.clone().into_bytes(), move |_, addresses| dialer.learn(&host, port, addresses));
+        }
+        ip
+    }
+
+    /// While the resolver fails, the last address stays.
+    fn learn(&self, host: &str, port: u16, addresses: Vec<SocketAddr>) {
+        let ip = self.chooser.choose(host.as_bytes(), addresses, port);
+        let mut names = self.names.lock();
+        let name = names.entry((host.to_owned(), port)).or_default();
+        *name = Name { ip: ip.or(name.ip), resolved_at: Some(super::now()) };
+    }
+}
+
+fn security(config: &Config) -> Result<Security, String> {
+    let tls = &config.tls;
+    if !config.proxy.upstream_tls {
+        return Ok(Security::Plain);
+    }
+    if tls.ca_cert_file.is_none() && tls.ca_cert_dir.is_none() {
+        return Err("upstream-tls needs tls-ca-cert-file or tls-ca-cert-dir".to_owned());
+    }
+    if tls.cert_file.is_some() {
+        return Ok(Security::Mutual);
+    }
+    let path = |text: &Option<Vec<u8>>| text.as_deref().map(|text| std::ffi::OsStr::from_bytes(text).into());
+    let flags = Flags {
+        ca_file: path(&tls.ca_cert_file),
+        ca_folder: path(&tls.ca_cert_dir),
+        cert_file: path(&tls.client_cert_file),
+        key_file: path(&tls.client_key_file),
+        ..Flags::default()
+    };
+    Ok(Security::Anonymous(Arc::new(Caller::new(&flags).map_err(|why| format!("upstream-tls: {why}"))?)))
+}

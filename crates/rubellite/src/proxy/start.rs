@@ -1,0 +1,223 @@
+//! From arguments to a running proxy, and its shutdown.
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use config::{CommandLine, Config, LineError, Mode};
+use newtypes::LogLevel;
+use proxy::{Process, Settings, Shared};
+use runtime::accept::Acceptor;
+use runtime::{Reactor, Waker, alloc, cores, crash, daemon, entropy, errno, log, rlimit, signals, source, title};
+
+use super::control::Control;
+use super::dialer::Dialer;
+use super::thread::IoThread;
+use super::{now, page};
+use crate::server::settings::{self, Outside, Title};
+use crate::server::start::{self, Files, VERSION, during};
+
+const HELP: &str = "\
+Usage: rubellite proxy [/path/to/proxy.conf] [options] [-]
+
+Serves one address in front of a cluster, a Sentinel group or a standalone server, for applications that know a single
+server. Any directive can be given in the file, or as --name value.
+
+  --upstream <host:port...>  Cluster nodes, Sentinels or a server. One is enough.
+  --upstream-name <name>    The primary's name, if the Sentinels monitor several.
+  --upstream-user <user>    The ACL user that reads the topology. Clients authenticate as themselves.
+  --upstream-password <password>
+                            The password of that user, or of the default user.
+  --upstream-tls <yes|no>   Use TLS to the servers (default: no).
+  --upstream-timeout <seconds>
+                            Disconnect a server that owes a reply for this long (default: 30).
+  --failover-wait <seconds>  How long requests wait for an unavailable shard (default: 20).
+  --read-from <primary|replica>
+                            Where read-only commands go (default: primary).
+  --cross-slot <refuse|split>
+                            Whether transactions and blocking pops may span slots (default: refuse).
+  --port <port>             The port for clients (default: 6379).
+  --threads <count>         I/O threads (default: one per CPU, up to 8).
+  --metrics-port <port>     Serve /metrics, /healthz and /readyz over HTTP.
+
+The server's bind, unixsocket, protected-mode, tls-*, maxclients, timeout, buffer limit and logging directives also apply.
+
+Examples:
+       rubellite proxy --port 6380 --upstream 127.0.0.1:7000 127.0.0.1:7001
+       rubellite proxy --port 6380 --upstream 127.0.0.1:26379 --upstream-name mymaster
+";
+
+/// Runs the proxy with these arguments, its name first.
+pub fn main(args: &[OsString]) -> ExitCode {
+    if args.get(1).is_some_and(|word| word == "-h" || word == "--help") {
+        let _ = io::stdout().write_all(HELP.as_bytes());
+        return ExitCode::SUCCESS;
+    }
+    let name = args.first().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let line = CommandLine::parse(&args.iter().skip(1).map(|word| word.as_bytes()).collect::<Vec<_>>());
+    alloc::begin();
+    title::init();
+    // Before `dir` changes the working directory.
+    let file = line.file.as_deref().and_then(|file| std::path::absolute(OsStr::from_bytes(file)).ok());
+    let file = file.map_or("-".to_owned(), |file| file.display().to_string());
+    let config = match load(&line) {
+        Ok(config) => config,
+        Err(message) => {
+            eprintln!("{message}");
+            return ExitCode::FAILURE;
+        }
+    };
+    match run(Title { name, mode: "[proxy]", file }, config) {
+        Ok(code) => code,
+        Err(message) => {
+            log::warning(message);
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn load(line: &CommandLine) -> Result<Config, String> {
+    let read = |path: &[u8]| {
+        let path = Path::new(OsStr::from_bytes(path));
+        source::read(path)
+            .map_err(|e| format!("Fatal error, can't open config file '{}': {}", path.display(), errno::text(&e)))
+    };
+    let text = line.file.as_deref().map(read).transpose()?.unwrap_or_default();
+    let stdin = if line.stdin { source::read_stdin().map_err(|e| e.to_string())? } else { Vec::new() };
+    let loaded =
+        config::load_all(&line.texts(&text, &stdin), Mode::Server, &mut Files).map_err(|e| e.message(VERSION))?;
+    let mut config = loaded.config;
+    settings::check_log(&config).map_err(|why| LineError::whole(why).message(VERSION))?;
+    // Ignoring these would leave open what the operator believes to be closed.
+    let has_password = config.security.requirepass.as_ref().is_some_and(|password| !password.is_empty());
+    if has_password || !config.security.aclfile.is_empty() || !loaded.users.is_empty() || !loaded.renames.is_empty() {
+        return Err(
+            "The proxy has no users of its own: set requirepass, user, aclfile and rename-command on the servers"
+                .into(),
+        );
+    }
+    Settings::new(&config)?;
+    config.tls.replication = config.proxy.upstream_tls && config.tls.cert_file.is_some();
+    Ok(config)
+}
+
+/// How the core reaches the other threads and the log.
+struct Threads {
+    workers: Vec<Arc<Waker>>,
+    monitor: Arc<Waker>,
+}
+
+impl Process for Threads {
+    fn wake_workers(&self) {
+        self.workers.iter().for_each(|waker| waker.notify());
+    }
+
+    fn wake_monitor(&self) {
+        self.monitor.notify();
+    }
+
+    fn log(&self, level: LogLevel, line: &str) {
+        log::line(level, line);
+    }
+
+    fn id(&self) -> u32 {
+        std::process::id()
+    }
+}
+
+fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
+    log::set(settings::log_settings(&config));
+    let supervisor = start::supervisor(&config);
+    if config.process.daemonize && supervisor.is_none() {
+        daemon::daemonize().map_err(during("cannot daemonize"))?;
+    }
+    log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
+    crash::install(VERSION, Box::new(|_| {})).map_err(during("cannot install the crash handler"))?;
+    let outside = Outside { title, supervisor, ..Outside::default() };
+    outside.begin(&mut config).map_err(|(directive, why)| format!("{}: {why}", directive.name))?;
+    // Clients that block, subscribe or watch need upstream connections of their own. If the limit cannot be raised that
+    // far, only those connections fail.
+    let _ = rlimit::adjust(u64::from(config.clients.maxclients) * 4);
+
+    let mut settings = Settings::new(&config)?;
+    settings.run_id = (0..5).map(|_| format!("{:08x}", entropy::seed() as u32)).collect();
+    settings.config_file = Some(outside.title.file.clone()).filter(|file| file != "-").unwrap_or_default();
+    let dialer = Dialer::new(&config, &settings.seeds)?;
+    let threads = config.threads.count(cores::available() as u32) as usize;
+    let reactors: io::Result<Vec<Reactor>> = (0..=threads).map(|_| Reactor::new()).collect();
+    let mut reactors = reactors.map_err(during("cannot create an event loop"))?;
+    let mut own = reactors.remove(0);
+    let waker = own.inbox().waker().clone();
+    let workers = reactors.iter().map(|reactor| reactor.inbox().waker().clone()).collect();
+    let shared = Arc::new(Shared::new(settings, threads, Box::new(Threads { workers, monitor: waker.clone() }), now()));
+    signals::install(waker.clone()).map_err(during("cannot handle signals"))?;
+
+    let inboxes = reactors.iter().map(|reactor| reactor.inbox().clone()).collect();
+    let acceptor =
+        Acceptor::start(inboxes, config.network.tcp_keepalive).map_err(during("cannot accept connections"))?;
+    log::notice(log_text::start::mode("proxy", config.main_port()));
+    if !settings::listen_all(&config, &acceptor).map_err(during("cannot listen"))? {
+        // The last line of the log says where.
+        return Ok(ExitCode::FAILURE);
+    }
+    page::begin(shared.clone(), &config)?;
+    let _pid_file = start::pid_path(&config)
+        .filter(|_| config.general.pidfile.is_some())
+        .and_then(|path| start::write_pid_file(&path));
+
+    let (running, has_failed) = (Arc::new(AtomicUsize::new(threads)), Arc::new(AtomicBool::new(false)));
+    let gathering = Duration::from_micros(config.threads.gather_usec.into());
+    for (index, mut reactor) in reactors.into_iter().enumerate() {
+        let (shared, dialer, running, has_failed, waker) =
+            (shared.clone(), dialer.clone(), running.clone(), has_failed.clone(), waker.clone());
+        let work = move || {
+            let _ = crash::arm_thread();
+            if let Err(error) = reactor.run(&mut IoThread::new(shared, dialer, gathering)) {
+                log::warning(format!("I/O thread {index} has failed: {error}"));
+                has_failed.store(true, Ordering::Release);
+            }
+            running.fetch_sub(1, Ordering::AcqRel);
+            waker.notify();
+        };
+        std::thread::Builder::new()
+            .name(format!("proxy-{index}"))
+            .spawn(work)
+            .map_err(during("cannot start a thread"))?;
+    }
+    announce(&config);
+    outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
+    daemon::report_started();
+
+    let mut control = Control::new(shared.clone(), dialer);
+    while !control.is_signalled && !has_failed.load(Ordering::Acquire) {
+        own.turn(&mut control).map_err(during("the event loop has failed"))?;
+    }
+    outside.tell_supervisor("STOPPING=1\n");
+    acceptor.close_all();
+    shared.stop();
+    // Requests in flight may still need a new topology.
+    let deadline = now() + u64::from(config.process.shutdown_timeout) * 1000;
+    while running.load(Ordering::Acquire) > 0 && now() < deadline {
+        own.turn(&mut control).map_err(during("the event loop has failed"))?;
+    }
+    log::warning(log_text::shutdown::bye("The proxy"));
+    Ok(if has_failed.load(Ordering::Acquire) { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn announce(config: &Config) {
+    let has_tcp = !config.network.bind.is_empty();
+    for (kind, listens) in [
+        ("tcp", has_tcp && config.network.port != 0),
+        ("unix", config.network.unixsocket.is_some()),
+        ("tls", has_tcp && config.tls.port != 0),
+    ] {
+        if listens {
+            log::notice(log_text::start::ready(kind));
+        }
+    }
+}
