@@ -28,6 +28,7 @@ mod import;
 mod keys;
 mod membership;
 mod plan_json;
+mod progress;
 mod rebalance;
 mod request;
 mod reshard;

@@ -9,6 +9,7 @@
 //! [`Action::ViewChanged`] comes before what follows from it.
 
 use crate::id::{LinkId, NodeId};
+use crate::migration::Task;
 use crate::view::View;
 use bytes::Bytes;
 use newtypes::UnixMillis;
@@ -94,7 +95,9 @@ pub enum Action {
     Unpause,
     /// A message came from another node, for local subscribers.
     DeliverPublish { channel: Bytes, message: Bytes, sharded: bool },
-    /// Keys of these slots are deleted, if there are any: a command said so.
+    /// A step of an atomic slot migration.
+    Migration(Task),
+    /// Delete the keys of these slots, including those set aside: they were handed over, or belong to a failed import.
     DropSlotKeys { slots: SlotSet },
     /// These slots went to another node by gossip alone. Their keys, if there are any, are set aside: no longer served
     /// or counted, not yet deleted.

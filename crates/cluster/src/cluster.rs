@@ -23,6 +23,7 @@ use crate::id::{Epoch, NodeId};
 use crate::links::Links;
 use crate::manual::Manual;
 use crate::membership::Blacklist;
+use crate::migration::Migrations;
 use crate::node::{Node, Nodes};
 use crate::ping::Audience;
 use crate::random::Random;
@@ -50,6 +51,7 @@ pub struct Cluster {
     pub(crate) epochs: Epochs,
     pub(crate) election: Election,
     pub(crate) manual: Manual,
+    pub(crate) migrations: Migrations,
     pub(crate) health: Health,
     pub(crate) blacklist: Blacklist,
     pub(crate) complaints: Complaints,
@@ -80,6 +82,10 @@ pub struct Debug {
     pub close_link_on_drop: bool,
     pub no_reconnect: bool,
     pub no_random_ping: bool,
+    /// Exports stay `waiting-to-pause`.
+    pub prevent_slot_pause: bool,
+    /// Imports stay `failover-granted`.
+    pub prevent_slot_failover: bool,
 }
 
 impl Debug {
@@ -116,6 +122,7 @@ impl Cluster {
             epochs: Epochs::default(),
             election: Election::default(),
             manual: Manual::default(),
+            migrations: Migrations::default(),
             health: Health::new(),
             blacklist: Blacklist::default(),
             complaints: Complaints::default(),
@@ -203,6 +210,7 @@ impl Cluster {
         if std::mem::take(&mut self.todo.failover) && self.nodes.myself().is_replica() {
             self.try_failover(t);
         }
+        self.advance_migrations(t);
         if self.todo.state {
             self.judge(t);
         }

@@ -4,6 +4,7 @@
 
 use newtypes::LogLevel;
 
+use crate::migration::MigrationConfig;
 use crate::node::Announced;
 
 /// The directives that the cluster reads. Empty texts and port 0 mean "not set".
@@ -60,6 +61,8 @@ pub struct Config {
     pub gossip_percent: u64,
     /// The largest message that a bus packet may carry, bytes; twice this and a header bound a packet.
     pub max_message: u64,
+    /// What atomic slot migration reads.
+    pub migration: MigrationConfig,
     /// Log lines below this level are not even composed.
     pub verbosity: LogLevel,
 }
@@ -92,6 +95,7 @@ impl Default for Config {
             seeds: Vec::new(),
             gossip_percent: 10,
             max_message: 512 << 20,
+            migration: MigrationConfig::default(),
             verbosity: LogLevel::Notice,
         }
     }

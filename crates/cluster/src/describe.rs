@@ -100,7 +100,13 @@ impl Cluster {
                 out.push(b'\n');
             }
         }
-        nodes_conf::finish(out, self.epochs.current, self.epochs.last_vote, self.synced_at())
+        nodes_conf::finish(
+            out,
+            self.epochs.current,
+            self.epochs.last_vote,
+            self.synced_at(),
+            &self.migrations.handovers,
+        )
     }
 
     fn describe_node(&self, out: &mut Vec<u8>, key: Key, reader: Reader) {

@@ -28,6 +28,8 @@ use newtypes::{LogLevel, Slot};
 
 /// How long a primary waits after its start.
 const WRITABLE_DELAY_MS: i64 = 2000;
+/// Pings leave once per tick, so a shorter lease would lapse between two of them, and the cluster would never be up.
+const LEAST_LEASE_MS: i64 = 250;
 /// How long a primary waits after it was in a minority: the node timeout, within these bounds.
 const REJOIN_DELAY_MS: std::ops::RangeInclusive<i64> = 500..=5000;
 
@@ -129,7 +131,7 @@ impl Cluster {
         };
         let until = |node: &Node| match node.is(Flags::MYSELF) {
             true => i64::MAX,
-            false => since.max(node.reached) + self.config.timeout_ms(),
+            false => since.max(node.reached) + self.config.timeout_ms().max(LEAST_LEASE_MS),
         };
         let voters = self.nodes.iter().filter(|(_, node)| node.votes() && !node.is(Flags::FAIL | Flags::PFAIL));
         let mut ends: Vec<i64> = voters.map(|(_, node)| until(node)).collect();
@@ -155,7 +157,7 @@ impl Cluster {
 
     /// Who has only begun to vote has had no reason yet to ask everybody.
     fn reaches(&self, node: &Node, now: i64) -> bool {
-        let lately = |since: i64| now - since.max(node.reached) <= self.config.timeout_ms();
+        let lately = |since: i64| now - since.max(node.reached) <= self.config.timeout_ms().max(LEAST_LEASE_MS);
         !node.is(Flags::FAIL | Flags::PFAIL) && (node.is(Flags::MYSELF) || self.health.votes_since.is_none_or(lately))
     }
 

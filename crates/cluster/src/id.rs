@@ -76,15 +76,25 @@ impl fmt::Display for Epoch {
 pub struct LinkId(u64);
 
 const INBOUND: u64 = 1 << 63;
+const MIGRATION: u64 = 1 << 62;
 
 impl LinkId {
-    /// The name of an accepted connection. `number` is the caller's: below 2^63, never used twice.
+    /// The name of an accepted connection. `number` is the caller's: below 2^62, never used twice.
     pub fn inbound(number: u64) -> LinkId {
         LinkId(number | INBOUND)
     }
 
     pub(crate) fn outbound(number: u64) -> LinkId {
         LinkId(number & !INBOUND)
+    }
+
+    pub(crate) fn migration(number: u64) -> LinkId {
+        LinkId(number | MIGRATION)
+    }
+
+    /// Whether it leads to a client port, for an atomic slot migration, instead of to a bus port.
+    pub fn is_migration(self) -> bool {
+        self.0 & MIGRATION != 0
     }
 
     /// Whether the peer opened it.

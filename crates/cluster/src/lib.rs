@@ -30,6 +30,7 @@ mod links;
 mod load;
 mod manual;
 mod membership;
+mod migration;
 mod node;
 mod nodes_conf;
 mod packets;
@@ -55,6 +56,10 @@ pub use config::{BUS_PORT_STEP, Config, Endpoint};
 pub use describe::{Asker, Link, Shard, ShardNode};
 pub use durability::{Candidacy, Participation};
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
+pub use migration::{
+    Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, OpenImports, Record,
+    Report, RunningJob, SlotRanges, Task,
+};
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
 pub use recovery::Loaded;

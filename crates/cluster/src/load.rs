@@ -78,6 +78,7 @@ impl Cluster {
             }
         }
         self.slots.moved = None;
+        self.migrations.handovers = conf.handovers.clone();
         let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();
         self.recovery = Recovery::Loading { synced_at: conf.synced_at, failed };
         self.epochs.last_vote = conf.last_vote_epoch;

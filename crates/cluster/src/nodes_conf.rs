@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
-//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] currentEpoch <n> lastVoteEpoch <n>
+//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!
 //! Slots are `n`, `n-m`, and on this node's own line `[n->-id]` (being given) and `[n-<-id]` (being taken). The form is
@@ -19,6 +19,7 @@
 use crate::codec::Flags;
 use crate::codec::cursor::{is_address, is_auxiliary};
 use crate::id::{Epoch, NodeId, ShardId};
+use crate::migration::Handovers;
 use crate::node::{Address, Announced};
 use newtypes::{Slot, SlotSet, UnixMillis};
 use plaintext::Foreign;
@@ -33,6 +34,7 @@ pub(crate) struct NodesConf {
     pub last_vote_epoch: Epoch,
     /// When this replica was last in sync with its primary.
     pub synced_at: Option<UnixMillis>,
+    pub handovers: Handovers,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
 }
@@ -95,6 +97,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         current_epoch: Epoch(0),
         last_vote_epoch: Epoch(0),
         synced_at: None,
+        handovers: Handovers::default(),
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
     };
@@ -148,6 +151,8 @@ impl NodesConf {
                 if told != Some(checksum(&[&file[..at], &file[at + field.len()..]].concat())) {
                     return Err(Some(Damage::Checksum));
                 }
+            } else {
+                self.handovers.read_var(name, value).ok_or(None)?;
             }
         }
         Ok(())
@@ -294,9 +299,10 @@ pub(crate) fn finish(
     current_epoch: Epoch,
     last_vote_epoch: Epoch,
     synced_at: Option<UnixMillis>,
+    handovers: &Handovers,
 ) -> Vec<u8> {
     let synced = synced_at.map_or_else(String::new, |at| format!(" replicaSyncedAt {}", at.0.max(0)));
-    let epochs = format!("{synced} currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n");
+    let epochs = format!("{synced}{} currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n", handovers.vars());
     text.extend_from_slice(b"vars");
     let sum = checksum(&[text.as_slice(), epochs.as_bytes()].concat());
     text.extend_from_slice(format!(" checksum {sum:016x}{epochs}").as_bytes());
@@ -317,7 +323,7 @@ mod tests {
     const OTHER: &str = "67ed2db8d677e59ec4a4cefb06858cf2a1a89fa1";
 
     fn lines(text: &str) -> Vec<u8> {
-        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2), None)
+        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2), None, &Handovers::default())
     }
 
     #[test]

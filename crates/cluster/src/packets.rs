@@ -270,7 +270,9 @@ impl Cluster {
                 Some(_) => {}
             }
         }
-        self.send_ping(t, link, Kind::Pong);
+        let renews_lease = kind == Kind::Ping && sender.is_some_and(|key| self.nodes[key].votes());
+        let told = gossip.iter().flatten().filter(|entry| !entry.flags.any(Flags::PFAIL)).count();
+        self.send_gossip(t, link, Kind::Pong, renews_lease && told <= crate::ping::LEAST_GOSSIP);
     }
 
     /// Ends a handshake, or finds that somebody else answers than was expected. Tells who the sender is, if the packet is

@@ -6,7 +6,8 @@
 //!
 //! Ping, pong and meet are one packet with three meanings: *answer me*, *here is my answer* (or my news), *take me in*.
 //! Gossip tells of a tenth of the known nodes, at least three, and of all that this node cannot reach, so that a failure
-//! is agreed upon in about the node timeout.
+//! is agreed upon in about the node timeout. The frequent pings by which voters renew their lease, and the pongs to them, tell
+//! of three only: a tenth would make each voter's traffic grow with the square of the cluster's size.
 
 use crate::cluster::Cluster;
 use crate::codec::header::{HAS_EXTENSIONS, Header, PAUSED};
@@ -14,6 +15,9 @@ use crate::codec::{Extensions, Flags, Gossip, Kind, packet};
 use crate::id::LinkId;
 use crate::node::{Key, Node};
 use crate::turn::Turn;
+
+/// The fewest nodes that gossip tells of, apart from suspects.
+pub(crate) const LEAST_GOSSIP: usize = 3;
 
 /// Who is to hear of a change.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,6 +58,11 @@ impl Cluster {
 
     /// Sends a ping, pong or meet.
     pub(crate) fn send_ping(&mut self, t: &mut Turn<'_>, id: LinkId, kind: Kind) {
+        self.send_gossip(t, id, kind, false);
+    }
+
+    /// [`Cluster::send_ping`] with the least gossip if it `is_brief`.
+    pub(crate) fn send_gossip(&mut self, t: &mut Turn<'_>, id: LinkId, kind: Kind, is_brief: bool) {
         let Some(link) = self.links.get(id) else { return };
         let to = link.node;
         let understands = link.extensions || to.is_some_and(|key| self.nodes[key].is(Flags::EXTENSIONS));
@@ -70,7 +79,7 @@ impl Cluster {
             let name = to.map_or_else(|| "<unknown> (<unknown>)".to_owned(), |key| self.called(key));
             log_text::cluster::sending(kind.name(), &name, id.is_inbound())
         });
-        let entries = self.gossip_for(to);
+        let entries = self.gossip_for(to, is_brief);
         let mut header = self.header();
         if to.is_some() && to == self.nodes.myself().replica_of {
             header.offset = self.offset_for_primary();
@@ -80,10 +89,10 @@ impl Cluster {
         self.send(t, id, kind, packet::ping(kind, &header, &entries, extensions.as_ref()));
     }
 
-    fn gossip_for(&mut self, receiver: Option<Key>) -> Vec<Gossip> {
+    fn gossip_for(&mut self, receiver: Option<Key>, is_brief: bool) -> Vec<Gossip> {
         let known = self.nodes.len();
-        let share = known as u64 * self.config.gossip_percent / 100;
-        let wanted = usize::try_from(share).unwrap_or(known).max(3).min(known.saturating_sub(2));
+        let share = if is_brief { 0 } else { known as u64 * self.config.gossip_percent / 100 };
+        let wanted = usize::try_from(share).unwrap_or(known).max(LEAST_GOSSIP).min(known.saturating_sub(2));
         let keys = self.nodes.keys();
         let start = self.random.below(keys.len() as u64) as usize;
         let mut entries = Vec::with_capacity(wanted);

@@ -64,6 +64,7 @@ impl Cluster {
         if self.is_recovering() {
             return Err(error::DOWN);
         }
+        let settles_export = !from_primary && self.check_no_migration(slot, what)?;
         let mine = self.slots.owner(slot) == Some(me);
         let other = |id: NodeId| {
             let key = self.nodes.find(&id).ok_or_else(|| error::setslot_unknown(id.as_bytes()))?;
@@ -84,7 +85,7 @@ impl Cluster {
                 if self.nodes[key].is_replica() {
                     return Err(error::SETSLOT_NOT_PRIMARY);
                 }
-                if mine && key != me && keys.count(slot) != 0 {
+                if mine && key != me && keys.count(slot) != 0 && !settles_export {
                     return Err(error::setslot_keys(slot.number()));
                 }
                 Ok(Some(key))
@@ -104,6 +105,12 @@ impl Cluster {
         if node != Some(self.nodes.primary_of(self.nodes.me)) {
             // It may go back to where it came from.
             self.slots.taken.remove(&slot);
+            self.forget_receipts(&[slot].into_iter().collect());
+        }
+        if let (Ok(true), Some(owner)) = (self.check_no_migration(slot, what), node) {
+            self.settle_export(t, slot, owner);
+            self.todo.save_surely();
+            return Ok(());
         }
         match (what, node) {
             // Managers tell every primary who has a slot now, and most have heard it from the new owner: there is nothing

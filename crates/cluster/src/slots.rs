@@ -162,6 +162,8 @@ pub(crate) struct Inherited {
 struct Claim {
     /// Slots that were this node's own.
     lost: SlotSet,
+    /// Slots that were this node's own, and that an atomic migration has handed over with their keys.
+    handed_over: SlotSet,
     /// Slots of this node's shard that moved.
     from_my_shard: usize,
     /// Slots that came from other shards, for the log.
@@ -189,6 +191,14 @@ impl Cluster {
         self.follow_the_slots(t, claimant, epoch, claimed, mine, claim);
     }
 
+    /// Gives granted slots of this node to the target of their migration, without waiting for its claim on the bus.
+    pub(crate) fn hand_over(&mut self, t: &mut Turn<'_>, target: Key, slots: &SlotSet) {
+        slots.iter().for_each(|slot| self.slots.give(&mut self.nodes, slot, target));
+        self.todo.save_and_judge();
+        let claim = Claim { handed_over: slots.clone(), from_my_shard: slots.len(), ..Claim::default() };
+        self.follow_the_slots(t, target, self.nodes[target].config_epoch, slots, Some(self.nodes.me), claim);
+    }
+
     /// The claimant says that it has the slot.
     fn claim_slot(
         &mut self,
@@ -205,7 +215,10 @@ impl Cluster {
             return;
         }
         let free = self.slots.is_free(slot);
-        if !free && owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch) {
+        let is_ours = owner.is_some_and(|owner| self.nodes.same_shard(owner, self.nodes.me));
+        let is_granted = is_ours && self.is_granted_to(slot, claimant, epoch);
+        let is_outdated = owner.is_some_and(|owner| self.nodes[owner].config_epoch >= epoch);
+        if !free && !is_granted && (is_outdated || is_ours && self.was_received_from(slot, claimant)) {
             return;
         }
         let me = self.nodes.me;
@@ -215,7 +228,8 @@ impl Cluster {
                 claim.moved.push((slot, owner));
             }
             if owner == me {
-                claim.lost.insert(slot);
+                let is_migrated = self.was_granted_to(slot, claimant);
+                if is_migrated { &mut claim.handed_over } else { &mut claim.lost }.insert(slot);
             }
             if Some(owner) == mine {
                 claim.from_my_shard += 1;
@@ -290,6 +304,9 @@ impl Cluster {
         claim: Claim,
     ) {
         let me = self.nodes.me;
+        if !claim.handed_over.is_empty() {
+            t.out.push(Action::DropSlotKeys { slots: claim.handed_over });
+        }
         let same_shard = self.nodes.same_shard(claimant, me);
         let mut lost_to_claimant = claim.from_my_shard > 0;
         if !lost_to_claimant
@@ -364,7 +381,8 @@ impl Cluster {
         }
         let me = self.nodes.me;
         let mut foreign: BTreeMap<Key, SlotSet> = BTreeMap::new();
-        for slot in held.iter() {
+        let importing = self.migrations.importing_slots();
+        for slot in held.iter().filter(|slot| !importing.contains(*slot)) {
             match self.slots.owner(slot) {
                 Some(owner) if owner == me => {}
                 _ if self.slots.importing.contains_key(&slot) => {}

@@ -67,6 +67,7 @@ impl Cluster {
         claimed: &SlotSet,
         itself: bool,
     ) {
+        self.check_source_claim(t, claimant, epoch, claimed);
         if self.slots.taken.is_empty() {
             return;
         }

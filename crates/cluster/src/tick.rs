@@ -119,10 +119,11 @@ impl Cluster {
         };
         let node = &self.nodes[key];
         let votes = node.votes() && self.nodes.myself().votes();
-        let due = t.now - node.pong_received > interval || votes && t.now - node.reached > timeout / VOTERS_ASK;
+        let is_stale = t.now - node.pong_received > interval;
+        let due = is_stale || votes && t.now - node.reached > timeout / VOTERS_ASK;
         if node.ping_sent == 0 && due {
             match node.link.filter(|_| self.is_linked(key)) {
-                Some(link) => return self.send_ping(t, link, Kind::Ping),
+                Some(link) => return self.send_gossip(t, link, Kind::Ping, !is_stale),
                 // There is no way to ask: that counts as asking in vain.
                 None => self.nodes[key].ping_sent = t.now,
             }

@@ -9,8 +9,10 @@
 //! without a lock. Looking up an owner is one load. A picture costs 32 KiB and its nodes; pictures are made on changes
 //! of the cluster, not per packet.
 
+use crate::codec::Flags;
 use crate::config::Endpoint;
 use crate::id::{Epoch, NodeId, ShardId};
+use crate::migration::{Hold, OpenImports, RunningJob};
 use newtypes::{Slot, SlotSet};
 use std::collections::BTreeMap;
 
@@ -28,6 +30,7 @@ pub struct View {
     pub(crate) owners: Box<[u16]>,
     pub(crate) migrating: BTreeMap<Slot, u16>,
     pub(crate) importing: BTreeMap<Slot, u16>,
+    pub(crate) jobs: Vec<RunningJob>,
     pub(crate) ok: bool,
     pub(crate) recovering: bool,
     pub(crate) preferred: Endpoint,
@@ -53,6 +56,8 @@ pub struct ViewNode {
     pub failed: bool,
     /// Not failed, and with data: what `CLUSTER SLOTS` lists.
     pub available: bool,
+    /// A replica that could win an election: it has data, has not failed, and does not refuse to.
+    pub is_electable: bool,
     pub config_epoch: Epoch,
     pub(crate) primary: Option<u16>,
     pub(crate) replicas: Vec<u16>,
@@ -67,6 +72,7 @@ impl View {
             owners: vec![NOBODY; Slot::COUNT].into(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
+            jobs: Vec::new(),
             ok: false,
             recovering: false,
             preferred: Endpoint::Ip,
@@ -145,6 +151,28 @@ impl View {
         let name = |at: u16| &self.nodes[usize::from(at)].id;
         let importing = self.importing.iter().map(move |(slot, at)| (*slot, false, name(*at)));
         importing.chain(self.migrating.iter().map(move |(slot, at)| (*slot, true, name(*at))))
+    }
+
+    /// The atomic slot migrations that are running.
+    pub fn jobs(&self) -> &[RunningJob] {
+        &self.jobs
+    }
+
+    /// What an atomic migration makes the clients of a slot wait for.
+    #[inline]
+    pub fn hold(&self, slot: Slot) -> Option<Hold> {
+        self.jobs.iter().find(|job| job.slots.contains(slot))?.hold
+    }
+
+    /// Whether writes to some slot wait for an atomic migration.
+    #[inline]
+    pub fn pauses_writes(&self) -> bool {
+        self.jobs.iter().any(|job| job.hold.is_some_and(|hold| hold != Hold::Refused))
+    }
+
+    /// The atomic imports that a snapshot must record.
+    pub fn open_imports(&self) -> OpenImports {
+        self.jobs.iter().filter_map(|job| job.import.clone()).collect()
     }
 
     pub fn replicas(&self, index: NodeIndex) -> impl Iterator<Item = &ViewNode> {
@@ -234,6 +262,9 @@ impl crate::cluster::Cluster {
                 is_primary: node.is_primary(),
                 failed: node.has_failed(),
                 available: !node.has_failed() && self.offset_of(key) != 0,
+                is_electable: node.is_replica()
+                    && !node.is(Flags::FAIL | Flags::NOFAILOVER)
+                    && self.offset_of(key) != 0,
                 config_epoch: self.nodes.epoch_of(key),
                 primary: node.replica_of.and_then(at),
                 replicas: node.replicas.iter().filter_map(|replica| at(*replica)).collect(),
@@ -254,6 +285,7 @@ impl crate::cluster::Cluster {
             owners: owners.into(),
             migrating: open(&self.slots.migrating),
             importing: open(&self.slots.importing),
+            jobs: self.migrations.running_jobs(),
             ok: self.health.ok,
             recovering: self.is_recovering(),
             preferred: self.config.preferred_endpoint,

@@ -2,5 +2,6 @@
 
 mod chaos;
 mod life;
+mod migration;
 mod net;
 mod restart;

@@ -122,7 +122,7 @@ const SIZE_MAX: u64 = i64::MAX as u64;
 const MB: u64 = 1 << 20;
 const GB: u64 = 1 << 30;
 
-const NO_CLUSTER: &str = "Atomic slot migration is not supported.";
+const OTHER_MIGRATION: &str = "Atomic slot migration uses Valkey's protocol and directives.";
 const NO_RDMA: &str = "RDMA is not supported.";
 const NO_FORK: &str = "The server does not fork.";
 

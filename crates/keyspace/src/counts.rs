@@ -16,12 +16,12 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::databases::{Databases, NEAR};
-use crate::{Db, DbIndex};
+use crate::{Among, Db, DbIndex};
 
 /// What a database holds, in one shard or in all.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Tally {
-    /// Keys, those included whose time has come but that are still there.
+    /// Keys, those included whose time has come but that are still there. Keys of slots that are being imported do not count.
     pub keys: usize,
     /// Keys that have an expiry.
     pub expires: usize,
@@ -96,7 +96,7 @@ impl Counts {
     }
 
     fn publish(&self, at: DbIndex, db: &Db) {
-        let tally = Tally { keys: db.len(), expires: db.expires(), timed: db.timed() };
+        let tally = Tally { keys: db.count(Among::All), expires: db.count(Among::Expiring), timed: db.timed() };
         match self.near.get(at.index()) {
             Some(count) => {
                 // Most writes change none of them: then other cores keep their copies of the line.
@@ -164,8 +164,6 @@ impl Counter {
     }
 
     fn publish_one(&self, at: DbIndex, dbs: &mut Databases) {
-        let db = &mut dbs[at.index()];
-        db.tables.settle();
-        self.shared.publish(at, db);
+        self.shared.publish(at, dbs.settle(at));
     }
 }

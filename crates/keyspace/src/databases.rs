@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
+use crate::tables::Hidden;
 use crate::{Db, DbIndex, ShardMap};
 
 /// So many are always there: as many as a server has if it is not told otherwise.
@@ -26,13 +27,15 @@ pub(crate) struct Databases {
     far: BTreeMap<u16, Db>,
     /// What is shown of one that is not there.
     none: Db,
+    /// Applied to each database when its counts are published.
+    pub hidden: Hidden,
 }
 
 impl Databases {
     /// So many databases, all empty.
     pub fn new(count: usize, map: ShardMap) -> Self {
         let near = (0..count.min(NEAR)).map(|_| Db::new(map)).collect();
-        Databases { map, count, near, far: BTreeMap::new(), none: Db::new(map) }
+        Databases { map, count, near, far: BTreeMap::new(), none: Db::new(map), hidden: None }
     }
 
     /// How many there are, those that hold nothing included.
@@ -61,6 +64,17 @@ impl Databases {
         let former = std::mem::replace(&mut self[a.index()], empty);
         let other = std::mem::replace(&mut self[b.index()], former);
         self[a.index()] = other;
+    }
+
+    /// Brings the sums of a database up to date.
+    #[inline]
+    pub fn settle(&mut self, at: DbIndex) -> &Db {
+        let db = match self.near.get_mut(at.index()) {
+            Some(db) => db,
+            None => self.far.entry(at.0).or_insert_with(|| Db::new(self.map)),
+        };
+        db.tables.settle(&self.hidden);
+        db
     }
 
     /// Lets go of a database if nothing is left of it.

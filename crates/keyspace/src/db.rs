@@ -93,6 +93,13 @@ impl Db {
         self.tables.iter().flat_map(|table| table.iter()).map(View)
     }
 
+    /// The entries that clients may see, of one slot or of all: not those of slots that are being imported.
+    pub fn visible(&self, slot: Option<u16>) -> impl Iterator<Item = View<'_>> {
+        let one = slot.filter(|slot| !self.tables.is_hidden(*slot)).and_then(|slot| self.tables.slot(slot));
+        let all = slot.is_none().then(|| self.tables.visible());
+        one.into_iter().chain(all.into_iter().flatten()).flat_map(|table| table.iter()).map(View)
+    }
+
     /// Shows the entries at a position of the table and answers the next position, 0 at the end. Begin with 0; positions
     /// have [`ShardMap::position_bits`] bits, and any number is one. A key that is there from the first call to the last is shown at
     /// least once.

@@ -19,7 +19,7 @@ use crate::tables::KeyTable;
 use crate::timed::first_due;
 use crate::undo::Extent;
 use crate::watched::After;
-use crate::{AccessClock, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Space, Typed, UnixMillis};
+use crate::{AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Space, Typed, UnixMillis};
 
 /// Strings up to this many bytes live inside their entry's allocation.
 const EMBED_MAX: usize = 512;
@@ -621,13 +621,13 @@ impl Space<'_> {
     pub fn random_key(&mut self, coin: &mut impl FnMut() -> u64) -> Option<Box<[u8]>> {
         let (db, now) = (self.db, self.now);
         for attempt in 1.. {
-            let total: usize = self.shards.iter().map(|(_, shard)| shard.dbs[db.index()].len()).sum();
+            let total: usize = self.shards.iter().map(|(_, shard)| shard.dbs[db.index()].count(Among::All)).sum();
             if total == 0 {
                 return None;
             }
             let mut place = ((u128::from(coin()) * total as u128) >> 64) as usize;
             let (_, shard) = self.shards.iter().find(|(_, shard)| {
-                let len = shard.dbs[db.index()].len();
+                let len = shard.dbs[db.index()].count(Among::All);
                 let here = place < len;
                 place = place.saturating_sub(len);
                 here

@@ -4,6 +4,7 @@
 //! see: so it notes their hashes here, under the lock, with who it is. Whoever has taken the shard looks here before it touches a
 //! key. A hash stands for the key in all databases, and for the rare other one that has the same.
 
+use newtypes::{Slot, SlotSet};
 use structures::hash::Map;
 
 use crate::ShardMap;
@@ -13,6 +14,8 @@ use crate::key::slot_of_hash;
 #[derive(Default, Debug)]
 pub struct Kept {
     keys: Map<u64, u64>,
+    /// Slots that a migration is importing or has paused.
+    pub(crate) slots: Option<SlotSet>,
 }
 
 impl Kept {
@@ -26,9 +29,10 @@ impl Kept {
         self.keys.get(&hash).copied()
     }
 
-    /// Whether the key with this name is kept.
-    pub(crate) fn has(&self, map: ShardMap, name: &[u8]) -> bool {
+    /// Whether expiry and eviction must leave a key alone, because a script keeps it or a migration its slot.
+    pub fn has(&self, map: ShardMap, name: &[u8]) -> bool {
         !self.is_empty() && self.keys.contains_key(&map.hash(name))
+            || self.slots.as_ref().is_some_and(|slots| slots.contains(Slot::of(name)))
     }
 
     /// Whether a key of this cluster slot is kept.

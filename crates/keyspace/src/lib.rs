@@ -33,6 +33,7 @@ mod offsets;
 mod rdb_features;
 mod sample;
 mod shard;
+mod slots;
 mod snapshot;
 mod space;
 mod tables;

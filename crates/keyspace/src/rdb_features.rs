@@ -28,6 +28,8 @@ impl RdbFeatures {
     pub const VECTOR_SETS: Self = Self(1 << 4);
     /// Arrays.
     pub const ARRAYS: Self = Self(1 << 5);
+    /// Slots that an atomic migration is importing. The shards do not know of them.
+    pub const SLOT_IMPORTS: Self = Self(1 << 6);
 
     /// What may be in these shards.
     pub fn among<'s>(shards: impl Iterator<Item = &'s mut Shard>) -> Self {
@@ -58,7 +60,7 @@ impl RdbFeatures {
         }
     }
 
-    fn when(self, condition: bool) -> Self {
+    pub fn when(self, condition: bool) -> Self {
         if condition { self } else { Self::NONE }
     }
 }

@@ -12,11 +12,12 @@ pub enum Among {
 }
 
 impl Db {
-    /// How many keys count.
+    /// How many keys count. Those of slots that are being imported never do.
+    #[inline]
     pub fn count(&self, among: Among) -> usize {
         match among {
-            Among::All => self.len(),
-            Among::Expiring => self.expires(),
+            Among::All => self.len() - self.tables.hidden().0,
+            Among::Expiring => self.expires() - self.tables.hidden().1,
         }
     }
 
@@ -26,7 +27,7 @@ impl Db {
         let mut left = n.min(total);
         // The table in which a key is that was drawn; the next ones when it has too few.
         let mut place = ((u128::from(coin()) * total as u128) >> 64) as usize;
-        for table in self.tables.iter().chain(self.tables.iter()) {
+        for table in self.tables.visible().chain(self.tables.visible()) {
             let here = if among == Among::All { table.len() } else { table.flagged() };
             if left == 0 {
                 return;

@@ -99,9 +99,14 @@ impl Shard {
         for (hash, key) in self.walked_keys(self.db(db).at_cut) {
             self.before_change(db, hash, &key);
         }
-        let mut old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
+        let old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
         self.counts.note(db);
         self.publish_counts();
+        self.offer_to_snapshots(old)
+    }
+
+    /// Gives tables that have left the keyspace to a snapshot that still needs them. They come back if none does.
+    pub(crate) fn offer_to_snapshots(&mut self, mut old: Db) -> Option<Db> {
         self.orphan_all(&mut old, |_| Value::Raw(RawString::new()));
         let walking = old.tables.walking();
         // If two snapshots need it, the second gets its one slot now, and the first gets the database.

@@ -15,11 +15,14 @@
 //! 1. `occupied` has the bit of every place that has a table; a table that a unit has emptied goes when the unit settles.
 //! 2. `len` and `flagged` are the sums over all tables as they were when last settled; `touched` names those that have
 //!    changed since, with what they had then.
+//! 3. Hidden places count in `len` and `flagged` and belong to snapshots, but scans, random keys and expiry skip them.
 //!
 //! Costs: outside of a cluster one comparison an access. In a cluster a table that holds keys takes about 200 bytes more
 //! than its entries, one that holds none a pointer's eight. The numbers of a database are sums kept up to date by the units
 //! that change them. Valkey keeps a hash table for each slot, too, with a binary indexed tree over their sizes; here a
 //! random key costs a walk over the occupied places of one shard, which are few.
+
+use std::sync::Arc;
 
 use structures::entry::Entry;
 use structures::table::{CURSOR_BITS, Found, Table};
@@ -48,7 +51,14 @@ struct Slots {
     len: usize,
     flagged: usize,
     touched: Vec<Touched>,
+    hidden: Hidden,
+    /// The part of `len` and `flagged` that is in hidden places.
+    hidden_len: usize,
+    hidden_flagged: usize,
 }
+
+/// The places whose keys are being imported, one bit each; `None` if there are none.
+pub(crate) type Hidden = Option<Arc<[u64]>>;
 
 /// A table that may have changed since the numbers were last settled, and what it had then.
 struct Touched {
@@ -69,6 +79,9 @@ impl Tables {
                 len: 0,
                 flagged: 0,
                 touched: Vec::new(),
+                hidden: None,
+                hidden_len: 0,
+                hidden_flagged: 0,
             })
         });
         Tables { one: Table::new(), slots }
@@ -98,9 +111,12 @@ impl Tables {
     }
 
     /// Brings the sums up to date, and frees tables that hold nothing any more.
-    pub fn settle(&mut self) {
+    pub fn settle(&mut self, hidden: &Hidden) {
         if let Some(slots) = &mut self.slots {
             slots.settle();
+            if slots.hidden.as_ref().map(Arc::as_ptr) != hidden.as_ref().map(Arc::as_ptr) {
+                slots.hide(hidden.clone());
+            }
         }
     }
 
@@ -124,6 +140,28 @@ impl Tables {
                 slots.touched.iter().fold(slots.flagged, |sum, t| sum - t.flagged + slots.at(t.place).flagged())
             }
         }
+    }
+
+    /// How many entries are hidden, and how many of those have an expiry.
+    #[inline]
+    pub fn hidden(&self) -> (usize, usize) {
+        let Some(slots) = self.slots.as_ref().filter(|slots| slots.hidden.is_some()) else { return (0, 0) };
+        let touched = slots.touched.iter().filter(|t| slots.is_hidden(t.place));
+        touched.fold((slots.hidden_len, slots.hidden_flagged), |(len, flagged), t| {
+            let table = slots.at(t.place);
+            (len - t.len + table.len(), flagged - t.flagged + table.flagged())
+        })
+    }
+
+    /// The tables that are not hidden, by place.
+    pub fn visible(&self) -> impl Iterator<Item = &KeyTable> {
+        let alone = self.slots.is_none().then_some(&self.one);
+        let by_slot = self.slots.iter().flat_map(|slots| slots.visible_places().map(|at| slots.at(at)));
+        alone.into_iter().chain(by_slot)
+    }
+
+    pub fn is_hidden(&self, slot: u16) -> bool {
+        self.slots.as_ref().is_some_and(|slots| slots.is_hidden(usize::from(slot) >> slots.shift))
     }
 
     /// Every table that there is, by place.
@@ -165,10 +203,10 @@ impl Tables {
     pub fn scan<'t>(&'t self, position: u64, mut f: impl FnMut(Found<'t, Entry<Value>>)) -> u64 {
         let Some(slots) = &self.slots else { return self.one.scan(position, f) };
         let place = (position >> CURSOR_BITS) as usize;
-        let Some(at) = slots.next_place(place) else { return 0 };
+        let Some(at) = slots.next_visible(place) else { return 0 };
         let inner = if at == place { position & POSITION_MASK } else { 0 };
         match slots.at(at).scan(inner, &mut f) {
-            0 => slots.next_place(at + 1).map_or(0, |next| (next as u64) << CURSOR_BITS),
+            0 => slots.next_visible(at + 1).map_or(0, |next| (next as u64) << CURSOR_BITS),
             next => (at as u64) << CURSOR_BITS | next,
         }
     }
@@ -185,7 +223,7 @@ impl Tables {
         let mut place = (cursor >> CURSOR_BITS) as usize;
         let mut inner = cursor & POSITION_MASK;
         let mut left = budget;
-        while let Some(at) = slots.next_place(place) {
+        while let Some(at) = slots.next_visible(place) {
             if left == 0 {
                 return (at as u64) << CURSOR_BITS;
             }
@@ -212,8 +250,8 @@ impl Tables {
     /// An entry, every one with the same probability.
     pub fn random(&self, coin: &mut impl FnMut() -> u64) -> Option<Found<'_, Entry<Value>>> {
         let Some(slots) = &self.slots else { return self.one.random(coin) };
-        let mut at = ((u128::from(coin()) * self.len() as u128) >> 64) as usize;
-        for place in slots.places() {
+        let mut at = ((u128::from(coin()) * (self.len() - self.hidden().0) as u128) >> 64) as usize;
+        for place in slots.visible_places() {
             let table = slots.at(place);
             if at < table.len() {
                 return table.random(coin);
@@ -254,8 +292,7 @@ impl Tables {
         let place = usize::from(slot) >> slots.shift;
         let table = slots.places.get_mut(place)?.take()?;
         slots.occupied[place / 64] &= !(1 << (place % 64));
-        slots.len -= table.len();
-        slots.flagged -= table.flagged();
+        slots.recount(place, (table.len(), table.flagged()), (0, 0));
         Some(table)
     }
 
@@ -264,8 +301,7 @@ impl Tables {
         let Some(slots) = self.slots.as_mut() else { return };
         slots.settle();
         let place = usize::from(slot) >> slots.shift;
-        slots.len += table.len();
-        slots.flagged += table.flagged();
+        slots.recount(place, (0, 0), (table.len(), table.flagged()));
         slots.occupied[place / 64] |= 1 << (place % 64);
         slots.places[place] = Some(table);
     }
@@ -306,15 +342,47 @@ impl Slots {
     }
 
     fn settle(&mut self) {
-        for Touched { place, len, flagged } in self.touched.drain(..) {
+        while let Some(Touched { place, len, flagged }) = self.touched.pop() {
             let Some(table) = &self.places[place] else { continue };
-            self.len = self.len - len + table.len();
-            self.flagged = self.flagged - flagged + table.flagged();
-            if table.is_empty() && table.walking() == 0 {
+            let is_unused = table.is_empty() && table.walking() == 0;
+            self.recount(place, (len, flagged), (table.len(), table.flagged()));
+            if is_unused {
                 self.places[place] = None;
                 self.occupied[place / 64] &= !(1 << (place % 64));
             }
         }
+    }
+
+    /// Updates the sums for a place whose numbers of entries and of flagged entries have changed.
+    #[inline]
+    fn recount(&mut self, place: usize, before: (usize, usize), after: (usize, usize)) {
+        self.len = self.len - before.0 + after.0;
+        self.flagged = self.flagged - before.1 + after.1;
+        if self.is_hidden(place) {
+            self.hidden_len = self.hidden_len - before.0 + after.0;
+            self.hidden_flagged = self.hidden_flagged - before.1 + after.1;
+        }
+    }
+
+    #[cold]
+    fn hide(&mut self, hidden: Hidden) {
+        self.hidden = hidden;
+        let tables = self.places().filter(|at| self.is_hidden(*at)).map(|at| self.at(at));
+        (self.hidden_len, self.hidden_flagged) =
+            tables.fold((0, 0), |(len, flagged), table| (len + table.len(), flagged + table.flagged()));
+    }
+
+    #[inline]
+    fn is_hidden(&self, place: usize) -> bool {
+        self.hidden.as_ref().is_some_and(|bits| bits[place / 64] >> (place % 64) & 1 == 1)
+    }
+
+    fn next_visible(&self, from: usize) -> Option<usize> {
+        std::iter::successors(self.next_place(from), |at| self.next_place(at + 1)).find(|at| !self.is_hidden(*at))
+    }
+
+    fn visible_places(&self) -> impl Iterator<Item = usize> {
+        self.places().filter(|at| !self.is_hidden(*at))
     }
 
     /// The first occupied place from `from` on.

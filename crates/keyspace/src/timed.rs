@@ -20,7 +20,7 @@ use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::{Probe, Table};
 use value::Value;
 
-use crate::tables::KeyTable;
+use crate::tables::{KeyTable, Tables};
 use crate::{DbIndex, Deletion, Key, OnExpired, Shard, ShardMap, Space, UnixMillis};
 
 /// See the head of this file.
@@ -110,6 +110,18 @@ impl TimedHashes {
             }
         }
         gone
+    }
+
+    /// Forgets the hashes of a database part that is deleted. The cost follows the smaller of the two.
+    pub fn forget_all(&mut self, gone: &Tables, map: ShardMap) {
+        let Some(due) = &self.due else { return };
+        if gone.len() < due.len() {
+            return gone.iter().for_each(|table| drop(self.split_off(table, map)));
+        }
+        let is_gone = |name: &&[u8]| gone.find(&map.key(name)).is_some();
+        let names: Vec<Box<[u8]>> =
+            due.iter().filter(|found| is_gone(&found.key())).map(|found| found.key().into()).collect();
+        names.iter().for_each(|name| self.forget(&map.key(name)));
     }
 
     /// Takes others in.

@@ -208,3 +208,23 @@ impl HandOver for Gather {
         self.1.lock().push(table);
     }
 }
+
+#[test]
+fn an_importing_slot_is_hidden_until_its_import_ends_and_can_be_discarded_whole() {
+    let mut node = Node::new(1);
+    for name in ["{a}1", "{a}2", "b"] {
+        node.set(name, Some(2_000_000));
+    }
+    let (slot, none) = (newtypes::Slot::of(b"a"), newtypes::SlotSet::new());
+    node.shards[0].set_migrating(ShardId(0), &[slot].into_iter().collect(), &none);
+    assert_eq!(node.scanned(), ["b"]);
+    assert_eq!(node.shards[0].db(DB).visible(None).count(), 1);
+    assert_eq!(node.slot(slot.number()).len(), 2);
+
+    node.shards[0].set_migrating(ShardId(0), &none, &none);
+    assert_eq!(node.scanned().len(), 3);
+
+    let gone = node.shards[0].discard_slots(DB, &[slot.number()], |_, _| {});
+    assert_eq!(gone.map(|keys| keys.len()), Some(2));
+    assert_eq!((node.scanned(), node.shards[0].db(DB).expires()), (vec!["b".to_owned()], 1));
+}

@@ -217,6 +217,18 @@ impl Server {
         sentinel::Context { engine, control, registry, pubsub, owed, host: &**host, disk: &**disk }
     }
 
+    /// Reports to the atomic slot migrations. The control thread carries out what follows.
+    pub fn report_migration(&self, report: ::cluster::Report<'_>) {
+        let Some(node) = &self.cluster else { return };
+        let has_actions = node.with(|machine, out| {
+            machine.report_migration(self.engine.now(), report, out);
+            !out.is_empty()
+        });
+        if has_actions {
+            self.host.wake_control();
+        }
+    }
+
     /// Whether this server is a Sentinel.
     pub fn is_sentinel(&self) -> bool {
         self.registry.mode() == Mode::Sentinel

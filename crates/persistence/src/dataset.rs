@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use config::Config;
 use keyspace::{AccessClock, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
+use rdb::{Form, Version};
 
-use crate::records::Accesses;
+use crate::records::{Accesses, Records};
 
 /// A server's data and settings under the global lock. Borrowing every shard proves that the lock is held.
 pub struct Dataset<'a> {
@@ -28,12 +29,46 @@ pub struct Dataset<'a> {
     pub has_local_writes: bool,
     /// How often cluster keys that were set aside have been put back.
     pub times_put_back: u64,
+    /// The atomic slot migrations whose keys are among the data.
+    pub slot_imports: SlotImports,
+}
+
+/// The open imports of atomic slot migrations, in each encoding that a snapshot may need.
+#[derive(Clone, Debug, Default)]
+pub struct SlotImports {
+    /// The value of the auxiliary field [`SlotImports::AUX_FIELD`], which every RDB version can hold.
+    pub aux_value: Vec<u8>,
+    /// The name and the slot ranges of each, for the opcode of Valkey's version.
+    pub jobs: Vec<SlotImport>,
+    /// Commands that open them.
+    pub commands: Vec<u8>,
+}
+
+/// The name of an import, and its ranges of slots.
+pub type SlotImport = (Vec<u8>, Vec<(u16, u16)>);
+
+impl SlotImports {
+    pub(crate) const AUX_FIELD: &[u8] = b"cluster-slot-imports";
+
+    pub(crate) fn write(&self, form: Records, out: &mut Vec<u8>) {
+        match form {
+            Records::Commands => out.extend_from_slice(&self.commands),
+            Records::Rdb(_) if self.jobs.is_empty() => {}
+            Records::Rdb(form) => {
+                form.aux(out, Self::AUX_FIELD, &self.aux_value);
+                for (name, ranges) in self.jobs.iter().filter(|_| form.version == Version::FIELD_EXPIRY) {
+                    Form::slot_import(out, name, ranges.iter().copied());
+                }
+            }
+        }
+    }
 }
 
 impl Dataset<'_> {
     /// The data types in use that not every RDB version can store.
     pub fn features(&mut self) -> RdbFeatures {
         RdbFeatures::among(self.shards.iter_mut().map(|shard| &mut **shard))
+            | RdbFeatures::SLOT_IMPORTS.when(!self.slot_imports.jobs.is_empty())
     }
 
     /// RDB records carry idle times or frequencies only if the eviction policy uses them.

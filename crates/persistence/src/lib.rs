@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use platform::Platform;
 
 use self::aof::Aof;
-pub use self::dataset::Dataset;
+pub use self::dataset::{Dataset, SlotImports};
 use self::export::Exports;
 use self::transfer::Transfers;
 

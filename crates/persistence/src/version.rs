@@ -84,7 +84,10 @@ fn in_file(features: RdbFeatures, with: RdbCompatibility) -> Version {
 /// Neither does a backup: no stream follows that would tell of their end.
 fn in_copy(features: RdbFeatures, replica: ReplicaReads, with: RdbCompatibility) -> Version {
     let is_file = replica.is_backup && features.has(RdbFeatures::FIELD_TIMES);
-    if is_file { in_file(features, with) } else { oldest(features, reads(replica, with.reader())) }
+    let version = if is_file { in_file(features, with) } else { oldest(features, reads(replica, with.reader())) };
+    // Valkey learns of an open slot import only from an opcode of its own version.
+    let needs_opcode = features.has(RdbFeatures::SLOT_IMPORTS) && replica.is_valkey_9 && !replica.is_backup;
+    if needs_opcode && !version.is_foreign() { Version::FIELD_EXPIRY } else { version }
 }
 
 /// The encoding of a full sync.

@@ -37,6 +37,11 @@ pub(crate) fn seal(out: &mut Vec<u8>, start: usize, version: Version) {
     out.extend_from_slice(&sum.to_le_bytes());
 }
 
+/// Whether a payload has a type that Valkey cannot read.
+pub fn is_of_redis_type(payload: &[u8]) -> bool {
+    payload.first().is_some_and(|byte| Kind(*byte) == Kind::MODULE_2 || Kind(*byte).is_of_redis())
+}
+
 /// Why a payload is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {

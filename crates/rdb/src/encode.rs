@@ -180,6 +180,18 @@ impl Form {
         Self::integer(out, value);
     }
 
+    /// Appends an open slot import, which only Valkey's versions can hold. `name` has 40 bytes.
+    pub fn slot_import(out: &mut Vec<u8>, name: &[u8], ranges: impl ExactSizeIterator<Item = (u16, u16)>) {
+        out.push(kind::SLOT_IMPORT);
+        length(out, name.len() as u64);
+        out.extend_from_slice(name);
+        length(out, ranges.len() as u64);
+        for (first, last) in ranges {
+            length(out, first.into());
+            length(out, last.into());
+        }
+    }
+
     /// Appends the code of a library of functions.
     pub fn function(self, out: &mut Vec<u8>, code: &[u8]) {
         out.push(kind::FUNCTION_2);

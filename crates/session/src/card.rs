@@ -71,6 +71,10 @@ pub enum Flag {
     Remembers = 1 << 21,
     /// Connected beyond `maxclients`, to administer the server.
     Surplus = 1 << 22,
+    /// `i`: the source of an atomic slot migration, on its target.
+    SlotImport = 1 << 23,
+    /// `E`: the connection to the target of an atomic slot migration.
+    SlotExport = 1 << 24,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never

@@ -63,6 +63,13 @@ pub enum Letter {
         /// The channel.
         channel: Arc<[u8]>,
     },
+    /// A message for the source of an atomic slot migration.
+    Output {
+        /// Its connection.
+        client: u64,
+        /// Whole commands.
+        bytes: Vec<u8>,
+    },
     /// Only wakes the thread: at the end of each event loop iteration it releases held replies and ends migrations.
     Progress,
     /// A replica or the AOF has acknowledged an offset, which may end a `WAIT` or `WAITAOF`.
@@ -85,6 +92,7 @@ impl Letter {
             | Letter::Unblock { client, .. }
             | Letter::Postponed { client }
             | Letter::Kill { client, .. }
+            | Letter::Output { client, .. }
             | Letter::ShardLost { client, .. } => Some(*client),
             Letter::Progress | Letter::Acknowledged | Letter::Stream | Letter::SignOfLife | Letter::Recheck => None,
         }

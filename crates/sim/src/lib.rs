@@ -26,6 +26,7 @@
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
 //! | invariants | `check.rs`, `history.rs` |
 //! | one run | `run/` |
+//! | the cluster bus with hundreds of nodes | `scale.rs` |
 //! | shrinking a failure | `shrink.rs` |
 //! | many runs and their failures | `campaign.rs` |
 #![forbid(unsafe_code)]
@@ -39,6 +40,7 @@ pub mod net;
 pub mod process;
 pub mod random;
 pub mod run;
+pub mod scale;
 pub mod scenario;
 pub mod shrink;
 pub mod world;

@@ -8,6 +8,7 @@
 //!   sim … --keep 0,3,7                     of the faults that the seed draws, only these
 //!   sim … --weaken N                       without rule N (2 to 8) of the durability protocol: universes must fail
 //!   sim … --loud                           tells everything
+//!   sim --scale 100,300 [--seed N]         bus traffic and recovery times of clusters with so many nodes
 //! ```
 
 #![forbid(unsafe_code)]
@@ -37,6 +38,7 @@ struct Arguments {
     hashes: bool,
     loud: bool,
     weakened: Option<Rule>,
+    scale: Vec<usize>,
 }
 
 fn arguments() -> Option<Arguments> {
@@ -51,6 +53,7 @@ fn arguments() -> Option<Arguments> {
         hashes: false,
         loud: false,
         weakened: None,
+        scale: Vec::new(),
     };
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
@@ -67,6 +70,10 @@ fn arguments() -> Option<Arguments> {
                 let number: u8 = words.next()?.parse().ok()?;
                 all.weakened = Some(Rule::NUMBERED.into_iter().find(|(known, _)| *known == number)?.1);
             }
+            "--scale" => {
+                let size = |text: &str| text.parse().ok().filter(|nodes| (6..=2000).contains(nodes) && nodes % 2 == 0);
+                all.scale = words.next()?.split(',').map(size).collect::<Option<_>>()?;
+            }
             "--keep" => {
                 let list = words.next()?;
                 let numbers: Result<_, _> = list.split(',').filter(|n| !n.is_empty()).map(str::parse).collect();
@@ -81,10 +88,14 @@ fn arguments() -> Option<Arguments> {
 fn main() -> ExitCode {
     let Some(arguments) = arguments() else {
         eprintln!(
-            "sim [--scenario FILE] [--seed N | --seeds N] [--from N] [--jobs N] [--shrink N] [--hashes] [--keep 0,1,2] [--weaken N] [--loud]"
+            "sim [--scenario FILE] [--seed N | --seeds N] [--from N] [--jobs N] [--shrink N] [--hashes] [--keep 0,1,2] [--weaken N] [--loud]\n\
+             sim --scale NODES,... [--seed N]    (even numbers from 6 to 2000)"
         );
         return ExitCode::FAILURE;
     };
+    if !arguments.scale.is_empty() {
+        return scale(&arguments);
+    }
     let text = match std::fs::read_to_string(&arguments.scenario) {
         Ok(text) => text,
         Err(e) => {
@@ -104,6 +115,17 @@ fn main() -> ExitCode {
         Some(seed) => one(&arguments, &scenario, &template, seed),
         None => many(&arguments, &scenario, &template),
     }
+}
+
+fn scale(arguments: &Arguments) -> ExitCode {
+    let node_timeout_ms = cluster::Config::default().node_timeout_ms;
+    let mut has_recovered = true;
+    for &nodes in &arguments.scale {
+        let measurement = sim::scale::measure(nodes, node_timeout_ms, &[1, 10, 33], arguments.seed.unwrap_or(0));
+        println!("{measurement}");
+        has_recovered &= measurement.recoveries.iter().all(|recovery| recovery.time.is_some());
+    }
+    if has_recovered { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn one(arguments: &Arguments, scenario: &Scenario, template: &Template, seed: u64) -> ExitCode {

@@ -4,7 +4,7 @@
 //!   replicas   1..5          a number, or a range from which every seed draws
 //!   shards     3..4          the servers are a cluster of so many primaries, each with its replicas
 //!   tags       12            clients of a cluster have their keys in so many slots
-//!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, failover, force
+//!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, migrate, failover, force
 //!   rest-ms    600           how long it rests in between
 //!   clients    1..3
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
@@ -156,6 +156,7 @@ impl Scenario {
                 let weight = weight.trim().parse().ok()?;
                 match name {
                     "reshard" => self.chores.reshard = weight,
+                    "migrate" => self.chores.migrate = weight,
                     "failover" => self.chores.failover = weight,
                     "force" => self.chores.force = weight,
                     _ => return None,

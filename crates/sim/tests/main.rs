@@ -4,4 +4,5 @@ mod aof_position;
 mod append_only;
 mod export;
 mod nodes_file;
+mod scale;
 mod seeds;

@@ -28,6 +28,7 @@ macro_rules! scenarios {
 
 scenarios! {
     cluster: "cluster.txt",
+    cluster_migration: "cluster-migration.txt",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
     cluster_restart: "cluster-restart.txt",
@@ -36,6 +37,7 @@ scenarios! {
     planned: "planned.txt",
     replicated_cluster: "replicated-cluster.txt",
     replicated_memory: "replicated-memory.txt",
+    replicated_migration: "replicated-migration.txt",
     replicated_reshard: "replicated-reshard.txt",
     replicated_sentinel: "replicated-sentinel.txt",
     proxy_cluster: "proxy-cluster.txt",

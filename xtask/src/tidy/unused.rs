@@ -13,7 +13,7 @@ use crate::source::Source;
 const KINDS: [&str; 7] = ["fn", "const", "static", "struct", "enum", "trait", "type"];
 
 /// Exceptions: (file, reason).
-const ALLOWED: &[(&str, &str)] = &[("crates/resp/src/error/cluster.rs", "for atomic slot migration")];
+const ALLOWED: &[(&str, &str)] = &[];
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
     // For each name, the first file that uses it, and whether another one does too.

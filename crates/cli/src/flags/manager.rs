@@ -85,8 +85,14 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-use-atomic-slot-migration"],
         None,
-        "reshard, rebalance: use atomic slot migration if the servers support it.",
-        Switch(|d| d.options.manager.atomic = true),
+        "reshard, rebalance: use only atomic slot migration. By default it is used where the nodes support it.",
+        Switch(|d| d.options.manager.atomic = Some(true)),
+    ),
+    Flag::new(
+        &["--cluster-no-atomic-slot-migration"],
+        None,
+        "reshard, rebalance: move slots key by key, with MIGRATE.",
+        Switch(|d| d.options.manager.atomic = Some(false)),
     ),
     Flag::new(
         &["--cluster-weight"],

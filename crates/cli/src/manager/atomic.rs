@@ -1,67 +1,192 @@
-//! Slots that the servers move whole: `CLUSTER MIGRATESLOTS`, which began with Valkey 9.
+//! Moves whole slots with `CLUSTER MIGRATESLOTS`, which Rubellite and Valkey 9 have.
+//!
+//! A job cannot be resumed, so slots move in bounded batches, and a batch that fails for a passing reason is tried again.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::Value;
-use cluster_admin::{NodeId, Slot};
+use cluster_admin::{NodeId, Slot, SlotSet};
 
 use super::cluster::Cluster;
 use super::execute::Voice;
 use crate::failure::Failure;
 
-const POLL: Duration = Duration::from_millis(100);
+const BATCH_SLOTS: usize = 512;
+/// A batch ends with the slot that takes it beyond this.
+const BATCH_KEYS: usize = 250_000;
+const ATTEMPTS: u32 = 4;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+const POLL: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// How long the other nodes may take to hear of a move.
+const PROPAGATION: Duration = Duration::from_secs(5);
+
+/// Parts of the messages of jobs that can succeed when they are tried again.
+const PASSING: [&str; 6] = [
+    "Connection lost to source",
+    "Timed out before streaming",
+    "Unpaused before",
+    "does not agree about current slot ownership",
+    "does not know the source node",
+    "already being imported",
+];
+/// Parts of the messages of jobs that lack a permission or an address. `MIGRATE` uses the manager's own.
+const UNAVAILABLE: [&str; 6] =
+    ["NOAUTH", "NOPERM", "Failed to AUTH", "Unable to connect", "during handshake", "Check logs for more information"];
+
+/// What became of a batch.
+pub enum Batch {
+    /// These slots have moved, each with so many keys.
+    Moved(Vec<usize>),
+    /// So many slots must move key by key.
+    Declined(usize),
+    /// The two nodes cannot migrate atomically, for this reason.
+    Unavailable(String),
+}
 
 impl Cluster<'_> {
-    /// Has the source move these slots and waits until it has.
-    pub fn migrate_slots(
+    /// Whether both shards support atomic migration. Their replicas must too, because they follow it.
+    pub fn supports_atomic_migration(&mut self, from: &NodeId, to: &NodeId) -> bool {
+        let is_involved = |id: &NodeId| id == from || id == to;
+        let nodes = self
+            .picture
+            .nodes
+            .iter()
+            .filter(|node| is_involved(&node.id) || node.primary.as_ref().is_some_and(is_involved));
+        let ids: Vec<NodeId> = nodes.map(|node| node.id.clone()).collect();
+        // Redis has another protocol under this name, and older releases of Rubellite have the command without the feature.
+        let mut replies =
+            ids.iter().filter_map(|id| self.link(id)?.pipeline(&[vec!["CLUSTER", "SYNCSLOTS", "ACK"]]).ok()?.pop());
+        let knows = |reply: Value| reply.as_error().is_some_and(|text| text.ends_with(b"by slot migration clients"));
+        replies.all(knows)
+    }
+
+    /// Moves the first of these slots, as many as make a batch.
+    pub fn migrate_batch(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId) -> Result<Batch, Failure> {
+        let slots = &slots[..slots.len().min(BATCH_SLOTS)];
+        let mut counts = self.key_counts(from, slots);
+        counts.truncate(batch_len(&counts));
+        let slots = &slots[..counts.len()];
+        // An import would delete them without asking, whatever `--cluster-replace` says.
+        if self.key_counts(to, slots).iter().any(|count| *count > 0) {
+            return Ok(Batch::Declined(slots.len()));
+        }
+        let mut attempt = 1;
+        loop {
+            let Err(why) = self.run_job(slots, from, to, Voice::Quiet)? else { return Ok(Batch::Moved(counts)) };
+            let mentions = |parts: &[&str]| parts.iter().any(|part| why.contains(part));
+            if mentions(&PASSING) && attempt < ATTEMPTS {
+                thread::sleep(RETRY_DELAY * attempt);
+                attempt += 1;
+            } else if mentions(&UNAVAILABLE) {
+                return Ok(Batch::Unavailable(why));
+            } else {
+                return self.migration_failed(&why);
+            }
+        }
+    }
+
+    /// `--cluster-use-atomic-slot-migration`: one job for all slots, without a fallback.
+    pub fn migrate_slots(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+        if voice == Voice::Loud {
+            let (ranges, from, to) = (shown(slots), self.address(from), self.address(to));
+            self.manager.print(&format!("Moving slot range {ranges} from {from} to {to} via atomic slot migration"))?;
+        }
+        self.run_job(slots, from, to, voice)?.or_else(|why| self.migration_failed(&why))
+    }
+
+    /// Waits briefly until every node knows who has the slots, because the next step or a check may ask any of them.
+    pub fn await_propagation(&mut self) {
+        let began = Instant::now();
+        while !self.is_consistent() && began.elapsed() < PROPAGATION {
+            thread::sleep(POLL.0 * 5);
+        }
+    }
+
+    fn migration_failed<T>(&self, why: &str) -> Result<T, Failure> {
+        self.manager.fail(&format!("Atomic slot migration failed: {why}\n"))
+    }
+
+    fn key_counts(&mut self, at: &NodeId, slots: &[Slot]) -> Vec<usize> {
+        let count = |slot: &Slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
+        let commands: Vec<_> = slots.iter().map(count).collect();
+        let replies = self.link(at).and_then(|link| link.pipeline(&commands).ok()).unwrap_or_default();
+        (0..slots.len()).map(|at| replies.get(at).and_then(Value::as_int).map_or(0, |count| count as usize)).collect()
+    }
+
+    /// Starts a job and waits for its end. The inner error says why it failed.
+    fn run_job(
         &mut self,
-        slots: &[(Slot, Slot)],
+        slots: &[Slot],
         from: &NodeId,
         to: &NodeId,
         voice: Voice,
-    ) -> Result<(), Failure> {
-        let manager = self.manager;
-        let shown: Vec<String> = slots.iter().map(|(first, last)| format!("{first}-{last}")).collect();
-        let shown = shown.join(" ");
-        if voice == Voice::Loud {
-            let (from, to) = (self.address(from), self.address(to));
-            manager.print(&format!("Moving slot range {shown} from {from} to {to} via atomic slot migration"))?;
+    ) -> Result<Result<(), String>, Failure> {
+        let ranges = shown(slots);
+        let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"];
+        words.extend(ranges.split([' ', '-']).chain(["NODE", to.as_str()]));
+        if let Err(refusal) = self.ask(from, &words) {
+            return Ok(Err(refusal.text().to_owned()));
         }
-        let mut words: Vec<String> = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"].map(str::to_owned).to_vec();
-        words.extend(slots.iter().flat_map(|(first, last)| [first.to_string(), last.to_string()]));
-        words.extend(["NODE".to_owned(), to.to_string()]);
-        let mut outcome = self.ask(from, &words).map(|_| None).map_err(|refusal| refusal.text().to_owned());
-        while let Ok(None) = outcome {
-            let migrations = self.ask(from, &["CLUSTER", "GETSLOTMIGRATIONS"]);
-            outcome = match migrations {
-                Ok(migrations) => progress(&migrations, &shown),
-                Err(refusal) => Err(refusal.text().to_owned()),
+        let began = Instant::now();
+        let (name, why) = loop {
+            let jobs = match self.ask(from, &["CLUSTER", "GETSLOTMIGRATIONS"]) {
+                Ok(jobs) => jobs,
+                Err(refusal) => return Ok(Err(refusal.text().to_owned())),
             };
-            if let Ok(None) = outcome {
-                if voice == Voice::Loud {
-                    manager.print(".")?;
-                }
-                thread::sleep(POLL);
+            let Some(job) = find(&jobs, "slot_ranges", &ranges) else {
+                // The log of finished jobs may be switched off, and a source that becomes a replica may clear it.
+                let has_moved = self.owns(to, slots);
+                return Ok(has_moved.then_some(()).ok_or("Slot migration not found in GETSLOTMIGRATIONS".to_owned()));
+            };
+            match field(job, "state") {
+                "success" => return Ok(Ok(())),
+                "cancelled" => return Ok(Err("Slot migration was cancelled".to_owned())),
+                "failed" => break (field(job, "name").to_owned(), field(job, "message").to_owned()),
+                _ => {}
             }
-        }
-        outcome.map(|_| ()).or_else(|text| manager.fail(&format!("Atomic slot migration failed: {text}\n")))
+            let pause = (began.elapsed() / 10).clamp(POLL.0, POLL.1);
+            if voice == Voice::Loud && pause == POLL.1 {
+                self.manager.print(".")?;
+            }
+            thread::sleep(pause);
+        };
+        // If the target ended the job, the source knows only that the connection is gone.
+        thread::sleep(POLL.1);
+        let jobs = self.ask(to, &["CLUSTER", "GETSLOTMIGRATIONS"]).unwrap_or(Value::Null);
+        Ok(Err(match find(&jobs, "name", &name).map(|job| field(job, "message")) {
+            Some(cause) if why.starts_with("Connection lost to target.") && !cause.is_empty() => {
+                format!("{} says: {cause}", self.address(to))
+            }
+            _ => why,
+        }))
+    }
+
+    fn owns(&mut self, id: &NodeId, slots: &[Slot]) -> bool {
+        let nodes = self.nodes(id).unwrap_or_default();
+        nodes.iter().any(|node| node.id == *id && slots.iter().all(|slot| node.slots.contains(*slot)))
     }
 }
 
-/// Whether the migration of these ranges has succeeded; `None` while it is under way.
-fn progress(migrations: &Value, ranges: &str) -> Result<Option<()>, String> {
-    let text = |migration: &Value, name: &str| migration.field(name).and_then(Value::as_str).map(str::to_owned);
-    let mut all = migrations.as_array().unwrap_or_default().iter();
-    let Some(own) = all.find(|migration| text(migration, "slot_ranges").as_deref() == Some(ranges)) else {
-        return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());
-    };
-    match text(own, "state").unwrap_or_default().as_str() {
-        "success" => Ok(Some(())),
-        "cancelled" => Err("Slot migration was cancelled".to_owned()),
-        "failed" => Err(text(own, "message").unwrap_or_default()),
-        _ => Ok(None),
-    }
+/// `0-5 7-7`, as `CLUSTER GETSLOTMIGRATIONS` shows slots.
+pub fn shown(slots: &[Slot]) -> String {
+    let ranges = slots.iter().copied().collect::<SlotSet>().ranges();
+    ranges.iter().map(|(first, last)| format!("{first}-{last}")).collect::<Vec<_>>().join(" ")
+}
+
+/// How many slots with these numbers of keys make a batch: at least one.
+fn batch_len(counts: &[usize]) -> usize {
+    let before = counts.iter().scan(0, |keys, count| Some(std::mem::replace(keys, *keys + count)));
+    before.take_while(|keys| *keys < BATCH_KEYS).count()
+}
+
+/// The newest job with this value in a field.
+fn find<'v>(jobs: &'v Value, name: &str, value: &str) -> Option<&'v Value> {
+    jobs.as_array()?.iter().find(|job| field(job, name) == value)
+}
+
+fn field<'v>(job: &'v Value, name: &str) -> &'v str {
+    job.field(name).and_then(Value::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -69,15 +194,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_migration_is_known_by_its_slots() {
-        let text = |text: &str| Value::Bulk(text.as_bytes().to_vec());
-        let entry = |state: &str| {
-            let words = ["slot_ranges", "0-5 7-7", "state", state, "message", "why"];
-            Value::Array(vec![Value::Array(words.iter().map(|word| text(word)).collect())])
-        };
-        assert_eq!(progress(&entry("success"), "0-5 7-7"), Ok(Some(())));
-        assert_eq!(progress(&entry("snapshotting"), "0-5 7-7"), Ok(None));
-        assert_eq!(progress(&entry("failed"), "0-5 7-7"), Err("why".to_owned()));
-        assert!(progress(&entry("success"), "0-5").is_err());
+    fn a_batch_ends_with_the_slot_that_fills_it() {
+        assert_eq!(batch_len(&[0, 5, 5]), 3);
+        assert_eq!(batch_len(&[BATCH_KEYS * 9, 1]), 1);
+        assert_eq!(batch_len(&[BATCH_KEYS - 1, 7, 1]), 2);
     }
 }

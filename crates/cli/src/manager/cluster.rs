@@ -10,6 +10,7 @@ use client::{Address, Client, Family, Value};
 use cluster_admin::{Node, NodeId, Picture, Slot};
 use discovery::Fields;
 
+use super::progress::Progress;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
 use crate::screen::complain;
@@ -45,6 +46,8 @@ impl Refusal {
 pub struct Cluster<'a> {
     pub manager: &'a Manager,
     pub picture: Picture,
+    /// Of the slots that a subcommand moves.
+    pub progress: Progress,
     links: BTreeMap<NodeId, Client>,
     databases: BTreeMap<NodeId, usize>,
     /// What a check has found wrong.
@@ -146,6 +149,7 @@ impl<'a> Cluster<'a> {
         Cluster {
             manager,
             picture: Picture::default(),
+            progress: Progress::new(0),
             links: BTreeMap::new(),
             databases: BTreeMap::new(),
             errors: 0,

@@ -233,7 +233,7 @@ impl Cluster<'_> {
         moved
     }
 
-    fn show_move(&self, slot: Slot, from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+    pub fn show_move(&self, slot: Slot, from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
         if voice == Voice::Quiet {
             return Ok(());
         }

@@ -5,6 +5,7 @@ use cluster_admin::{NodeId, Plan, Rebalance, Step, Weights};
 use super::Manager;
 use super::cluster::Cluster;
 use super::execute::Voice;
+use super::progress::Progress;
 use crate::failure::Failure;
 use arguments::number::leading_float;
 
@@ -45,6 +46,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !manager.announce(&Plan::new("rebalance", &cluster.picture, steps.collect()))? {
         return Ok(());
     }
+    cluster.progress = Progress::new(rebalance.transfers.iter().map(|transfer| transfer.slots.len()).sum());
     for transfer in &rebalance.transfers {
         let (from, to) = (cluster.address(&transfer.from), cluster.address(&transfer.to));
         manager.print(&format!("Moving {} slots from {from} to {to}\n", transfer.slots.len()))?;

@@ -32,7 +32,8 @@ pub struct Request {
     pub use_empty: bool,
     pub search_owners: bool,
     pub fix_unreachable: bool,
-    pub atomic: bool,
+    /// Whether slots move by atomic migration; `None`: where the nodes support it.
+    pub atomic: Option<bool>,
     pub primaries_only: bool,
     pub replicas_only: bool,
     /// Print the plan and leave.
@@ -66,7 +67,7 @@ impl Default for Request {
             use_empty: false,
             search_owners: false,
             fix_unreachable: false,
-            atomic: false,
+            atomic: None,
             primaries_only: false,
             replicas_only: false,
             dry_run: false,

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use cluster_admin::{Node, NodeId, Plan, Portion, Slot, SlotSet, Step};
+use cluster_admin::{Node, NodeId, Plan, Portion, Slot, Step};
 
+use super::atomic::{Batch, shown};
 use super::cluster::Cluster;
 use super::execute::{Halt, Voice};
+use super::progress::Progress;
 use super::show::node_info;
 use super::{FAILED, Manager};
 use crate::failure::{Failure, fatal};
@@ -49,6 +51,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !manager.request.yes && !manager.consent(question)? {
         return Err(FAILED);
     }
+    cluster.progress = Progress::new(portions.iter().map(|portion| portion.slots.len()).sum());
     for portion in &portions {
         cluster.transfer(&portion.slots, &portion.from, &target, Voice::Loud)?;
     }
@@ -72,12 +75,7 @@ fn show(manager: &Manager, portion: &Portion) -> Result<(), Failure> {
             portion.slots.iter().map(|slot| format!("    Moving slot {slot} from {}\n", portion.from)).collect();
         return manager.print(&lines);
     }
-    let ranges: Vec<String> = ranges(&portion.slots).iter().map(|(first, last)| format!("{first}-{last}")).collect();
-    manager.print(&format!("    Moving slot range {} from {}\n", ranges.join(" "), portion.from))
-}
-
-fn ranges(slots: &[Slot]) -> Vec<(Slot, Slot)> {
-    slots.iter().copied().collect::<SlotSet>().ranges()
+    manager.print(&format!("    Moving slot range {} from {}\n", shown(&portion.slots), portion.from))
 }
 
 fn moves(portions: &[Portion], to: &NodeId) -> Vec<Step> {
@@ -142,34 +140,66 @@ impl Cluster<'_> {
         }
     }
 
-    /// Moves slots from one node to another, with a mark for each that has arrived.
-    pub fn transfer(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+    /// Moves slots from one node to another: atomically where that is possible, otherwise key by key.
+    pub fn transfer(&mut self, mut slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
         let manager = self.manager;
         self.wait_until_acquainted()?;
-        if manager.request.atomic {
-            self.migrate_slots(&ranges(slots), from, to, voice)?;
-            for slot in slots {
-                self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() });
-            }
+        if manager.request.atomic == Some(true) {
+            self.migrate_slots(slots, from, to, voice)?;
+            slots
+                .iter()
+                .for_each(|slot| self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() }));
+            self.await_propagation();
             return manager.print(&"#".repeat(slots.len()));
         }
-        for slots in slots.chunks(TOGETHER) {
-            match self.move_slots(slots, from, to, voice) {
-                Ok(()) => (),
-                Err(Halt::Failure(failure)) => return Err(failure),
-                Err(Halt::Refused { text, .. } | Halt::Told(text)) => {
-                    return manager.fail(&self.move_failed(&text, voice));
-                }
-            }
-            for slot in slots {
-                self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() });
-            }
-            // Redis marks slots only where it does not show them otherwise.
-            if !manager.words.is_redis || voice == Voice::Quiet {
-                manager.print(&"#".repeat(slots.len()))?;
-            }
+        if manager.request.atomic.is_some() || !self.supports_atomic_migration(from, to) {
+            return self.transfer_keys(slots, from, to, voice);
         }
+        while !slots.is_empty() {
+            let moved = match self.migrate_batch(slots, from, to)? {
+                Batch::Moved(counts) => {
+                    for (slot, keys) in slots.iter().zip(&counts).filter(|_| voice == Voice::Loud) {
+                        self.show_move(*slot, from, to, voice)?;
+                        manager.print(&format!("{}\n", ".".repeat(*keys)))?;
+                    }
+                    self.note_moved(&slots[..counts.len()], from, to, voice)?;
+                    counts.len()
+                }
+                Batch::Declined(count) => self.transfer_keys(&slots[..count], from, to, voice).map(|()| count)?,
+                Batch::Unavailable(why) => {
+                    manager
+                        .warn(&format!("[WARNING] Moving keys with MIGRATE. Atomic slot migration failed: {why}\n"))?;
+                    self.transfer_keys(slots, from, to, voice).map(|()| slots.len())?
+                }
+            };
+            slots = &slots[moved..];
+        }
+        self.await_propagation();
         Ok(())
+    }
+
+    fn transfer_keys(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+        slots.chunks(TOGETHER).try_for_each(|slots| match self.move_slots(slots, from, to, voice) {
+            Ok(()) => self.note_moved(slots, from, to, voice),
+            Err(Halt::Failure(failure)) => Err(failure),
+            Err(Halt::Refused { text, .. } | Halt::Told(text)) => self.manager.fail(&self.move_failed(&text, voice)),
+        })
+    }
+
+    /// Prints a mark for each slot that has arrived, and now and then the time remaining.
+    fn note_moved(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+        let manager = self.manager;
+        for slot in slots {
+            self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() });
+        }
+        // Redis marks slots only where it does not show them otherwise.
+        let has_marks = !manager.words.is_redis || voice == Voice::Quiet;
+        if has_marks {
+            manager.print(&"#".repeat(slots.len()))?;
+        }
+        let Some(line) = self.progress.advance(slots.len()) else { return Ok(()) };
+        manager.print(if has_marks { "\n" } else { "" })?;
+        manager.info(&line)
     }
 
     fn move_failed(&self, text: &str, voice: Voice) -> String {
@@ -188,6 +218,7 @@ impl Cluster<'_> {
                 ways.entry((from.clone(), to.clone())).or_default().push(*slot);
             }
         }
+        self.progress = Progress::new(ways.values().map(Vec::len).sum());
         ways.into_iter().try_for_each(|((from, to), slots)| self.transfer(&slots, &from, &to, Voice::Loud))
     }
 }

@@ -11,6 +11,8 @@
 //! a number: a replica that can reach its primary has its offset.
 #![allow(dead_code, reason = "each file of tests uses some of it")]
 
+mod server;
+
 use cluster::{
     Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink, Replication,
     Saved, Slot, SlotSet,
@@ -64,6 +66,7 @@ pub struct Sim {
     pub messages: Vec<(bool, Vec<u8>)>,
     pub flushed: usize,
     pub log: Vec<String>,
+    pub server: server::Server,
     seed: u64,
 }
 
@@ -84,6 +87,7 @@ pub struct Net {
     mail: BTreeMap<(i64, u64), (usize, Mail)>,
     sent: u64,
     wires: HashMap<(usize, LinkId), (usize, LinkId)>,
+    connections: Vec<server::Connection>,
     inbound: u64,
     random: u64,
 }
@@ -107,6 +111,7 @@ impl Net {
             mail: BTreeMap::new(),
             sent: 0,
             wires: HashMap::new(),
+            connections: Vec::new(),
             inbound: 0,
             random: seed,
         };
@@ -149,6 +154,7 @@ impl Net {
             messages: Vec::new(),
             flushed: 0,
             log: Vec::new(),
+            server: server::Server::default(),
             seed,
         });
         self.carry_out(at, &mut out);
@@ -259,16 +265,23 @@ impl Net {
                 self.nodes[at].source = None;
                 self.nodes[at].resyncs.push(resync);
             }
-            Action::Lead => self.nodes[at].follows = None,
-            Action::SetAside { slots, .. } => slots.iter().for_each(|slot| {
-                self.nodes[at].set_aside.insert(slot);
-            }),
+            Action::Lead => {
+                let node = &mut self.nodes[at];
+                node.follows = None;
+                node.cluster.adopt(now, &node.server.keys.keys().copied().filter_map(Slot::new).collect(), out);
+            }
+            Action::SetAside { slots, .. } => {
+                self.nodes[at].set_aside.unite(&slots);
+                self.drop_slots(at, &slots);
+            }
             Action::DeliverPublish { message, sharded, .. } => {
                 self.nodes[at].messages.push((sharded, message.to_vec()))
             }
             Action::FlushAll => self.nodes[at].flushed += 1,
             Action::Log { text, .. } => self.nodes[at].log.push(text),
-            Action::ViewChanged(_) | Action::DropSlotKeys { .. } | Action::DropShardChannels { .. } => {}
+            Action::Migration(task) => self.migration_task(at, task, out),
+            Action::DropSlotKeys { slots } => self.drop_slots(at, &slots),
+            Action::ViewChanged(_) | Action::DropShardChannels { .. } => {}
         }
     }
 
@@ -299,6 +312,7 @@ impl Net {
     /// Kills a node: its connections break, its memory is gone.
     pub fn kill(&mut self, at: usize) {
         self.nodes[at].up = false;
+        self.kill_server(at);
         self.nodes[at].source = None;
         self.nodes.iter_mut().filter(|node| node.source == Some(at)).for_each(|node| node.source = None);
         let broken: Vec<LinkId> = self.wires.keys().filter(|(node, _)| *node == at).map(|(_, link)| *link).collect();
@@ -318,6 +332,8 @@ impl Net {
         node.follows = None;
         node.paused = false;
         node.heard = self.now;
+        self.load_server(at, &mut out);
+        let node = &mut self.nodes[at];
         let loaded = Loaded { offset: node.offset, slots: &node.held, saved_at: None };
         node.cluster.loaded(UnixMillis(self.now), loaded, &mut out);
         self.carry_out(at, &mut out);
@@ -340,6 +356,7 @@ impl Net {
                 }
             }
             self.replicate();
+            self.serve();
             for at in 0..self.nodes.len() {
                 let node = &self.nodes[at];
                 if node.up && !node.frozen && node.cluster.deadline().is_some_and(|due| due.0 <= self.now) {

@@ -21,7 +21,7 @@ pub static ROWS: &[Row] = &[
         .args(&[oneof("what", &[word("all", "ALL"), integer("slot").multiple()]).token("DROP").optional()])
         .tips(&["nondeterministic_output"]),
     Row::new("cluster|cancelslotmigrations", Group::Cluster, "9.0.0", 2)
-        .summary("Cancel atomic slot migrations (not supported)")
+        .summary("Cancel atomic slot migrations")
         .complexity("O(N), N = slot migration operations being cancelled.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::ALL_DBS]),
     Row::new("cluster|countkeysinslot", Group::Cluster, "3.0.0", 3)
@@ -65,7 +65,7 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::STALE])
         .args(&[string("key")]),
     Row::new("cluster|migrateslots", Group::Cluster, "9.0.0", -4)
-        .summary("Migrate ranges of slots atomically (not supported)")
+        .summary("Migrate ranges of slots atomically")
         .complexity("O(N), N = slots between all start slot and end slot arguments.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::ALL_DBS])
         .args(&[block(
@@ -117,8 +117,18 @@ pub static ROWS: &[Row] = &[
         )])
         .tips(&["nondeterministic_output", "request_policy:all_shards"]),
     Row::new("cluster|syncslots", Group::Cluster, "9.0.0", -3)
-        .summary("Internal command of atomic slot migration (not supported)")
+        .summary("Internal command of atomic slot migration")
         .complexity("Depends on the subcommand.")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::STALE, F::MAY_REPLICATE])
         .syscmd(),
+    Row::new("trimslots", Group::Server, "8.4.0", -5)
+        .summary("Delete the keys of slots that this node does not serve")
+        .complexity("O(N), N = slots in the ranges.")
+        .flags(&[F::WRITE])
+        .categories(&[C::KEYSPACE, C::DANGEROUS])
+        .args(&[block(
+            "ranges",
+            &[integer("numranges"), block("slots", &[integer("startslot"), integer("endslot")]).multiple()],
+        )
+        .token("RANGES")]),
 ];

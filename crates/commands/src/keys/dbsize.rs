@@ -4,7 +4,7 @@ use command::context::{Context, Done};
 
 pub(super) fn dbsize(ctx: &mut Context<'_, '_>) -> Done {
     let db = ctx.space.db;
-    let len = ctx.space.shards_mut().map(|(_, shard)| shard.db(db).len()).sum();
+    let len = ctx.space.shards_mut().map(|(_, shard)| shard.db(db).count(keyspace::Among::All)).sum();
     ctx.reply.length(len);
     Ok(())
 }

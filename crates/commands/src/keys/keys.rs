@@ -26,11 +26,11 @@ pub(super) fn keys(ctx: &mut Context<'_, '_>) -> Done {
         // In a cluster all keys that a pattern with a hash tag can match are in one slot.
         Some(slot) => {
             let shard = ctx.space.shard_ref(map.of_slot(slot));
-            shard.into_iter().flat_map(|shard| shard.db(db).slot_views(slot)).for_each(&mut look);
+            shard.into_iter().flat_map(|shard| shard.db(db).visible(Some(slot))).for_each(&mut look);
         }
         None => {
             for (_, shard) in ctx.space.shards_mut() {
-                shard.db(db).views().for_each(&mut look);
+                shard.db(db).visible(None).for_each(&mut look);
             }
         }
     }

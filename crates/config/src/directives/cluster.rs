@@ -1,6 +1,6 @@
 //! The gossip cluster.
 
-use super::{INT_MAX, LONG_MAX, NO_CLUSTER};
+use super::{INT_MAX, LONG_MAX, OTHER_MIGRATION};
 use crate::kind::{slot_stats, Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, text};
 use crate::reason::{self, Reason};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -98,16 +98,14 @@ section! {
     slot_stats_enabled: bool = false => "cluster-slot-stats-enabled", slot_stats();
     /// Maximum lag of the target at which atomic slot migration pauses writes.
     slot_migration_handoff_max_lag_bytes: u64 = 1 << 20 => "cluster-slot-migration-handoff-max-lag-bytes",
-        memory(0, super::SIZE_MAX), accepted NO_CLUSTER;
+        memory(0, super::SIZE_MAX), accepted OTHER_MIGRATION;
     /// Maximum write pause of an atomic slot migration, in milliseconds.
     slot_migration_write_pause_timeout: u64 = 10_000 => "cluster-slot-migration-write-pause-timeout", int(0, LONG_MAX),
-        accepted NO_CLUSTER;
+        accepted OTHER_MIGRATION;
     /// Number of finished atomic slot migrations to remember.
-    slot_migration_log_max_len: u64 = 1000 => "cluster-slot-migration-log-max-len", int(0, LONG_MAX),
-        accepted NO_CLUSTER;
-    /// Maximum lag at which an atomic slot migration transfers ownership; -1 means no limit.
-    slot_migration_max_failover_repl_bytes: i64 = 0 => "slot-migration-max-failover-repl-bytes", signed_memory(-1),
-        accepted NO_CLUSTER;
+    slot_migration_log_max_len: u64 = 1000 => "cluster-slot-migration-log-max-len", int(0, LONG_MAX);
+    /// Bytes of changes that may be unsent when an atomic slot migration pauses writes; -1 means no limit.
+    slot_migration_max_failover_repl_bytes: i64 = 0 => "slot-migration-max-failover-repl-bytes", signed_memory(-1);
     /// Percentage of commands checked for cluster compatibility.
     compatibility_sample_ratio: u32 = 0 => "cluster-compatibility-sample-ratio", int(0, 100),
         accepted "Commands are not sampled.";

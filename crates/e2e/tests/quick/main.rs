@@ -34,6 +34,7 @@ mod replicas;
 mod replicated;
 mod saved_files;
 mod sentinel_process;
+mod slot_migration;
 mod smoke;
 mod start;
 mod tls;

@@ -10,6 +10,7 @@ pub mod http;
 pub mod migrate;
 pub mod redis_8_8;
 pub mod sentinel;
+pub mod slot_migration;
 pub mod terminal;
 pub mod tls;
 pub mod topology;

@@ -13,7 +13,7 @@ use crate::clients::memory;
 use crate::clients::memory::STATIC_OUTPUT;
 
 /// The letters of CLIENT LIST's flags, in their order. A monitor's `O` stands for both of its facts.
-const LETTERS: [(Flag, char); 17] = [
+const LETTERS: [(Flag, char); 19] = [
     (Flag::Monitor, 'O'),
     (Flag::Replica, 'S'),
     (Flag::Primary, 'M'),
@@ -31,6 +31,8 @@ const LETTERS: [(Flag, char); 17] = [
     (Flag::NoEvict, 'e'),
     (Flag::NoTouch, 'T'),
     (Flag::ImportSource, 'I'),
+    (Flag::SlotImport, 'i'),
+    (Flag::SlotExport, 'E'),
 ];
 
 /// The letters of a client's flags; `N` when there is none.

@@ -25,6 +25,7 @@
 
 pub mod aside;
 mod debt;
+mod imports;
 mod nodes_file;
 pub(crate) mod notes;
 mod open;
@@ -35,12 +36,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use ::cluster::{Action, Asker, Cluster, Event, Outbox, Saved, View};
+use ::cluster::{Action, Asker, Cluster, Event, OpenImports, Outbox, Record, Saved, Task, View};
 use config::Config;
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
+use persistence::SlotImports;
 
 pub use debt::{Payer, SaveContext};
+pub use imports::encode_imports;
 pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
 pub use settings::settings;
@@ -66,6 +69,8 @@ pub struct ClusterNode {
     lease_until: AtomicI64,
     /// The offset of loaded data that the state machine does not know of yet.
     arrival: Mutex<Option<u64>>,
+    /// The open slot imports of the files that are being loaded.
+    loaded_imports: Mutex<OpenImports>,
     /// What slots have cost.
     pub stats: SlotStats,
     /// Keys of slots that went to another node by gossip alone.
@@ -143,6 +148,7 @@ impl ClusterNode {
             hand: Mutex::default(),
             wire: Mutex::default(),
             arrival: Mutex::new(None),
+            loaded_imports: Mutex::default(),
             stats: SlotStats::default(),
             aside: aside::Aside::default(),
             debt: debt::Debt::default(),
@@ -186,12 +192,13 @@ impl ClusterNode {
         self.publish_lease(&self.state.lock());
     }
 
-    /// Performs the queued actions in order, up to the first that needs the global lock unless the caller has it. Links and
-    /// packets are queued for the bus, and `wake_bus` is called. `perform` returns false if nothing may follow its action.
-    /// Returns whether the queue is empty.
+    /// Performs the queued actions in order, up to the first that `stops` selects or that needs a global lock which the caller
+    /// lacks. Links and packets are queued for the bus, and `wake_bus` is called. `perform` returns false if nothing may follow
+    /// its action. Returns whether the queue is empty.
     pub(crate) fn drain(
         &self,
         has_global_lock: bool,
+        stops: impl Fn(&Action) -> bool,
         mut perform: impl FnMut(Action) -> bool,
         wake_bus: impl FnOnce(),
     ) -> bool {
@@ -200,7 +207,11 @@ impl ClusterNode {
         let done = loop {
             let next = {
                 let mut state = self.state.lock();
-                if state.pending.front().is_some_and(|action| needs(action) == Needs::World && !has_global_lock) {
+                if state
+                    .pending
+                    .front()
+                    .is_some_and(|action| stops(action) || needs(action) == Needs::World && !has_global_lock)
+                {
                     break false;
                 }
                 state.pending.pop_front()
@@ -237,6 +248,14 @@ impl ClusterNode {
             || now.0.saturating_sub(self.heard.load(Ordering::Relaxed)) > self.deafness_ms.load(Ordering::Relaxed)
     }
 
+    /// Whether the machine has claimed the slots of an import that is still running in `published`. `CLUSTER NODES` would then
+    /// show them before this node serves them.
+    pub fn is_saving_claim(&self, published: &View) -> bool {
+        let newest = self.view();
+        let mut ended = published.jobs().iter().filter(|job| job.import.is_some() && !newest.jobs().contains(job));
+        ended.any(|job| job.slots.iter().next().is_some_and(|slot| newest.is_mine(slot)))
+    }
+
     /// The machine's newest view.
     pub fn view(&self) -> Arc<View> {
         self.ask(|machine| machine.view().clone())
@@ -260,6 +279,22 @@ impl ClusterNode {
     /// The data are loaded, and end at this replication offset. The state machine has yet to be informed.
     pub fn announce_data(&self, offset: u64) {
         *self.arrival.lock() = Some(offset);
+    }
+
+    /// A snapshot with these open slot imports has been read.
+    pub fn load_imports(&self, saved: &SlotImports) {
+        imports::decode(saved, &mut self.loaded_imports.lock());
+    }
+
+    /// A record of a migration has been read from the AOF.
+    pub fn load_migration_record(&self, record: Record) {
+        self.loaded_imports.lock().apply(record);
+    }
+
+    /// A load has replaced the data set, and with it the open slot imports.
+    pub fn finish_loading_imports(&self, now: UnixMillis) {
+        let imports = std::mem::take(&mut *self.loaded_imports.lock());
+        self.with(|machine, out| machine.data_replaced(now, &imports, out));
     }
 
     /// Whether that is still to be done.
@@ -295,6 +330,9 @@ fn needs(action: &Action) -> Needs {
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
         Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
+        Action::Migration(Task::Reply { .. } | Task::Disconnect { .. }) => Needs::Nothing,
+        Action::Migration(Task::Propagate(_)) => Needs::World,
+        Action::Migration(_) => Needs::Wire,
         Action::ViewChanged(_)
         | Action::Follow { .. }
         | Action::Lead

@@ -10,46 +10,58 @@
 //! keys, and logs that. Here a note comes first. Who understands it does what the primary has done, and still has the keys when it
 //! takes over; for everybody else (a peer's replica, a peer that loads the file) it is a PING, and the DELs do what Redis does.
 
-use ::cluster::{NodeId, Slot};
+use ::cluster::{NodeId, Record, Slot};
 use resp::args::Args;
 use structures::number;
 
-const SET_ASIDE: &[u8] = b"cluster-set-aside ";
-const PUT_BACK: &[u8] = b"cluster-put-back ";
+const SET_ASIDE: &str = "cluster-set-aside ";
+const PUT_BACK: &str = "cluster-put-back ";
 
 /// See the head of this file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Note {
     /// The keys of a slot are set aside; who has claimed it.
     SetAside(Slot, Option<NodeId>),
     /// What is aside of a slot is of no use any more: what follows, or what is here, takes its place.
     PutBack(Slot),
+    /// A step of an atomic slot migration.
+    Migration(Box<Record>),
 }
 
 impl Note {
-    /// The argument of the PING.
-    pub fn text(self) -> Vec<u8> {
-        match self {
-            Note::SetAside(slot, owner) => {
-                let mut text = [SET_ASIDE, slot.number().to_string().as_bytes()].concat();
-                if let Some(owner) = owner {
-                    text.push(b' ');
-                    text.extend_from_slice(owner.as_bytes());
-                }
-                text
-            }
-            Note::PutBack(slot) => [PUT_BACK, slot.number().to_string().as_bytes()].concat(),
-        }
+    /// The note as a command.
+    pub fn command(&self) -> Vec<String> {
+        let text = match self {
+            Note::SetAside(slot, None) => format!("{SET_ASIDE}{slot}"),
+            Note::SetAside(slot, Some(owner)) => format!("{SET_ASIDE}{slot} {owner}"),
+            Note::PutBack(slot) => format!("{PUT_BACK}{slot}"),
+            Note::Migration(record) => return record.command(),
+        };
+        vec!["PING".to_owned(), text]
+    }
+
+    /// The note that a `CLUSTER SYNCSLOTS` command of the stream is, if it is one.
+    pub fn of_syncslots(args: &Args<'_>) -> Option<Note> {
+        let words: Vec<&[u8]> = args.iter().skip(3).collect();
+        let record = match &*args.get(2)?.to_ascii_lowercase() {
+            b"establish" => Record::establish(&words).map(Record::Establish),
+            b"finish" => Record::finish(&words),
+            _ => return None,
+        };
+        record.ok().map(|record| Note::Migration(Box::new(record)))
     }
 
     /// The note that a command of the stream is, if it is one.
     pub fn of(args: &Args<'_>) -> Option<Note> {
         let text = args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?;
         let slot = |text: &[u8]| number::parse_u64(text).and_then(|n| u16::try_from(n).ok()).and_then(Slot::new);
-        if let Some(rest) = text.strip_prefix(PUT_BACK) {
+        if let Some(record) = Record::from_ping(text) {
+            return Some(Note::Migration(Box::new(record)));
+        }
+        if let Some(rest) = text.strip_prefix(PUT_BACK.as_bytes()) {
             return slot(rest).map(Note::PutBack);
         }
-        let mut words = text.strip_prefix(SET_ASIDE)?.split(|byte| *byte == b' ');
+        let mut words = text.strip_prefix(SET_ASIDE.as_bytes())?.split(|byte| *byte == b' ');
         Some(Note::SetAside(slot(words.next()?)?, words.next().and_then(NodeId::parse)))
     }
 }

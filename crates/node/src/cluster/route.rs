@@ -11,10 +11,11 @@
 //! behind the gate: what the view says holds until the command has run. Only for a slot that is on its way the keys have to
 //! be looked for, and that is done when their shard is held; so no key can leave between the look and the command.
 
-use ::cluster::{Asker, NodeIndex, Slot, View};
+use ::cluster::{Asker, Hold, NodeIndex, Slot, View};
 use command::row::{Flags, Row};
 use engine::lease::Lease;
 use keyspace::{DbIndex, OnExpired};
+use replication::durability::Gate;
 use resp::args::Args;
 use resp::error::{self, Error};
 use session::{Client, Flag};
@@ -117,6 +118,33 @@ pub fn route(
         return Ok(());
     }
     Err(redirect(error::cluster::moved, view, asker(&client.card), slot, owner))
+}
+
+/// Whether a command that belongs here has to wait, because an atomic migration is handing its slot over.
+#[cold]
+pub fn is_held(
+    control: &Control,
+    view: &View,
+    client: &Client,
+    row: &Row,
+    flags: Flags,
+    args: Args<'_>,
+) -> Result<bool, Error> {
+    let is_queued = client.multi.is_some() && row.name() != "exec";
+    let Some(Asked { slot, flags }) = asked(client, row, flags, &args)?.filter(|_| !is_queued) else {
+        return Ok(false);
+    };
+    let is_message = row.has(Flags::PUBSUB);
+    match view.hold(slot).filter(|_| !is_message) {
+        None => Ok(false),
+        // The target may have newer values already.
+        Some(Hold::Granted) if control.gate != Gate::Off => Ok(true),
+        Some(Hold::Throttled | Hold::Writes | Hold::Granted) => {
+            Ok(flags.contains(Flags::WRITE) || flags.contains(Flags::MAY_REPLICATE))
+        }
+        Some(Hold::All) => Ok(true),
+        Some(Hold::Refused) => Err(error::cluster::MIGRATE_IN_DOUBT),
+    }
 }
 
 /// `None`: it has no keys.

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use ::cluster::{Action, Cluster, Event, Loaded, View};
+use ::cluster::{Action, Cluster, Event, Hold, Loaded, Report, SlotSet, Task, View};
 use command::registry::Lookup;
 use command::row::Flags;
 use journal::History;
 use keyspace::UnixMillis;
 use session::{Flag, Letter};
 
+use crate::cluster::notes::Note;
 use crate::cluster::{ClusterNode, route};
 use crate::control::{Pause, PauseReason, Role};
 use crate::replication::role::change_role;
@@ -20,9 +21,19 @@ use platform::replication_id;
 /// Carries out what the cluster's machine has asked for, up to the first action for which the lease would need the
 /// world and has not got it. True when nothing is left; else the control thread is to be woken, which gets it.
 pub fn carry_out(executor: &mut Executor<'_>) -> bool {
+    carry_out_until(executor, |_| false)
+}
+
+/// [`carry_out`] that also stops before an action that `stops` selects.
+pub(super) fn carry_out_until(executor: &mut Executor<'_>, stops: impl Fn(&Action) -> bool) -> bool {
     let server = executor.server;
     let Some(node) = &server.cluster else { return true };
-    node.drain(executor.lease.world().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
+    node.drain(
+        executor.lease.world().is_some(),
+        stops,
+        |action| carry(executor, node, action),
+        || server.host.wake_control(),
+    )
 }
 
 /// False when nothing may be done after it.
@@ -73,9 +84,18 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
             node.tell(now, Event::WritesPaused { offset });
         }
         Action::Unpause => executor.publish_control(|control| control.end_pause(PauseReason::Failover)),
-        Action::DropSlotKeys { slots } => slots.iter().for_each(|slot| {
-            executor.drop_slot(slot, true);
-        }),
+        Action::DropSlotKeys { slots } => executor.discard_slots(&slots, true),
+        Action::Migration(Task::Propagate(record)) => executor.propagate_note(&Note::Migration(Box::new(record))),
+        Action::Migration(Task::Reply { client, bytes }) => {
+            if let Some(card) = server.clients.cards.get(client) {
+                server.clients.mailboxes[card.thread].post(Letter::Output { client, bytes: bytes.into() });
+            }
+        }
+        Action::Migration(Task::Disconnect { client }) => {
+            if let Some(card) = server.clients.cards.get(client) {
+                server.kill(&card);
+            }
+        }
         Action::SetAside { slots, owner } => {
             for slot in slots.iter() {
                 let keys = executor.set_aside(slot, owner, true);
@@ -88,6 +108,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
             server.durability.with(|state, at| state.member.discard_copy(at.now));
             crate::import::flush(executor);
             node.aside.drop_slots(&*server.host, |_| true);
+            server.report_migration(Report::Flushed { slots: None });
             server.journal.set_history(History::new(replication_id(&*server.host)));
             server.disconnect_replicas();
         }
@@ -98,14 +119,22 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
                 server.clients.mailboxes[who.thread].post(Letter::ShardLost { client: who.client, channel });
             }
         }
-        Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => {}
+        Action::Connect { .. }
+        | Action::ConnectName { .. }
+        | Action::Close { .. }
+        | Action::Send { .. }
+        | Action::Migration(_) => {}
     }
     true
 }
 
 fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
     let server = executor.server;
+    let before = executor.control().cluster.clone();
     executor.publish_control(|control| control.cluster = Some(view.clone()));
+    if before.is_none_or(|before| before.jobs() != view.jobs()) {
+        follow_migrations(executor, &view);
+    }
     node.view_installed();
     // What a replica writes into its journal, its primary has not written: keys come back when it leads.
     if node.aside.slots() > 0 && !executor.control().is_replica() {
@@ -128,6 +157,22 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
             server.unblock(&card, Some(error));
         }
     }
+}
+
+/// Hides the slots that are being imported, protects paused ones, and lets the clients that wait for them try again.
+fn follow_migrations(executor: &mut Executor<'_>, view: &View) {
+    let (mut importing, mut paused) = (SlotSet::new(), SlotSet::new());
+    for job in view.jobs() {
+        if job.import.is_some() {
+            importing.unite(&job.slots);
+        } else if job.hold > Some(Hold::Throttled) {
+            paused.unite(&job.slots);
+        }
+    }
+    for (id, shard) in (0..).map(keyspace::ShardId).zip(executor.lease.all_shards()) {
+        shard.set_migrating(id, &importing, &paused);
+    }
+    executor.server.recheck();
 }
 
 /// The data are loaded: tells the machine in which slots there are keys. The lease has the world.

@@ -9,25 +9,34 @@
 //! connections by numbers of his own, and is asked to connect, send and close.
 
 mod actions;
+mod barrier;
+mod export;
+mod migrations;
 pub(crate) mod sync_checks;
 mod witness;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
 
-use ::cluster::{Action, Event, LinkId};
+use ::cluster::{Action, Event, LinkId, Report, Task};
 use bytes::Bytes;
 use engine::lease::{Attempt, Taken};
+use keyspace::UnixMillis;
+use session::ClientCard;
 
 pub use self::actions::{carry_out, standing};
+use self::barrier::Wait;
+use self::migrations::{Migrations, Requested};
 use crate::cluster::{ClusterNode, Payer};
 use crate::run::Executor;
 use crate::server::Server;
 
 /// Whoever has the sockets.
 pub trait Wire {
-    /// Begins to connect to a bus port: the number of the connection, or `None` when it cannot be made.
-    fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize>;
+    /// Starts to connect: the number of the connection, or `None` if it cannot be made. The link of a migration uses the TLS
+    /// settings of replication, any other those of the bus.
+    fn connect(&mut self, link: LinkId, ip: IpAddr, port: u16) -> Option<usize>;
     /// Begins to resolve a host name. The addresses go to [`Bus::connect`].
     fn resolve(&mut self, link: LinkId, host: Vec<u8>, port: u16);
     /// Sends on a connection.
@@ -39,7 +48,9 @@ pub trait Wire {
 struct Link {
     id: LinkId,
     /// The other end.
-    peer: IpAddr,
+    peer: SocketAddr,
+    /// Why it could not be established.
+    error: Option<String>,
     /// The machine has closed it.
     closing: bool,
     /// The other addresses of its host name, to be tried if it cannot be established.
@@ -56,6 +67,7 @@ pub struct Bus {
     wire: VecDeque<Action>,
     /// Links whose last address could not be reached, with the addresses that are left.
     redials: Vec<(LinkId, VecDeque<SocketAddr>)>,
+    migrations: Migrations,
 }
 
 impl Bus {
@@ -78,7 +90,10 @@ impl Bus {
     pub fn accepted(&mut self, server: &Server, token: usize, peer: IpAddr, local: IpAddr) {
         self.accepted += 1;
         let id = LinkId::inbound(self.accepted);
-        self.place(token, Link { id, peer, closing: false, fallbacks: VecDeque::new() });
+        self.place(
+            token,
+            Link { id, peer: SocketAddr::new(peer, 0), error: None, closing: false, fallbacks: VecDeque::new() },
+        );
         tell(server, Event::Accepted { link: id, peer, local });
     }
 
@@ -86,21 +101,35 @@ impl Bus {
     pub fn connected(&mut self, server: &Server, token: usize) {
         if let Some(link) = self.links.get_mut(&token).filter(|link| !link.closing) {
             link.fallbacks.clear();
-            tell(server, Event::LinkUp { link: link.id, peer: link.peer });
+            match link.id.is_migration() {
+                true => server.report_migration(Report::Connected { link: link.id }),
+                false => tell(server, Event::LinkUp { link: link.id, peer: link.peer.ip().to_canonical() }),
+            }
+        }
+    }
+
+    /// A connection could not be established, for this reason. [`Bus::closed`] follows.
+    pub fn refused(&mut self, token: usize, error: String) {
+        if let Some(link) = self.links.get_mut(&token) {
+            link.error = Some(error);
         }
     }
 
     /// Bytes have come.
     pub fn received(&mut self, server: &Server, token: usize, bytes: &[u8]) {
-        if let Some(link) = self.living(token) {
-            tell(server, Event::Received { link: link.id, bytes });
+        match self.living(token).map(|link| link.id) {
+            Some(link) if link.is_migration() => server.report_migration(Report::Received { link, bytes }),
+            Some(link) => tell(server, Event::Received { link, bytes }),
+            None => {}
         }
     }
 
     /// So many bytes have left.
     pub fn sent(&mut self, server: &Server, token: usize, bytes: u64) {
-        if let Some(link) = self.links.get(&token) {
-            tell(server, Event::Sent { link: link.id, bytes });
+        let Some(link) = self.links.get(&token).map(|link| link.id) else { return };
+        match self.migrations.exports.get_mut(&link) {
+            Some(export) => export.note_sent(bytes),
+            None => tell(server, Event::Sent { link, bytes }),
         }
     }
 
@@ -111,7 +140,7 @@ impl Bus {
         match link {
             Link { closing: true, .. } => {}
             Link { id, fallbacks, .. } if !fallbacks.is_empty() => self.redials.push((id, fallbacks)),
-            Link { id, .. } => tell(server, Event::LinkDown { link: id }),
+            Link { id, error, .. } => tell_closed(server, id, error.as_deref()),
         }
     }
 
@@ -119,11 +148,61 @@ impl Bus {
     pub fn connect(&mut self, server: &Server, id: LinkId, mut addresses: VecDeque<SocketAddr>, wire: &mut dyn Wire) {
         while let Some(address) = addresses.pop_front() {
             let peer = address.ip().to_canonical();
-            if let Some(token) = wire.connect(peer, address.port()) {
-                return self.place(token, Link { id, peer, closing: false, fallbacks: addresses });
+            if let Some(token) = wire.connect(id, peer, address.port()) {
+                return self
+                    .place(token, Link { id, peer: address, error: None, closing: false, fallbacks: addresses });
             }
         }
-        tell(server, Event::LinkDown { link: id });
+        tell_closed(server, id, Some("Address is not reachable"));
+    }
+
+    /// When a turn is due for the sake of a migration.
+    pub fn deadline(&self) -> Option<UnixMillis> {
+        self.migrations.deadline().map(UnixMillis)
+    }
+
+    fn send(&mut self, link: LinkId, bytes: Bytes, wire: &mut dyn Wire) {
+        if let Some(export) = self.migrations.exports.get_mut(&link) {
+            export.note_queued(bytes.len());
+        }
+        if let Some(&token) = self.tokens.get(&link) {
+            wire.send(token, bytes);
+        }
+    }
+
+    fn close(&mut self, link: LinkId, wire: &mut dyn Wire) {
+        if let Some(&token) = self.tokens.get(&link)
+            && let Some(link) = self.links.get_mut(&token)
+        {
+            link.closing = true;
+            wire.close(token);
+        }
+    }
+
+    fn do_task(&mut self, executor: &mut Executor<'_>, task: Task, wire: &mut dyn Wire) {
+        let server = executor.server;
+        match task {
+            Task::Connect { link, host, port } => match str::from_utf8(&host).ok().and_then(|ip| ip.parse().ok()) {
+                Some(ip) => self.connect(server, link, [SocketAddr::new(ip, port)].into(), wire),
+                None => wire.resolve(link, host, port),
+            },
+            Task::Send { link, bytes } => self.send(link, bytes, wire),
+            Task::Close { link } => {
+                self.migrations.end_export(server, link);
+                self.close(link, wire);
+            }
+            Task::Export { link, slots, to_valkey } => {
+                let id = server.clients.next_id();
+                let mut card = ClientCard::new(id, 0, -1, server.engine.now().0);
+                card.addr = self.tokens.get(&link).and_then(|token| self.links.get(token)).map(|link| link.peer);
+                self.migrations.requested.push(Requested { link, slots, to_valkey, card });
+            }
+            Task::Drain { link } => {
+                self.migrations.exports.get_mut(&link).into_iter().for_each(export::Outgoing::drain)
+            }
+            Task::AwaitReplicas { barrier, fsync } => self.migrations.waits.push(Wait::begin(executor, barrier, fsync)),
+            Task::Reply { .. } | Task::Disconnect { .. } | Task::Propagate(_) => {}
+        }
     }
 
     /// Does what the machine wants done with links. True when there was anything.
@@ -147,19 +226,9 @@ impl Bus {
                     self.connect(server, link, [SocketAddr::new(ip, port)].into(), wire)
                 }
                 Action::ConnectName { link, host, port } => wire.resolve(link, host, port),
-                Action::Send { link, bytes } => {
-                    if let Some(&token) = self.tokens.get(&link) {
-                        wire.send(token, bytes);
-                    }
-                }
-                Action::Close { link } => {
-                    if let Some(&token) = self.tokens.get(&link)
-                        && let Some(link) = self.links.get_mut(&token)
-                    {
-                        link.closing = true;
-                        wire.close(token);
-                    }
-                }
+                Action::Send { link, bytes } => self.send(link, bytes, wire),
+                Action::Close { link } => self.close(link, wire),
+                Action::Migration(task) => self.do_task(executor, task, wire),
                 _ => {}
             }
         }
@@ -170,18 +239,36 @@ impl Bus {
     pub fn turn(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt, wire: &mut dyn Wire) {
         let server = executor.server;
         let Some(node) = &server.cluster else { return };
+        self.settle(executor, node, attempt, wire);
+        // One batch per turn, so that packets and timers are served between two.
+        let batches = self.migrations.work(executor, node);
+        batches.into_iter().for_each(|(link, bytes)| self.send(link, bytes, wire));
+        executor.flush_turn();
+    }
+
+    fn settle(&mut self, executor: &mut Executor<'_>, node: &ClusterNode, attempt: &mut Attempt, wire: &mut dyn Wire) {
         loop {
             self.witness.exchange(server, node);
             // A place in the queue is to be redeemed even when others have done what it was for: nobody passes it.
-            if attempt.is_queued() || node.data_arrived() || !carry_out(executor) {
+            if attempt.is_queued()
+                || node.data_arrived()
+                || !carry_out(executor)
+                || !self.migrations.requested.is_empty()
+            {
                 match executor.lease.take_world(attempt) {
                     Taken::Yes => {
                         if let Some(offset) = node.take_arrival() {
                             actions::data_loaded(executor, offset);
                         }
-                        carry_out(executor);
+                        self.migrations.begin_exports(executor);
+                        // Clients do not wait for an fsync.
+                        let is_done =
+                            actions::carry_out_until(executor, |action| matches!(action, Action::SaveConfig { .. }));
                         executor.lease.release();
                         attempt.reset();
+                        if !is_done && !executor.server.is_over() {
+                            continue;
+                        }
                     }
                     Taken::Again => continue,
                     // Its wake brings us back.
@@ -192,13 +279,19 @@ impl Bus {
                 break;
             }
         }
-        executor.flush_turn();
     }
 }
 
 fn tell(server: &Server, event: Event<'_>) {
     if let Some(node) = &server.cluster {
         node.tell(server.engine.now(), event);
+    }
+}
+
+fn tell_closed(server: &Server, link: LinkId, error: Option<&str>) {
+    match link.is_migration() {
+        true => server.report_migration(Report::Closed { link, error }),
+        false => tell(server, Event::LinkDown { link }),
     }
 }
 
@@ -214,6 +307,11 @@ pub fn note_time(server: &Server) {
     if let Some(node) = &server.cluster
         && node.deadline().is_some_and(|at| at <= server.engine.now())
     {
+        let view = node.view();
+        for card in view.jobs().iter().filter_map(|job| server.clients.cards.get(job.client?)) {
+            let at = UnixMillis(card.last_seen.load(Ordering::Relaxed));
+            server.report_migration(Report::Heard { client: card.id, at });
+        }
         tell(server, Event::Timer);
     }
 }

@@ -29,7 +29,10 @@ pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
     let config = server.control.load().config.clone();
-    match report_flush(server, &config, || Some(aof.flush(server.journal.end().0, &config))) {
+    let wants_sync = aof.requests.take_sync();
+    let flush =
+        || aof.flush(server.journal.end().0, &config).and_then(|()| if wants_sync { aof.sync() } else { Ok(()) });
+    match report_flush(server, &config, || Some(flush())) {
         // No watermark has moved, so nothing else wakes the threads that hold replies.
         Some(Err(_)) => server.recheck(),
         _ => server.clients.acknowledged(),

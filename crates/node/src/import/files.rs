@@ -10,9 +10,9 @@ use config::Config;
 use engine::background::Sleeper;
 use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
-use persistence::Persistence;
 use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
 use persistence::origin::Writer;
+use persistence::{Persistence, SlotImports};
 use resp::args::Args;
 use resp::error::Error;
 use script::Library;
@@ -122,6 +122,12 @@ impl Importer for Files<'_, '_> {
 
     fn inherit(&mut self, writer: Writer) {
         inherit_origin(self.executor, writer);
+    }
+
+    fn open_slot_imports(&mut self, imports: &SlotImports) {
+        if let Some(node) = &self.executor.server.cluster {
+            node.load_imports(imports);
+        }
     }
 
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {

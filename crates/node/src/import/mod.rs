@@ -10,6 +10,7 @@
 //! users. [`Replay`] is the importer of AOF files.
 
 mod files;
+pub(crate) mod migration;
 mod replay;
 mod resolve;
 mod snapshot;
@@ -134,7 +135,7 @@ impl<'a> Operation<'a> {
                         executor.feed_monitors(&control, client, executor.server.registry.row(*id), args);
                     }
                     if let Step::Note(_, note) = step {
-                        executor.obey_note(*note);
+                        executor.obey_note(note.clone());
                     }
                     report(executor, Event::Ran(*id, args));
                     None

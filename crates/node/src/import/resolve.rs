@@ -18,7 +18,7 @@ pub(super) enum Step {
     Run(RowId),
     /// `MULTI`, `EXEC`, `PING` or `REPLCONF`.
     Frame(RowId),
-    /// A `PING` that carries a note about a slot. It needs the global lock.
+    /// A `PING` or `CLUSTER SYNCSLOTS` that carries a note about slots. It needs the global lock.
     Note(RowId, Note),
     /// A `SELECT` that is not run as a command.
     Select,
@@ -63,6 +63,10 @@ pub(super) fn resolve(
     if !row.accepts(args.len()) {
         return Step::Unknown(error::common::wrong_arity(row.fullname));
     }
+    if row.fullname == "cluster|syncslots" {
+        // Valkey passes the source's other messages on to its replicas, where they mean nothing.
+        return Note::of_syncslots(args).map_or(Step::Skip, |note| Step::Note(id, note));
+    }
     let writes = row.has(Flags::WRITE);
     match (bound(id), source) {
         (Bound::Absent, _) if !writes && !row.has(Flags::MAY_REPLICATE) => Step::Skip,
@@ -74,7 +78,11 @@ pub(super) fn resolve(
         // Older servers logged scripts themselves.
         (_, Source::File) if row.is(Traits::RUNS_SCRIPT) => Step::Run(id),
         _ if row.is(Traits::RUNS_SCRIPT) => Step::Unknown(error::persistence::cannot_replay(row.fullname)),
-        _ if row.fullname.starts_with("function|") && writes || row.fullname == "cluster|flushslot" => Step::Run(id),
+        _ if row.fullname.starts_with("function|") && writes
+            || matches!(row.fullname, "cluster|flushslot" | "trimslots") =>
+        {
+            Step::Run(id)
+        }
         _ => Step::Skip,
     }
 }

@@ -59,6 +59,8 @@ fn paused(page: &mut Page<'_>) {
             reason = because.name();
             left = (paused.until.0 - page.server.engine.now().0).max(0);
         }
+    } else if page.control.cluster.as_ref().is_some_and(|view| view.pauses_writes()) {
+        (reason, actions) = ("slot_migration_in_progress", "write");
     }
     page.field("paused_reason", reason);
     page.field("paused_actions", actions);

@@ -24,6 +24,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());
     }
+    if let Some(node) = &server.cluster {
+        node.finish_loading_imports(server.engine.now());
+        crate::cluster_bus::carry_out(&mut executor);
+    }
     let (now, waits) = (server.engine.now(), server.recall_sentinels(&executor.control()));
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
     server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);

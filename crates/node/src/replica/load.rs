@@ -120,9 +120,12 @@ impl Applier<'_> {
         let base = if server.persistence.aof.is_on() { self.restart_log(base) } else { None };
         server.durability.with(|state, _| state.snapshot_installed());
         self.go_online();
-        if let (Some(node), Some(text)) = (&server.cluster, &told.open_slots) {
-            let open = crate::cluster::parse_open_slots(text);
-            node.with(|machine, out| machine.open_slots(server.engine.now(), &open, out));
+        if let Some(node) = &server.cluster {
+            if let Some(open) = told.open_slots.as_deref().map(crate::cluster::parse_open_slots) {
+                node.with(|machine, out| machine.open_slots(server.engine.now(), &open, out));
+            }
+            node.load_imports(&told.slot_imports);
+            node.finish_loading_imports(server.engine.now());
             crate::cluster_bus::carry_out(&mut self.executor);
         }
         Staged::wake_blocked_clients(&mut self.executor, db);

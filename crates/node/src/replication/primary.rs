@@ -283,7 +283,7 @@ impl Feeds {
 pub fn begin_sync(executor: &mut Executor<'_>) {
     let server = executor.server;
     let control = executor.control();
-    let features = RdbFeatures::among(executor.lease.all_shards());
+    let features = executor.dataset().features();
     let waiting = readers(server, features);
     if waiting.is_empty() {
         return;

@@ -193,6 +193,18 @@ pub fn judge(
             return Admission::Pause;
         }
     }
+    if let Some(view) = control.cluster.as_ref().filter(|view| !view.jobs().is_empty()) {
+        let is_held = match &server.cluster {
+            _ if route::concerns(row) => route::is_held(control, view, client, row, flags, args),
+            Some(node) if row.fullname == "cluster|nodes" && !how.in_exec => Ok(node.is_saving_claim(view)),
+            _ => Ok(false),
+        };
+        match is_held {
+            Ok(false) => {}
+            Ok(true) => return Admission::Pause,
+            Err(error) => return Admission::Redirect(error),
+        }
+    }
     if control.waits_for_its_role() && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }

@@ -401,7 +401,7 @@ impl Executor<'_> {
 
 /// Lets CLIENT LIST see which command a client is at.
 #[inline]
-pub(super) fn show_command(client: &Client, id: RowId, args: &Args<'_>) {
+pub(crate) fn show_command(client: &Client, id: RowId, args: &Args<'_>) {
     client.card.args_bytes.store(args.payload_len() as u64, Ordering::Relaxed);
     client.card.last_command.store(id.index() as u32, Ordering::Relaxed);
 }

@@ -6,6 +6,7 @@ use persistence::Dataset;
 use persistence::save::SaveError;
 
 use super::Executor;
+use crate::cluster::encode_imports;
 use crate::control::Control;
 
 impl Executor<'_> {
@@ -22,6 +23,7 @@ impl Executor<'_> {
             changes: server.stats.changes(),
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
+            slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
             shards: self.lease.all_shards().collect(),
         }
     }
@@ -43,6 +45,9 @@ impl Executor<'_> {
         let server = self.server;
         if let Some(node) = &server.cluster {
             node.aside.follow_flush(&*server.host, row, db);
+            if matches!(row.fullname, "flushall" | "flushdb") {
+                server.report_migration(::cluster::Report::Flushed { slots: None });
+            }
         }
         if row.fullname != "flushall" {
             return;

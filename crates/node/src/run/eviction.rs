@@ -271,7 +271,11 @@ impl Executor<'_> {
                 continue;
             }
             let hash = self.server.engine.map.key(&candidate.name).hash;
-            if self.lease.shard_mut(candidate.shard).is_some_and(|shard| shard.kept.keeper(hash).is_some()) {
+            if self
+                .lease
+                .shard_mut(candidate.shard)
+                .is_some_and(|shard| shard.kept.has(self.server.engine.map, &candidate.name))
+            {
                 continue;
             }
             let sink = self.sink(control);

@@ -15,11 +15,13 @@ use std::sync::Arc;
 
 use command::context::Random;
 use config::directives::aof::AppendFsync;
+use engine::background::Background;
 use engine::control::Copied;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
 use engine::ticket::Wake;
 use engine::unit::Scratch;
+use keyspace::Shard;
 use session::{Letter, Mailbox};
 
 use super::Purpose;
@@ -153,6 +155,12 @@ impl<'s> Executor<'s> {
             turn: TurnAccount::default(),
             candidates: Candidates::default(),
         }
+    }
+
+    /// Locks single shards under this executor's number, for as long as its lease holds nothing.
+    pub(crate) fn background(&self) -> Background<'s, Shard> {
+        let engine = &self.server.engine;
+        Background::new(&engine.gate, &engine.shards, ExecutorId(self.me as u16), EXECUTOR_TICKETS + self.me as u64)
     }
 
     /// An attempt of this executor's own.

@@ -70,8 +70,9 @@ pub(crate) mod subscriptions;
 mod tracking;
 pub mod transaction;
 mod unpack;
-mod write_check;
+pub(crate) mod write_check;
 
+pub(crate) use self::client::show_command;
 pub(crate) use self::executor::EXECUTOR_TICKETS;
 pub use self::executor::{Executor, OwnTask};
 pub use self::pending::Pending;

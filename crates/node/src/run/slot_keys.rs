@@ -15,8 +15,8 @@ use rdb::encode::Form;
 use structures::number;
 
 use crate::cluster::notes::Note;
-use crate::run::Executor;
 use crate::run::hooks::NodeHooks;
+use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
 
 /// What the machine may ask of the data, by a unit that is alone.
@@ -59,23 +59,76 @@ impl Executor<'_> {
         held
     }
 
-    /// Deletes the keys of a slot and answers how many there were. Whoever watches one of them is told; the deletions are
-    /// logged one by one if they are to be, so that replicas and the append-only file follow; on a replica they never are.
-    /// The lease has the world.
-    pub(crate) fn drop_slot(&mut self, slot: Slot, logs: bool) -> usize {
+    /// Deletes the keys of a slot one by one, with a keyspace notification for each, and journals nothing. The lease has the
+    /// global lock.
+    pub(crate) fn drop_slot(&mut self, slot: Slot) {
         let control = self.control();
         let map = self.server.engine.map;
-        let mut dropped = 0;
         for db in (0..control.env.databases).map(DbIndex) {
             let Some(shard) = self.lease.shard_mut(map.of_slot(slot.number())) else { continue };
             let names: Vec<Box<[u8]>> = shard.db(db).slot_views(slot.number()).map(|view| view.key().into()).collect();
             if names.is_empty() {
                 continue;
             }
-            dropped += names.len();
-            self.delete_keys(&control, db, &names, logs);
+            self.delete_keys(&control, db, &names);
         }
-        dropped
+    }
+
+    /// Deletes the keys of whole slots, those set aside too, and frees them in the background. The keys are visited only if
+    /// clients track some or a replica is too old for `CLUSTER FLUSHSLOT`. The lease has the global lock.
+    pub(crate) fn discard_slots(&mut self, slots: &SlotSet, propagates: bool) {
+        let server = self.server;
+        let Some(node) = &server.cluster else { return };
+        let logs = propagates && server.journal.is_awake() && !self.control().is_replica();
+        let is_old =
+            |replica: &replication::Replica| replica.announced().port != 0 && !replica.announced().takes_over();
+        let logs_keys = logs && server.replication.with(|state| state.replicas().iter().any(is_old));
+        let (mut scratch, mut changes, mut garbage) = (Scratch::default(), Changes::default(), Vec::new());
+        scratch.begin();
+
+        let mut by_shard = vec![Vec::new(); server.engine.map.shards()];
+        slots.iter().for_each(|slot| by_shard[server.engine.map.of_slot(slot.number()).index()].push(slot.number()));
+        for (shard, mut slots) in self.lease.all_shards().zip(by_shard) {
+            let dbs: Vec<DbIndex> = shard.present().filter(|(_, keys)| !keys.is_empty()).map(|(db, _)| db).collect();
+            slots.retain(|slot| dbs.iter().any(|db| shard.db(*db).slot_len(*slot) > 0));
+            for slot in slots.iter().filter(|_| logs && !logs_keys) {
+                scratch.log(DbIndex(0), &[b"CLUSTER", b"FLUSHSLOT", &number::int((*slot).into()), b"ASYNC"], false);
+            }
+            for db in dbs {
+                garbage.extend(shard.discard_slots(db, &slots, |watched, keys| {
+                    scratch.count_dirty(keys.len() as u64);
+                    if logs_keys {
+                        keys.views().for_each(|view| scratch.log(db, &[b"UNLINK", view.key()], false));
+                    }
+                    if server.engine.tells_all() || !watched.tracked.is_empty() {
+                        let changed = keys.views().map(|view| (watched.tracked.take(view.key()), view));
+                        let changed = changed.filter(|(readers, _)| server.engine.tells_all() || !readers.is_empty());
+                        changes.keys.extend(changed.map(|(readers, view)| Changed {
+                            name: view.key().into(),
+                            readers,
+                            by_itself: true,
+                        }));
+                    }
+                }));
+            }
+        }
+        for aside in node.aside.told().iter().filter(|aside| logs && slots.contains(aside.slot)) {
+            log_note(&mut scratch, DbIndex(0), &Note::PutBack(aside.slot));
+        }
+        node.aside.drop_slots(&*server.host, |slot| slots.contains(slot));
+        server.host.free_dbs(garbage);
+        server.tracker(self.counters).tell(changes, 0, 0);
+        self.commit_moves(scratch);
+    }
+
+    /// Appends a note to the journal of a primary. The lease has the global lock.
+    pub(crate) fn propagate_note(&mut self, note: &Note) {
+        if self.server.journal.is_awake() && !self.control().is_replica() {
+            let mut scratch = Scratch::default();
+            scratch.begin();
+            log_note(&mut scratch, DbIndex(0), note);
+            self.commit_moves(scratch);
+        }
     }
 
     /// Takes the keys of a slot, which this node has claimed, out of the keyspace: nobody deletes them, they are only not ours
@@ -98,7 +151,7 @@ impl Executor<'_> {
                     }
                 }
                 if logs && count == 0 {
-                    scratch.log(db, &[b"PING", &Note::SetAside(slot, owner).text()], false);
+                    log_note(&mut scratch, db, &Note::SetAside(slot, owner));
                 }
                 if logs {
                     keys.views().for_each(|view| scratch.log(db, &[b"DEL", view.key()], false));
@@ -126,6 +179,13 @@ impl Executor<'_> {
                     node.aside.drop_slots(&*self.server.host, |other| other == slot);
                 }
             }
+            Note::Migration(record) => match &self.server.cluster {
+                Some(node) if self.op.purpose == Purpose::Replay => node.load_migration_record(*record),
+                Some(node) => {
+                    node.with(|machine, out| machine.follow_migration(self.server.engine.now(), *record, out))
+                }
+                None => {}
+            },
         }
     }
 
@@ -160,7 +220,7 @@ impl Executor<'_> {
         let mut noted = None;
         for (slot, db, keys) in taken {
             if logs && noted.replace(slot) != Some(slot) {
-                scratch.log(db, &[b"PING", &Note::PutBack(slot).text()], false);
+                log_note(&mut scratch, db, &Note::PutBack(slot));
             }
             match self.lease.shard_mut(map.of_slot(slot.number())) {
                 Some(shard) if shard.db(db).slot_len(slot.number()) == 0 => {
@@ -193,7 +253,7 @@ impl Executor<'_> {
         let mut scratch = Scratch::default();
         scratch.begin();
         for one in told {
-            scratch.log(DbIndex(0), &[b"PING", &Note::PutBack(one.slot).text()], false);
+            log_note(&mut scratch, DbIndex(0), &Note::PutBack(one.slot));
         }
         self.commit_moves(scratch);
     }
@@ -207,12 +267,11 @@ impl Executor<'_> {
         }
     }
 
-    fn delete_keys(&mut self, control: &crate::control::Control, db: DbIndex, names: &[Box<[u8]>], logs: bool) {
+    fn delete_keys(&mut self, control: &crate::control::Control, db: DbIndex, names: &[Box<[u8]>]) {
         // The unit in progress keeps what it has logged so far.
         let mut scratch = Scratch::default();
-        let sink = if logs { self.sink(control) } else { &self.server.quiet };
         let space = self.lease.space(db);
-        let mut unit = Unit::begin(space, sink, &mut scratch, &mut self.random);
+        let mut unit = Unit::begin(space, &self.server.quiet, &mut scratch, &mut self.random);
         unit.unframed();
         for name in names {
             unit.delete(&unit.space.key(name), &control.env);
@@ -221,6 +280,10 @@ impl Executor<'_> {
         let committed = unit.commit(&mut hooks);
         self.hold(committed.hold);
     }
+}
+
+fn log_note(scratch: &mut Scratch, db: DbIndex, note: &Note) {
+    scratch.log(db, &note.command().iter().map(String::as_bytes).collect::<Vec<_>>(), false);
 }
 
 /// Logs a key with its value and its expiry, in place of whatever a replica has under its name.

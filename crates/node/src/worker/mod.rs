@@ -424,6 +424,7 @@ impl<'s> Worker<'s> {
             Letter::ShardLost { client, channel } => {
                 self.with_id(client, |_, c| subscriptions::shard_lost(c, &channel));
             }
+            Letter::Output { client, bytes } => self.with_id(client, |_, c| c.out.raw(&bytes)),
             Letter::Stream => self.executor.pending.feeds.woken(),
             Letter::SignOfLife => {
                 for id in self.executor.pending.feeds.waiting().collect::<Vec<_>>() {

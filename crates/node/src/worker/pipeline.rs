@@ -10,12 +10,15 @@
 //! for their turn. A request that is nearly all one long argument gives its memory away: the value that is stored, the journal
 //! and the replicas refer to the bytes as the socket has filled them in.
 
+use command::registry::RowId;
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
-use session::{Client, Flag, Waiting};
+use session::{Client, Flag, Letter, Waiting};
 
 use super::{Turn, Worker};
+use crate::import::migration;
+use crate::run::Executor;
 use crate::run::Pending;
 use crate::run::ahead::{LONG, Stop};
 use crate::run::busy::{self, Meanwhile};
@@ -55,6 +58,22 @@ impl Meanwhile for Others<'_, '_> {
     }
 }
 
+/// Executes a request that is not on the fast path, or imports it if its client is the source of a slot migration.
+#[inline]
+fn execute(
+    executor: &mut Executor<'_>,
+    client: &mut Client,
+    row: Option<RowId>,
+    args: Args<'_>,
+    others: &mut dyn Meanwhile,
+) {
+    if client.card.is(Flag::SlotImport) {
+        migration::execute(executor, client, args, others);
+    } else {
+        executor.execute(client, row, args, others);
+    }
+}
+
 impl<'s> Worker<'s> {
     /// Answers a command without the gate, while a unit somewhere runs for long.
     fn answer(&mut self, client: &mut Client, args: Args<'_>) {
@@ -72,7 +91,9 @@ impl<'s> Worker<'s> {
 
     /// Answers the parked command of a client in the same way.
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
-        if let Waiting::Parked(args) = std::mem::take(&mut client.waiting) {
+        if !client.card.is(Flag::SlotImport)
+            && let Waiting::Parked(args) = std::mem::take(&mut client.waiting)
+        {
             client.attempt.reset();
             client.card.set(Flag::Blocked, false);
             client.card.set(Flag::Paused, false);
@@ -84,6 +105,11 @@ impl<'s> Worker<'s> {
     /// Executes what is complete in the client's input, until it has to wait. Without a `turn` it is answered as is fit while
     /// a unit runs for long.
     pub(super) fn process(&mut self, client: &mut Client, turn: Option<&mut dyn Turn<'s>>) {
+        // An import gets no replies, so it cannot be answered BUSY. It continues at the next wake.
+        if turn.is_none() && client.card.is(Flag::SlotImport) {
+            return self.executor.server.clients.mailboxes[client.card.thread]
+                .post(Letter::Post { client: client.id() });
+        }
         if turn.is_none() && client.attempt.is_queued() {
             self.answer_parked_command(client);
         }
@@ -117,7 +143,7 @@ impl<'s> Worker<'s> {
             executor.lease.begin_run();
             executor.begin_run();
             if let (Some(args), Some(turn)) = (parked, &mut turn) {
-                executor.execute(client, None, args.as_args(), &mut Others::new(self, &mut **turn));
+                execute(executor, client, None, args.as_args(), &mut Others::new(self, &mut **turn));
             }
         }
         while client.is_ready() && at < input.len() {
@@ -148,7 +174,7 @@ impl<'s> Worker<'s> {
                             streak = executor.run_streak(client, left, &input, &ranges);
                         }
                         if streak == 0 {
-                            executor.execute(client, request.row(), args, &mut Others::new(self, &mut **turn));
+                            execute(executor, client, request.row(), args, &mut Others::new(self, &mut **turn));
                         }
                         if self.is_behind_a_busy_unit(client) {
                             self.answer_parked_command(client);

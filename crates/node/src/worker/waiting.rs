@@ -203,6 +203,9 @@ pub fn sweep(executor: &mut Executor<'_>) {
 
 /// Takes a client out of everything that may still know it; it is about to be closed.
 pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
+    if client.card.is(Flag::SlotImport) {
+        executor.server.report_migration(::cluster::Report::Disconnected { client: client.id() });
+    }
     if let Waiting::Keys(entry) = &client.waiting {
         entry.end(WaitState::Killed);
         executor.pending.tombstones.push(entry.clone());

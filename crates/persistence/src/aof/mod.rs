@@ -348,6 +348,11 @@ impl Aof {
         None
     }
 
+    /// Has the flush thread write and fsync the whole journal. [`Aof::durable_offset`] shows when that is done.
+    pub fn request_sync(&self) {
+        self.requests.add_sync();
+    }
+
     /// Locks the state, unless a write might wait for the disk: the kernel can block it while the file is being fsynced, and
     /// passing a rewrite's cut needs an fsync. After a failure the caller has to see the error, so only the lock counts.
     fn lock_for_quick_write(&self) -> Option<MutexGuard<'_, Option<State>>> {

@@ -55,6 +55,8 @@ const SLOTS: SnapshotId = SnapshotId(1);
 
 /// Empty slots that one step passes.
 const EMPTY_SLOTS: usize = 256;
+/// How often an export that may not sleep comes back for a locked shard within one step.
+const NAPS: u32 = 8;
 
 /// Which data an export covers.
 #[derive(Clone)]
@@ -195,6 +197,7 @@ impl Exports {
                     changes = Some(Changes::All(Tail::resume(&self.journal, start)?));
                 }
                 let head = snapshot.head.insert(head(form, &metadata, &data.functions));
+                data.slot_imports.write(form, head);
                 for (db, (len, expires)) in data.sizes() {
                     keys += len;
                     if form != Records::Commands {
@@ -458,5 +461,5 @@ impl Snapshot {
 }
 
 fn lock<'b, 'a>(shards: &'b mut Background<'a, Shard>, id: ShardId, may_sleep: bool) -> Option<Locked<'b, 'a, Shard>> {
-    if may_sleep { Some(shards.lock(id)) } else { shards.try_lock(id, &mut 0) }
+    if may_sleep { Some(shards.lock(id)) } else { shards.try_lock(id, &mut { NAPS }) }
 }

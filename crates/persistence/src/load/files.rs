@@ -87,6 +87,9 @@ impl<'a> Reader<'a> {
         }
         let summary = loader.finish(self.server, &mut self.importer.space())?;
         self.importer.inherit(summary.writer);
+        if !options.is_trial {
+            self.importer.open_slot_imports(&summary.slot_imports);
+        }
         Ok(Some(summary))
     }
 
@@ -145,6 +148,7 @@ impl<'a> Reader<'a> {
             }
             self.is_incomplete |= loader.summary().left_out > 0;
             self.importer.inherit(loader.summary().writer);
+            self.importer.open_slot_imports(&loader.summary().slot_imports);
             let behind = loader.rest().to_vec();
             scanner = Scanner::new(read - behind.len() as u64);
             rest = Some(behind);

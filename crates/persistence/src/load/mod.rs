@@ -26,8 +26,8 @@ pub use self::files::Reader;
 pub use self::progress::{Figures, Progress};
 pub use self::recover::Recovery;
 pub use self::snapshot::{Loader, Options, Summary};
-use crate::Persistence;
 use crate::origin::Writer;
+use crate::{Persistence, SlotImports};
 
 /// What loading needs from a server, apart from a keyspace.
 pub trait Context {
@@ -59,6 +59,8 @@ pub trait Importer {
     fn execute(&mut self, args: Args<'_>) -> Result<bool, Refused>;
     /// The data now come from this writer.
     fn inherit(&mut self, writer: Writer);
+    /// A snapshot has been loaded that has the keys of these imports.
+    fn open_slot_imports(&mut self, _imports: &SlotImports) {}
     /// Called after each piece of a file, which held this many keys or commands. It may release the lock meanwhile.
     fn pause(&mut self, keys: u64) -> Result<(), LoadError>;
     /// Whether the data were flushed during a pause, as when a cluster node joins another shard.

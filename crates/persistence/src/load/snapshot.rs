@@ -13,7 +13,7 @@ use value::Value;
 
 use super::{Context, SnapshotError};
 use crate::origin::Writer;
-use crate::{Persistence, missing};
+use crate::{Persistence, SlotImports, missing};
 
 /// This many empty or skipped keys are named in the log; the others are only counted.
 const NAMED: u64 = 10;
@@ -52,6 +52,8 @@ pub struct Summary {
     pub stream_db: Option<u16>,
     /// `cluster-slot-states`: the slots that are migrating or importing.
     pub open_slots: Option<Vec<u8>>,
+    /// The open imports of atomic slot migrations.
+    pub slot_imports: SlotImports,
     /// A primary's function libraries, to be installed together with its keys.
     pub functions: Vec<Vec<u8>>,
     /// Keys and module data that were skipped under `rdb-unsupported-data skip`.
@@ -236,7 +238,10 @@ impl Loader {
                 Event::ModuleAux { module, .. } => {
                     self.summary.leave_out(platform, &log_text::snapshot::skipped_notes(&module));
                 }
-                Event::Header(_) | Event::Resize { .. } | Event::SlotInfo { .. } | Event::SlotImport { .. } => {}
+                Event::SlotImport { name, slots } => {
+                    self.summary.slot_imports.jobs.push((name.to_vec(), slots.to_vec()));
+                }
+                Event::Header(_) | Event::Resize { .. } | Event::SlotInfo { .. } => {}
                 Event::Eof(_) => self.summary.log_totals(persistence),
             }
         }
@@ -320,6 +325,7 @@ fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summa
             log(&log_text::snapshot::memory_then(bytes));
         }
         b"cluster-slot-states" => summary.open_slots = Some(value.to_vec()),
+        SlotImports::AUX_FIELD => summary.slot_imports.aux_value = value.to_vec(),
         missing::COUNT => platform.warning(log_text::snapshot::lacks(number.unwrap_or(0))),
         missing::NAME => platform.warning(log_text::snapshot::lacks_key(&value.escape_ascii().to_string())),
         b"aof-base" if number == Some(1) => log(log_text::snapshot::IS_BASE),

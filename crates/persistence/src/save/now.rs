@@ -24,6 +24,7 @@ impl Persistence {
             file.write(bytes).map(|()| bytes.clear())
         };
         let mut bytes = export::head(form, &self.aux_fields(data, false), &data.functions);
+        data.slot_imports.write(form, &mut bytes);
         let (accesses, mut missing) = (data.accesses(), Missing::default());
         for (db, (keys, expires)) in data.sizes() {
             Form::select_db(&mut bytes, u64::from(db.0));

@@ -310,6 +310,13 @@ impl State {
         ttl > 0 && has_expired && self.primary.is_none()
     }
 
+    /// A slot export has created a backlog, which expires like one that replicas have left.
+    pub fn backlog_created(&mut self, now: i64) {
+        if self.replicas.is_empty() {
+            self.alone_since = Some(now);
+        }
+    }
+
     /// The driver frees an unused backlog. Returns false if a replica has connected meanwhile.
     pub fn free_backlog(&mut self) -> bool {
         self.replicas.is_empty() && self.alone_since.take().is_some()

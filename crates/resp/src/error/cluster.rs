@@ -104,9 +104,13 @@ pub fn invalid_epoch(epoch: i64) -> Error {
     formatted(format_args!("ERR Invalid config epoch specified: {epoch}"))
 }
 
-pub const NO_ATOMIC_MIGRATION: Error = Error::fixed(
-    "ERR Atomic slot migration is not supported: use CLUSTER SETSLOT and MIGRATE, or redis-cli --cluster reshard",
-);
+// --- TRIMSLOTS
+pub const TRIM_NO_RANGES: Error = Error::fixed("ERR missing ranges argument");
+pub const TRIM_RANGE_COUNT: Error = Error::fixed("ERR invalid number of ranges");
+
+pub fn trim_served(slot: u16) -> Error {
+    formatted(format_args!("ERR the slot {slot} is served by this node"))
+}
 
 // --- CLUSTER SETSLOT
 pub const ADDSLOTS_ON_REPLICA: Error = Error::fixed("ERR Please use ADDSLOTS only with masters.");
@@ -153,7 +157,7 @@ pub const MIGRATE_NOT_SERVED: Error = Error::fixed("ERR Slots are not served by 
 pub const MIGRATE_OVERLAP: Error = Error::fixed("ERR Slot ranges in migrations overlap");
 pub const MIGRATE_TO_MYSELF: Error = Error::fixed("ERR Target node can not be this node.");
 pub const MIGRATE_NONE: Error = Error::fixed("ERR No migrations ongoing");
-pub const MIGRATE_NO_JOB: Error = Error::fixed("ERR No such slot migration job");
+pub const MIGRATE_IN_DOUBT: Error = Error::fixed("CLUSTERDOWN The outcome of this slot's migration is not known yet");
 
 pub fn migrate_range_reversed(start: u16, end: u16) -> Error {
     formatted(format_args!("ERR Start slot number {start} is greater than end slot number {end}."))

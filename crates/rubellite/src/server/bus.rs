@@ -24,7 +24,7 @@ use node::server::Server;
 use parking_lot::Mutex;
 use runtime::background::Lane;
 use runtime::reactor::{Inbox, MAX_SLICES};
-use runtime::{ConnInfo, Reenter, Verdict, Waker, clock, log, resolve};
+use runtime::{ConnInfo, Reenter, Verdict, Waker, clock, errno, log, resolve};
 
 use super::tls::keys;
 
@@ -91,9 +91,10 @@ struct Wire<'b> {
 }
 
 impl cluster_bus::Wire for Wire<'_> {
-    fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize> {
+    fn connect(&mut self, link: LinkId, ip: IpAddr, port: u16) -> Option<usize> {
         let source = self.server.control.load().config.network.bind_source_addr.as_deref().and_then(resolve::now);
-        let token = self.io.connect(SocketAddr::new(ip, port), source, keys().for_bus().as_deref()).ok()?;
+        let tls = if link.is_migration() { keys().for_links() } else { keys().for_bus() };
+        let token = self.io.connect(SocketAddr::new(ip, port), source, tls.as_deref()).ok()?;
         place(self.sockets, token, Socket { connecting: true, ..Socket::default() });
         Some(token)
     }
@@ -150,6 +151,9 @@ impl<'s> Bus<'s> {
     pub fn connected(&mut self, token: usize, result: io::Result<()>) {
         let Some(socket) = self.socket(token) else { return };
         socket.connecting = false;
+        if let Err(e) = &result {
+            self.links.refused(token, errno::text(e));
+        }
         match result {
             Ok(()) => self.links.connected(self.server, token),
             // A certificate problem needs an operator.
@@ -226,6 +230,11 @@ impl<'s> Bus<'s> {
             *socket = None;
         }
         self.links.closed(self.server, token);
+    }
+
+    /// When a turn is due for the sake of a migration, in ms.
+    pub fn deadline(&self) -> Option<i64> {
+        self.links.deadline().map(|at| at.0)
     }
 
     /// Names the connections with something to send or to end.

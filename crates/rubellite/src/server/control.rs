@@ -143,7 +143,8 @@ impl Handler for ControlThread<'_> {
     fn deadline(&self) -> Option<i64> {
         let cluster = self.server.cluster.as_ref().and_then(|node| node.deadline());
         let tick = clock::unix_ms() + (self.cron.next_tick() as i64 - monotonic_ms()).max(0);
-        Some(cluster.map_or(tick, |at| at.0.min(tick)))
+        let migration = self.bus.as_ref().and_then(Bus::deadline);
+        [Some(tick), cluster.map(|at| at.0), migration].into_iter().flatten().min()
     }
 
     fn timeout(&mut self, _: i64, io: &mut dyn Reenter) {

@@ -44,7 +44,7 @@ fn end_of(token: usize) -> (ConnId, usize) {
 }
 
 impl cluster_bus::Wire for Wire<'_> {
-    fn connect(&mut self, ip: IpAddr, port: u16) -> Option<usize> {
+    fn connect(&mut self, _: LinkId, ip: IpAddr, port: u16) -> Option<usize> {
         let to = pid_of(ip).filter(|to| to.index() < self.u.net.machines())?;
         Some(token(self.u.connect(self.pid, to, port), CALLER))
     }
@@ -108,6 +108,11 @@ impl<'s> BusSide<'s> {
     pub fn look(&self) {
         cluster_bus::note_standing(self.server);
         cluster_bus::note_time(self.server);
+    }
+
+    /// When a turn is due for the sake of a migration, on the server's wall clock in ms.
+    pub fn deadline(&self) -> Option<i64> {
+        self.links.deadline().map(|at| at.0)
     }
 
     /// Lets happen what the machine wants.

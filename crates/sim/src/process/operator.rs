@@ -39,10 +39,19 @@ const BATCH: usize = 4;
 pub struct Chores {
     /// Moves slots to another primary.
     pub reshard: u64,
+    /// `CLUSTER MIGRATESLOTS`.
+    pub migrate: u64,
     /// `CLUSTER FAILOVER`.
     pub failover: u64,
     /// `CLUSTER FAILOVER FORCE`.
     pub force: u64,
+}
+
+impl Chores {
+    /// Whether slots move, and only by atomic migration.
+    pub fn moves_only_atomically(self) -> bool {
+        self.migrate > 0 && self.reshard == 0
+    }
 }
 
 /// What the operator and the universe tell each other.
@@ -208,10 +217,14 @@ impl Operator {
     }
 
     async fn chore(&mut self, hand: &Hand) -> Result<(), Halt> {
-        let Chores { reshard, failover, force } = self.chores;
-        let draw = self.random.below(reshard + failover + force);
-        if reshard + failover + force == 0 {
+        let Chores { reshard, migrate, failover, force } = self.chores;
+        let total = reshard + failover + force + migrate;
+        let draw = self.random.below(total);
+        if total == 0 {
             return Ok(());
+        }
+        if draw >= total - migrate {
+            return self.migrate_slots(hand).await;
         }
         if draw < reshard {
             let (picture, who) = self.picture(hand).await;
@@ -249,6 +262,48 @@ impl Operator {
         }
     }
 
+    /// Starts an atomic migration of up to three slots, and sometimes cancels it. It does not wait for the end, and relies on
+    /// one node's view, which may be stale: the servers have to cope with both.
+    async fn migrate_slots(&mut self, hand: &Hand) -> Result<(), Halt> {
+        let source = *self.random.pick(&self.nodes);
+        let text = self.tell(hand, source, &["CLUSTER", "NODES"]).await?;
+        let text = String::from_utf8_lossy(text.as_bytes().unwrap_or_default()).into_owned();
+        let Some(me) = text.lines().filter(|line| line.contains("myself")).find_map(Node::parse) else { return Ok(()) };
+        let known = Picture::new(text.lines().filter_map(Node::parse).collect());
+        let others: Vec<&Node> = known.primaries().filter(|node| node.id != me.id).collect();
+        let mut slots = self.slots.clone();
+        slots.retain(|slot| known.claimants(*slot).iter().any(|node| node.id == me.id) && self.random.chance(600));
+        slots.truncate(3);
+        if others.is_empty() || slots.is_empty() {
+            return Ok(());
+        }
+        let mut words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"].map(str::to_owned).to_vec();
+        words.extend(slots.iter().flat_map(|slot| [slot.to_string(), slot.to_string()]));
+        words.extend(["NODE".to_owned(), self.random.pick(&others).id.as_str().to_owned()]);
+        let reply = hand.call(source, &words, PATIENCE).await?;
+        hand.note(format!("tells {} {}: {reply:?}", source.0, words.join(" ")));
+        if self.random.chance(100) {
+            hand.sleep(self.random.between(1, 20_000)).await;
+            hand.call(source, &["CLUSTER", "CANCELSLOTMIGRATIONS"], PATIENCE).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a node takes part in an atomic migration that has not ended.
+    async fn is_migrating(&self, hand: &Hand) -> Result<bool, Halt> {
+        for pid in &self.nodes {
+            let jobs = self.tell(hand, *pid, &["CLUSTER", "GETSLOTMIGRATIONS"]).await?;
+            let has_ended = |job: &Value| {
+                let mut fields = job.as_array().unwrap_or_default().iter();
+                fields.any(|field| matches!(field.as_str(), Some("success" | "failed" | "cancelled")))
+            };
+            if !jobs.as_array().unwrap_or_default().iter().all(has_ended) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether a node believes, too, that the slot is this owner's. Managers move nothing while nodes disagree: one that has just
     /// come back claims what another has taken over, and has nothing of it.
     async fn agrees(&self, hand: &Hand, node: Pid, slot: Slot, owner: &NodeId) -> Result<bool, Halt> {
@@ -260,6 +315,13 @@ impl Operator {
 
     /// Brings what is half done to an end, if all nodes answer. True when there was nothing.
     async fn mend(&mut self, hand: &Hand) -> Result<bool, Halt> {
+        if self.chores.migrate > 0 {
+            // An atomic migration leaves nothing to repair, and its hidden keys would look like a second owner.
+            let is_migrating = self.is_migrating(hand).await?;
+            if is_migrating || self.chores.moves_only_atomically() {
+                return Ok(!is_migrating);
+            }
+        }
         let (mut picture, mut who) = self.picture(hand).await;
         if !check::uncovered(&picture).is_empty() {
             // Nodes are asked one after the other: a failover in between looks as if the slots were nobody's.

@@ -325,7 +325,8 @@ impl<'s> ServerProgram<'s> {
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
         let job = job.min(self.flush_at.unwrap_or(Micros::MAX));
         let node = self.server.cluster.as_ref().and_then(|node| node.deadline());
-        let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at.0));
+        let node = node.map(|at| at.0).into_iter().chain(self.bus.as_ref().and_then(BusSide::deadline)).min();
+        let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at));
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
         let tick = self.cron.next_tick() * 1000;
         tick.min(watcher).min(worker).min(link).min(job).min(node).min(self.migrator.deadline())

@@ -11,6 +11,8 @@
 //! shard is elected and lacks it, or when its node comes back without it and no replica can save it
 //! (`cluster_restart.rs`); and in both cases only if no other
 //! shard has the key, because then it is on its way.
+//!
+//! An atomic migration excuses nothing: what its source has acknowledged counts even after the target has claimed the slot.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +49,8 @@ struct Owner {
     pid: Pid,
     life: u32,
     shard: ShardId,
+    /// The node and the life from which an atomic migration has brought it.
+    source: Option<(Pid, u32)>,
 }
 
 /// A promise, and what is known of it.
@@ -86,6 +90,8 @@ pub(super) struct Watch {
     /// Since when two nodes would both take writes for a slot.
     both: BTreeMap<(usize, Pid, Pid), Micros>,
     promises: Vec<Promise>,
+    /// A write was acknowledged after `ASK`.
+    was_asked: bool,
     pub promotions: usize,
     pub excused: usize,
     /// The longest time for which two nodes took writes for a slot.
@@ -123,6 +129,7 @@ impl Watch {
             leaders: BTreeMap::new(),
             both: BTreeMap::new(),
             promises: Vec::new(),
+            was_asked: false,
             promotions: 0,
             excused: 0,
             longest_both: 0,
@@ -257,9 +264,18 @@ impl World<'_> {
             if !me.is_primary || !view.is_mine(*slot) {
                 continue;
             }
-            let owner = Owner { epoch: me.config_epoch.0, pid, life, shard: me.shard };
+            let mut owner = Owner { epoch: me.config_epoch.0, pid, life, shard: me.shard, source: None };
             match watch.owners[tag] {
                 Some(before) if before.pid != pid && before.epoch >= owner.epoch => continue,
+                Some(before) if before.pid == pid => owner.source = before.source,
+                Some(before) if before.shard != owner.shard && self.scenario.chores.moves_only_atomically() => {
+                    watch.bench.borrow_mut().moved += 1;
+                    owner.source = Some((before.pid, before.life));
+                    // A migration does not wait for a replica that is marked as failed.
+                    if view.nodes().iter().any(|node| node.shard == me.shard && node.failed) {
+                        watch.moved_at[tag] = self.u.now;
+                    }
+                }
                 Some(before) if before.shard != owner.shard => watch.moved_at[tag] = self.u.now,
                 _ => {}
             }
@@ -398,7 +414,9 @@ impl World<'_> {
             let process = &self.processes[pid.index()];
             let view = process.server().filter(|_| process.life == life).and_then(view_of);
             let slot = watch.tags[kept.tag].1;
-            let owns = watch.owners[kept.tag].is_some_and(|owner| (owner.pid, owner.life) == kept.by);
+            let owner = watch.owners[kept.tag];
+            let owns = owner.is_some_and(|owner| (owner.pid, owner.life) == kept.by || owner.source == Some(kept.by));
+            watch.was_asked |= kept.asked;
             let imports = kept.asked && view.as_ref().is_some_and(|view| view.importing_from(slot).is_some());
             if !owns && !imports {
                 continue;
@@ -424,7 +442,8 @@ impl World<'_> {
             .collect();
         let mut both = BTreeMap::new();
         for (tag, (_, slot)) in watch.tags.iter().enumerate() {
-            let writers: Vec<&(Pid, Arc<View>)> = views.iter().filter(|(_, view)| view.is_mine(*slot)).collect();
+            let writers: Vec<&(Pid, Arc<View>)> =
+                views.iter().filter(|(_, view)| view.is_mine(*slot) && view.hold(*slot).is_none()).collect();
             for (n, (one, view)) in writers.iter().enumerate() {
                 for (other, theirs) in &writers[n + 1..] {
                     let since = watch.both.get(&(tag, *one, *other)).copied().unwrap_or(self.u.now);
@@ -461,7 +480,7 @@ impl World<'_> {
             if !view.is_ok() {
                 return Some(format!("node {} says that the cluster is down", process.pid.0));
             }
-            if view.has_open_slots() {
+            if view.has_open_slots() || !view.jobs().is_empty() {
                 return Some(format!("node {} has open slots", process.pid.0));
             }
             if view.nodes().len() != self.servers || view.nodes().iter().any(|node| node.failed) {
@@ -540,6 +559,20 @@ impl World<'_> {
             .iter()
             .map(|process| process.server().and_then(view_of).filter(|view| view.me().is_primary))
             .collect();
+        if self.scenario.chores.moves_only_atomically() {
+            if watch.was_asked {
+                return Err("a client was redirected with ASK".to_owned());
+            }
+            for (n, view) in views.iter().enumerate().filter_map(|(n, view)| Some((n, view.as_ref()?))) {
+                let Some(server) = self.processes[n].server_mut() else { continue };
+                for (_, slot) in watch.tags.iter().filter(|(_, slot)| !view.is_mine(*slot)) {
+                    let count = server.ask(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()], &mut self.u);
+                    if count.trim_end() != ":0" {
+                        return Err(format!("node {n} has kept keys of slot {slot}: {count}"));
+                    }
+                }
+            }
+        }
         for promise in watch.promises.iter().filter(|promise| promise.in_force) {
             let Kept { key, tag, replicas, at, by, asked } = &promise.kept;
             let slot = watch.tags[*tag].1;

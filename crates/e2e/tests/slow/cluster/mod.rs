@@ -6,10 +6,12 @@
 //!   failover ── a primary dies, a replica moves, slots are lost
 //!   restart ─── a node returns with less data
 //!   slots ───── slots move under load
+//!   atomic ──── whole slots move at once, also to and from Valkey
 //!      │
 //!   scene ── nodes and the manager      checker, load ── who writes, and what may fail when
 //! ```
 
+mod atomic;
 pub mod checker;
 mod create_cluster;
 mod failover;

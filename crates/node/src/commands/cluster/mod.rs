@@ -8,6 +8,7 @@
 mod aside;
 mod describe;
 mod manage;
+mod migration;
 mod slot_stats;
 mod slots;
 
@@ -33,7 +34,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     world("cluster|addslotsrange", slots::addslotsrange),
     free("cluster|aside", aside::aside),
     world("cluster|bumpepoch", manage::bumpepoch),
-    free("cluster|cancelslotmigrations", no_atomic_migration),
+    world("cluster|cancelslotmigrations", migration::cancelslotmigrations),
     free("cluster|count-failure-reports", describe::count_failure_reports),
     slot("cluster|countkeysinslot", slots::countkeysinslot),
     world("cluster|delslots", slots::delslots),
@@ -43,13 +44,13 @@ pub(super) const TABLE: &[ControlBinding] = &[
     world("cluster|flushslots", slots::flushslots),
     world("cluster|forget", manage::forget),
     slot("cluster|getkeysinslot", slots::getkeysinslot),
-    free("cluster|getslotmigrations", no_migrations),
+    free("cluster|getslotmigrations", migration::getslotmigrations),
     free("cluster|help", help),
     free("cluster|info", describe::info),
     free("cluster|keyslot", keyslot),
     free("cluster|links", describe::links),
     world("cluster|meet", manage::meet),
-    free("cluster|migrateslots", no_atomic_migration),
+    world("cluster|migrateslots", migration::migrateslots),
     free("cluster|myid", describe::myid),
     free("cluster|myshardid", describe::myshardid),
     free("cluster|nodes", describe::nodes),
@@ -63,8 +64,9 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("cluster|slaves", describe::replicas),
     cursor("cluster|slot-stats", slot_stats::slot_stats),
     free("cluster|slots", describe::slots),
-    free("cluster|syncslots", no_atomic_migration),
+    world("cluster|syncslots", migration::syncslots),
     cursor("clusterscan", clusterscan),
+    world("trimslots", migration::trimslots),
 ];
 
 /// Within a transaction or a script; elsewhere it goes from shard to shard (`run/scan.rs`).
@@ -131,16 +133,4 @@ fn keyslot(call: &mut Call<'_, '_>) -> Done {
 fn help(call: &mut Call<'_, '_>) -> Done {
     node(call)?;
     super::help::help(call)
-}
-
-/// Slots are moved key by key here (SETSLOT, MIGRATE).
-fn no_atomic_migration(call: &mut Call<'_, '_>) -> Done {
-    node(call)?;
-    Err(error::cluster::NO_ATOMIC_MIGRATION)
-}
-
-fn no_migrations(call: &mut Call<'_, '_>) -> Done {
-    node(call)?;
-    call.client.out.array(0);
-    Ok(())
 }

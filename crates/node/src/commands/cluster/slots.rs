@@ -3,7 +3,7 @@
 //! SETSLOT on a primary with replicas goes to them first: when the client has its answer, a replica that is promoted knows
 //! what the primary knew. The command waits for their acknowledgements like WAIT does, and is then run.
 
-use ::cluster::{SetSlot, Slot};
+use ::cluster::{Report, SetSlot, Slot};
 use resp::error::{self, Error};
 use session::{Flag, Waiting};
 use structures::number;
@@ -82,7 +82,14 @@ pub(super) fn flushslot(call: &mut Call<'_, '_>) -> Done {
     {
         return Err(error::common::SYNTAX);
     }
-    call.executor.drop_slot(slot, false);
+    let slots = [slot].into_iter().collect();
+    // A primary propagates this for every slot that it has handed over.
+    if call.executor.obeys() && call.executor.control().env.notify == 0 {
+        call.executor.discard_slots(&slots, false);
+    } else {
+        call.executor.drop_slot(slot);
+    }
+    call.executor.server.report_migration(Report::Flushed { slots: Some(&slots) });
     let words: Vec<&[u8]> = call.args.iter().collect();
     call.executor.log(call.client.db, &words, false);
     call.client.out.ok();
@@ -168,16 +175,18 @@ fn meant(call: &Call<'_, '_>) -> Result<(SetSlot, usize), Error> {
         let name = call.args.at(4);
         node.ask(|machine| machine.node_named(name)).ok_or_else(|| unknown(name))
     };
+    // A running atomic migration is the first reason to refuse, which the state machine gives.
+    let checks_owner = view.jobs().is_empty();
     let word = call.args.at(3).to_ascii_lowercase();
     match (word.as_slice(), call.args.len()) {
         (b"migrating", 5..) => {
-            if view.me().is_primary && !view.is_mine(slot) {
+            if checks_owner && view.me().is_primary && !view.is_mine(slot) {
                 return Err(error::cluster::setslot_not_owner(slot.number()));
             }
             Ok((SetSlot::Migrating(named(error::cluster::setslot_unknown)?), 5))
         }
         (b"importing", 5..) => {
-            if view.is_mine(slot) {
+            if checks_owner && view.is_mine(slot) {
                 return Err(error::cluster::setslot_owner(slot.number()));
             }
             Ok((SetSlot::Importing(named(error::cluster::setslot_unknown)?), 5))

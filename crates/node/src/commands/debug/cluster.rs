@@ -40,6 +40,21 @@ pub(super) const SUBS: &[Sub] = &[
         let on = is_on(call);
         set(call, |debug| debug.no_random_ping = on)
     }),
+    sub(
+        "slotmigration",
+        "<PREVENT-PAUSE|PREVENT-FAILOVER> <0|1>",
+        "Stop atomic slot migrations before the source pauses, or before the target takes the slots.",
+        (4, 4),
+        false,
+        |call| {
+            let on = number::parse_i64(call.args.at(3)).is_some_and(|n| n != 0);
+            match &*call.args.at(2).to_ascii_lowercase() {
+                b"prevent-pause" => set(call, |debug| debug.prevent_slot_pause = on),
+                b"prevent-failover" => set(call, |debug| debug.prevent_slot_failover = on),
+                _ => Err(error::common::subcommand_syntax(b"DEBUG", call.args.at(1))),
+            }
+        },
+    ),
 ];
 
 fn is_on(call: &Call<'_, '_>) -> bool {

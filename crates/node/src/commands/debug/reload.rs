@@ -10,6 +10,7 @@ use resp::error;
 use super::{MANY, Sub, sub};
 use crate::commands::{Call, Done};
 use crate::import::{self, Files, Loading};
+use crate::run::Executor;
 use crate::server::LogLevel;
 
 pub(super) const SUBS: &[Sub] = &[
@@ -55,6 +56,7 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_RDB);
     }
+    finish_loading_imports(executor);
     server.tracker(executor.counters).tell_all(0);
     server.host.log(LogLevel::Notice, log_text::snapshot::RELOADED);
     call.client.out.ok();
@@ -75,8 +77,16 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &reason.to_string());
         return Err(error::debug::RELOAD_AOF);
     }
+    finish_loading_imports(executor);
     server.persistence.count_saved(server.stats.changes());
     server.host.log(LogLevel::Notice, log_text::aof::RELOADED);
     call.client.out.ok();
     Ok(())
+}
+
+fn finish_loading_imports(executor: &mut Executor<'_>) {
+    if let Some(node) = &executor.server.cluster {
+        node.finish_loading_imports(executor.server.engine.now());
+        crate::cluster_bus::carry_out(executor);
+    }
 }

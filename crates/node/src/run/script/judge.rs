@@ -1,7 +1,9 @@
 //! Whether a command may run in a script: the questions, in the order of the peers.
 
+use ::cluster::{Hold, Slot};
 use command::registry::RowId;
 use command::row::{Flags, Row};
+use replication::durability::Gate;
 use resp::args::Args;
 use resp::error::{self, Error, script as text};
 
@@ -79,6 +81,16 @@ impl Calls<'_, '_> {
             Err(_) => return Some(text::CALL_NON_LOCAL),
         }
         let slot = route::slot_of(row, &args).ok()??;
+        // Declared keys have waited at admission. A script that has started cannot, so another key counts as gone already.
+        let is_leaving = Slot::new(slot).and_then(|slot| view.hold(slot)).is_some_and(|hold| match hold {
+            Hold::Throttled => false,
+            Hold::Granted if control.gate != Gate::Off => true,
+            Hold::Writes | Hold::Granted => row.has(Flags::WRITE),
+            Hold::All | Hold::Refused => true,
+        });
+        if is_leaving {
+            return Some(text::CALL_NON_LOCAL);
+        }
         let crosses = !self.rules.crosses_slots && *self.slot.get_or_insert(slot) != slot;
         crosses.then_some(text::CALL_CROSS_SLOT)
     }

@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+"""Atomic slot migration between two of our nodes, beside the same between two of Valkey's.
+
+  benches/migration.py PEERS OURS [--rounds 5]
+
+All slots but two move back and forth. Each figure is the median of the rounds. CPU time is that of both nodes and their children,
+until the source has freed the keys. The stall is the longest wait of a client that writes to a slot that stays on the source.
+"""
+
+from __future__ import annotations
+
+import binascii
+import contextlib
+import os
+import pathlib
+import socket
+import statistics
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+
+from pair import Figures, show
+from server import Options, Server, keep, longest_wait, parser, wire
+
+SIZES = (200_000, 2_000_000)
+VALUE = b"v" * 100
+LAST_SLOT = 16383
+# A key in the one slot that stays on each node: 0 and 16383.
+STAYING = ("{06S}", "{6ZJ}")
+MOVING = "key:0"
+PATIENCE = 300
+
+
+def until(what: str, is_so: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while not is_so():
+        if time.monotonic() > deadline:
+            raise SystemExit(f"timed out waiting until {what}")
+        time.sleep(0.002)
+
+
+def free_port() -> int:
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        return int(free.getsockname()[1])
+
+
+@contextlib.contextmanager
+def cluster(name: str, program: pathlib.Path, extra: str) -> Iterator[list[Server]]:
+    """Two nodes, of which the first has the moving slots."""
+    with contextlib.ExitStack() as stack:
+        nodes: list[Server] = []
+        for epoch, slots in ((1, (0, LAST_SLOT - 1)), (2, (LAST_SLOT, LAST_SLOT))):
+            folder, bus = stack.enter_context(tempfile.TemporaryDirectory()), free_port()
+            node = Server(name, program, f"--cluster-enabled yes --cluster-port {bus} {extra}", folder)
+            stack.callback(node.stop)
+            node.say("CLUSTER", "ADDSLOTSRANGE", *slots)
+            node.say("CLUSTER", "SET-CONFIG-EPOCH", epoch)
+            nodes.append(node)
+        nodes[0].say("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus)
+        until("the cluster is up", lambda: all(b"cluster_state:ok" in node.say("CLUSTER", "INFO") for node in nodes))
+        yield nodes
+
+
+def fill(server: Server, count: int) -> int:
+    """Stores about `count` keys in the moving slots, and returns how many."""
+    for first in range(0, count, 50_000):
+        keys = (b"key:%d" % n for n in range(first, min(count, first + 50_000)))
+        moving = (key for key in keys if 0 < binascii.crc_hqx(key, 0) & LAST_SLOT < LAST_SLOT)
+        server.send(b"".join(wire("SET", key, VALUE) for key in moving))
+    return int(server.say("DBSIZE")[1:])
+
+
+def cpu(server: Server) -> float:
+    """Seconds of CPU time, including those of children that have ended."""
+    fields = pathlib.Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
+    return server.cpu() + (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+
+
+def migrate(source: Server, target: Server, staying: str, keys: int) -> tuple[float, float, float]:
+    """Returns keys per second, microseconds of CPU time per key, and the worst stall in ms."""
+    target_id = target.say("CLUSTER", "MYID").split()[1]
+    before, seconds = cpu(source) + cpu(target), 0.0
+
+    def work() -> None:
+        nonlocal seconds
+        began = time.perf_counter()
+        reply = source.say("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 1, LAST_SLOT - 1, "NODE", target_id)
+        if reply != b"+OK\r\n":
+            raise SystemExit(f"{source.name}: {reply.decode().strip()}")
+        until("the source redirects", lambda: source.say("EXISTS", MOVING).startswith(b"-MOVED"))
+        seconds = time.perf_counter() - began
+        until("the keys are freed", lambda: source.info("lazyfree_pending_objects") == "0")
+        time.sleep(0.2)
+
+    stall = longest_wait(source, work, "SET", staying, "v")
+    used = cpu(source) + cpu(target) - before
+    source.say("DEL", staying)
+    if [int(node.say("DBSIZE")[1:]) for node in (source, target)] != [0, keys]:
+        raise SystemExit(f"{source.name}: the keys have not all moved")
+    return keys / seconds, used / keys * 1e6, stall * 1e3
+
+
+def measure(name: str, program: pathlib.Path, extra: str, count: int, rounds: int) -> list[float]:
+    with cluster(name, program, extra) as nodes:
+        keys = fill(nodes[0], count)
+        results = [migrate(nodes[n % 2], nodes[1 - n % 2], STAYING[n % 2], keys) for n in range(rounds)]
+    return [statistics.median(column) for column in zip(*results, strict=True)]
+
+
+def main() -> None:
+    arguments = parser(__doc__)
+    arguments.set_defaults(rounds=5)
+    options = arguments.parse_args(namespace=Options())
+    valkey = options.peers.resolve() / "bin/valkey-server"
+    figures: Figures = {}
+    print(f"{'':26} {'ours':>14} {'valkey':>14} {'':10}  ratio")
+    for count in (int(size * options.scale) for size in SIZES):
+        name = f"{count} keys"
+        if options.only and not any(part in name for part in options.only):
+            continue
+        ours = measure("ours", options.ours.absolute(), options.ours_args, count, options.rounds)
+        peer = measure("valkey", valkey, options.peer_args, count, options.rounds)
+        show(figures, name, ours[0], peer[0], "keys/s", more_is_better=True)
+        show(figures, f"{name} cpu", ours[1], peer[1], "us/key")
+        show(figures, f"{name} stall", ours[2], peer[2], "ms")
+    keep(options, figures)
+
+
+if __name__ == "__main__":
+    main()

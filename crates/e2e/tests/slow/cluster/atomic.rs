@@ -1,0 +1,94 @@
+//! Atomic slot migration under load and with bad input, between our nodes and with Valkey.
+
+use e2e::{Program, Server, wait};
+
+use crate::support::slot_migration::{begin, id, job_field, join, move_under_load, node, outcome};
+
+fn pair(source: &Program, target: &Program, arguments: &[&str]) -> [Server; 2] {
+    let nodes = [source, target].map(|program| node(program, arguments));
+    join(&nodes[0], &nodes[1]);
+    nodes
+}
+
+fn replicate(replica: &Server, primary: &Server) {
+    replica.run(&format!("CLUSTER MEET 127.0.0.1 {}", primary.port()));
+    wait::until("it knows its primary", || !replica.run(&format!("CLUSTER REPLICATE {}", id(primary))).is_error());
+    replica.wait_for_info("master_link_status", "up");
+}
+
+/// Stops a migration of the key `a` before the source pauses.
+fn begin_and_hold(source: &Server, target: &Server) {
+    source.connect().expect("SET a 1", "+OK");
+    source.connect().expect("DEBUG SLOTMIGRATION PREVENT-PAUSE 1", "+OK");
+    begin(source, target);
+    wait::until("the snapshot is through", || job_field(source, "state") == "waiting-to-pause");
+}
+
+fn copies_of_a(server: &Server) -> i64 {
+    server.run("CLUSTER COUNTKEYSINSLOT 15495").integer()
+}
+
+#[test]
+fn no_write_is_lost_between_ours_and_with_valkey_as_the_other_end_or_a_replica() {
+    let (ours, valkey) = (Program::ours(), Program::valkey());
+    for (primaries, replicas) in [([&ours, &ours], [&ours, &valkey]), ([&ours, &valkey], [&valkey, &ours])] {
+        let nodes = pair(primaries[0], primaries[1], &[]);
+        let replicas = replicas.map(|program| node(program, &[]));
+        replicas.iter().zip(&nodes).for_each(|(replica, primary)| replicate(replica, primary));
+        move_under_load(nodes.each_ref(), 30_000, 5);
+        for (replica, primary) in replicas.iter().zip(&nodes) {
+            wait::until("the replica has the same keys", || replica.run("DBSIZE") == primary.run("DBSIZE"));
+            assert_eq!(primary.info("sync_full"), "1");
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_syncs_during_an_import_hides_its_keys() {
+    let (ours, valkey) = (Program::ours(), Program::valkey());
+    for (primary, replica) in [(&ours, &ours), (&ours, &valkey), (&valkey, &ours)] {
+        let ([source, target], replica) = (pair(&ours, primary, &[]), node(replica, &[]));
+        begin_and_hold(&source, &target);
+        replicate(&replica, &target);
+        assert_eq!((copies_of_a(&replica), replica.run("DBSIZE").integer()), (1, 0));
+        source.run("DEBUG SLOTMIGRATION PREVENT-PAUSE 0");
+        assert_eq!(outcome(&replica), Ok(()));
+        wait::until("the key is visible", || replica.run("DBSIZE").integer() == 1);
+    }
+}
+
+#[test]
+fn a_target_that_dies_restarts_clean_from_any_kind_of_file() {
+    for (appendonly, preamble, save) in
+        [("yes", "yes", "PING"), ("yes", "yes", "BGREWRITEAOF"), ("yes", "no", "BGREWRITEAOF"), ("no", "yes", "SAVE")]
+    {
+        let arguments = ["--appendonly", appendonly, "--aof-use-rdb-preamble", preamble];
+        let [source, mut target] = pair(&Program::ours(), &Program::ours(), &arguments);
+        begin_and_hold(&source, &target);
+        assert!(!target.run(save).is_error());
+        target.wait_for_info("aof_rewrite_in_progress", "0");
+        target.kill_and_restart();
+        assert!(outcome(&source).unwrap_err().contains("Connection lost"));
+        assert_eq!(outcome(&target), Err("Process restarted".to_owned()));
+        wait::until("the target is clean", || copies_of_a(&target) == 0);
+        assert_eq!(source.run("INCR a").integer(), 2);
+    }
+}
+
+#[test]
+fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
+    for (target, write, limit, reason) in [
+        (Program::ours(), "SET v 1", "1", "Connection lost"),
+        (Program::valkey(), "VADD v VALUES 2 1 2 e", "0", "Failed to export"),
+        (Program::redis(), "SET v 1", "0", "unknown subcommand"),
+    ] {
+        let [source, target] = pair(&Program::ours(), &target, &[]);
+        assert!(!source.run("SET a 1").is_error() && !source.run(write).is_error());
+        target.run(&format!("CONFIG SET maxmemory {limit}"));
+        begin(&source, &target);
+        let message = outcome(&source).unwrap_err();
+        assert!(message.contains(reason), "{message}");
+        wait::until("the target is clean", || copies_of_a(&target) == 0);
+        assert_eq!((source.run("INCR a").integer(), source.run("DBSIZE").integer()), (2, 2));
+    }
+}
