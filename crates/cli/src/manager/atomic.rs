@@ -54,11 +54,19 @@ impl Cluster<'_> {
             .iter()
             .filter(|node| is_involved(&node.id) || node.primary.as_ref().is_some_and(is_involved));
         let ids: Vec<NodeId> = nodes.map(|node| node.id.clone()).collect();
-        // Redis has another protocol under this name, and older releases of Rubellite have the command without the feature.
-        let mut replies =
-            ids.iter().filter_map(|id| self.link(id)?.pipeline(&[vec!["CLUSTER", "SYNCSLOTS", "ACK"]]).ok()?.pop());
-        let knows = |reply: Value| reply.as_error().is_some_and(|text| text.ends_with(b"by slot migration clients"));
-        replies.all(knows)
+        ids.iter().all(|id| self.has_atomic_migration(id) != Some(false))
+    }
+
+    /// `None` if the node does not answer.
+    fn has_atomic_migration(&mut self, id: &NodeId) -> Option<bool> {
+        let link = self.link(id)?;
+        // Redis has another protocol under the name `SYNCSLOTS`, and closes the connection of a client that sends it.
+        if link.pipeline(&[vec!["CLUSTER", "GETSLOTMIGRATIONS"]]).ok()?.pop()?.as_error().is_some() {
+            return Some(false);
+        }
+        // Older releases of Rubellite have the commands without the feature.
+        let reply = link.pipeline(&[vec!["CLUSTER", "SYNCSLOTS", "ACK"]]).ok()?.pop()?;
+        Some(reply.as_error().is_some_and(|text| text.ends_with(b"by slot migration clients")))
     }
 
     /// Moves the first of these slots, as many as make a batch.

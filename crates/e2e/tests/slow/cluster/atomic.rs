@@ -2,6 +2,7 @@
 
 use e2e::{Program, Server, wait};
 
+use super::scene::reshard;
 use crate::support::slot_migration::{begin, id, job_field, join, move_under_load, node, outcome};
 
 fn pair(source: &Program, target: &Program, arguments: &[&str]) -> [Server; 2] {
@@ -80,7 +81,7 @@ fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
     for (target, write, limit, reason) in [
         (Program::ours(), "SET v 1", "1", "Connection lost"),
         (Program::valkey(), "VADD v VALUES 2 1 2 e", "0", "Failed to export"),
-        (Program::redis(), "SET v 1", "0", "unknown subcommand"),
+        (Program::redis(), "SET v 1", "0", "target"),
     ] {
         let [source, target] = pair(&Program::ours(), &target, &[]);
         assert!(!source.run("SET a 1").is_error() && !source.run(write).is_error());
@@ -90,5 +91,16 @@ fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
         assert!(message.contains(reason), "{message}");
         wait::until("the target is clean", || copies_of_a(&target) == 0);
         assert_eq!((source.run("INCR a").integer(), source.run("DBSIZE").integer()), (2, 2));
+    }
+}
+
+#[test]
+fn the_manager_migrates_atomically_where_it_can_and_key_by_key_otherwise() {
+    for (target, jobs) in [(Program::ours(), 1), (Program::valkey(), 1), (Program::redis_8_8(), 0)] {
+        let [source, target] = pair(&Program::ours(), &target, &[]);
+        source.connect().expect("SET {06S} 1", "+OK");
+        reshard(&source, &target, "3");
+        assert_eq!(target.run("GET {06S}").text(), "1");
+        assert_eq!(source.run("CLUSTER GETSLOTMIGRATIONS").items().len(), jobs);
     }
 }
