@@ -23,8 +23,8 @@ pub fn id(server: &Server) -> String {
 
 /// Forms a cluster in which `source` has the moving slots.
 pub fn join(source: &Server, target: &Server) {
-    source.connect().expect("CLUSTER ADDSLOTSRANGE 0 16382", "+OK");
-    target.connect().expect("CLUSTER ADDSLOTS 16383", "+OK");
+    source.connect().expect("CLUSTER ADDSLOTSRANGE 0 16382", "OK");
+    target.connect().expect("CLUSTER ADDSLOTS 16383", "OK");
     source.run("CLUSTER SET-CONFIG-EPOCH 1");
     target.run("CLUSTER SET-CONFIG-EPOCH 2");
     source.run(&format!("CLUSTER MEET 127.0.0.1 {}", target.port()));
@@ -41,7 +41,7 @@ pub fn job_field(server: &Server, name: &str) -> String {
 }
 
 pub fn begin(source: &Server, target: &Server) {
-    source.connect().expect(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE {MOVING} NODE {}", id(target)), "+OK");
+    source.connect().expect(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE {MOVING} NODE {}", id(target)), "OK");
 }
 
 /// Waits for the newest job to end. The error is its message.

@@ -19,8 +19,8 @@ fn replicate(replica: &Server, primary: &Server) {
 
 /// Stops a migration of the key `a` before the source pauses.
 fn begin_and_hold(source: &Server, target: &Server) {
-    source.connect().expect("SET a 1", "+OK");
-    source.connect().expect("DEBUG SLOTMIGRATION PREVENT-PAUSE 1", "+OK");
+    source.connect().expect("SET a 1", "OK");
+    source.connect().expect("DEBUG SLOTMIGRATION PREVENT-PAUSE 1", "OK");
     begin(source, target);
     wait::until("the snapshot is through", || job_field(source, "state") == "waiting-to-pause");
 }
@@ -98,7 +98,7 @@ fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
 fn the_manager_migrates_atomically_where_it_can_and_key_by_key_otherwise() {
     for (target, jobs) in [(Program::ours(), 1), (Program::valkey(), 1), (Program::redis_8_8(), 0)] {
         let [source, target] = pair(&Program::ours(), &target, &[]);
-        source.connect().expect("SET {06S} 1", "+OK");
+        source.connect().expect("SET {06S} 1", "OK");
         reshard(&source, &target, "3");
         assert_eq!(target.run("GET {06S}").text(), "1");
         assert_eq!(source.run("CLUSTER GETSLOTMIGRATIONS").items().len(), jobs);

@@ -12,6 +12,8 @@ use std::process::Stdio;
 /// Slot of `{foo}`.
 const FOO: &str = "12182";
 
+const KEY_BY_KEY: &str = "--cluster-no-atomic-slot-migration";
+
 #[test]
 fn both_managers_say_the_same() {
     for (server, peer) in scene::pairs() {
@@ -234,14 +236,14 @@ fn what_a_killed_manager_has_left_is_done_by_the_next() {
         let scene = Scene::with_cluster(&peer, 3, 0, 0);
         scene.fill(200);
         let (from, to, place) = (scene.id(2), scene.id(0), scene.place(1));
-        let how = ["--cluster-pipeline", "1", "--cluster-plan", "plan", "--cluster-yes"];
+        let how = ["--cluster-pipeline", "1", "--cluster-plan", "plan", "--cluster-yes", KEY_BY_KEY];
         // A manager runs ahead of its reader until the pipe is full, by some 1300 slots. Two that do must leave something.
         let what = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "3000"];
         kill_after(&scene, 50, &[&what[..], &how[..]].concat());
         // The servers may be at the last command that was sent.
         let moved = 5461 - scene.slots(2);
         assert!((45..3000).contains(&moved), "{moved} slots were moved");
-        kill_after(&scene, 50, &["apply", "plan", "--cluster-yes"]);
+        kill_after(&scene, 50, &["apply", "plan", "--cluster-yes", KEY_BY_KEY]);
         // A slot may be open now. That somebody mends it makes no difference.
         wait::until("what is open to be closed", || scene.manage(&["fix", &place], "").code == Some(0));
         let dry = scene.must(&["apply", "plan", "--dry-run"]);
@@ -277,7 +279,7 @@ fn a_replica_that_is_late_delays_a_move_and_does_not_end_it() {
     std::thread::scope(|scope| {
         let what = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "1"];
         let scene = &scene;
-        scope.spawn(move || scene.must(&[&what[..], &["--cluster-yes"]].concat()));
+        scope.spawn(move || scene.must(&[&what[..], &["--cluster-yes", KEY_BY_KEY]].concat()));
         wait::until("a refusal", || scene.servers[0].run("INFO errorstats").text().contains("NOREPLICAS"));
         replicas.iter().for_each(|replica| replica.connect().expect("CLIENT UNPAUSE", "OK"));
     });

@@ -8,7 +8,7 @@ use std::time::Duration;
 use e2e::cluster::Client;
 use e2e::{Program, Server, wait};
 
-use super::scene::{address, create, manage, node, reshard, wait_for_agreement};
+use super::scene::{address, create, id, manage, must, node, wait_for_agreement};
 
 #[test]
 fn slots_move_under_load_without_a_lost_key() {
@@ -35,7 +35,9 @@ fn slots_move_under_load_without_a_lost_key() {
     };
     wait::until("the load is under way", || writes.load(Ordering::Relaxed) > 2000);
     for (from, to, count) in [(0, 1, "1500"), (1, 2, "2000"), (2, 0, "1000")] {
-        reshard(&nodes[from], &nodes[to], count);
+        let (place, from, to) = (address(&nodes[from]), id(&nodes[from]), id(&nodes[to]));
+        let how = ["--cluster-slots", count, "--cluster-yes", "--cluster-no-atomic-slot-migration"];
+        must(&[&["reshard", &place, "--cluster-from", &from, "--cluster-to", &to], &how[..]].concat());
         // Packets from before the last move may reach the third node after the manager's word.
         wait_for_agreement(&nodes.iter().collect::<Vec<_>>());
     }
