@@ -227,6 +227,13 @@ impl Check<'_, '_> {
     }
 
     fn cut(&mut self, path: &Path, name: &str, len: u64) -> Result<(), Aborted> {
+        for state in durability_states(path) {
+            let shown = state.display();
+            if let Err(error) = std::fs::remove_file(&state) {
+                return self.abort(&format!("Failed to remove {shown}: {}", os_text(&error)));
+            }
+            self.console.line(format_args!("Removed {shown}: the server may no longer hold every acknowledged write"));
+        }
         match OpenOptions::new().write(true).open(path).and_then(|file| {
             file.set_len(len)?;
             file.sync_all()
@@ -338,6 +345,19 @@ impl Check<'_, '_> {
         }
         Ok(Scan::Late { offset, seconds })
     }
+}
+
+/// The files by which a server with `durability replicated` vouches for an AOF. They are in the directory above the AOF's own.
+fn durability_states(aof: &Path) -> Vec<PathBuf> {
+    let entries = aof.canonicalize().ok().and_then(|aof| aof.parent()?.parent()?.read_dir().ok());
+    let is_state = |name: &[u8]| name.starts_with(b"durability-") && name.ends_with(b".state");
+    entries
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|it| is_state(it.file_name().as_bytes()))
+        .map(|it| it.path())
+        .collect()
 }
 
 /// How reading a file ended.

@@ -9,7 +9,7 @@
 //! the exit code is 0 for a valid file and 1 otherwise.
 //!
 //! A file is changed only by a confirmed `--fix` or by `--truncate-to-timestamp`, and only the last file of an AOF can be
-//! truncated.
+//! truncated. The server's `durability-<port>.state` is removed first, because it vouches for the whole AOF.
 //!
 //! Differences from Redis: module values are skipped over, not interpreted; a file that cannot be opened is named; a
 //! reported offset is the start of the corrupt part.

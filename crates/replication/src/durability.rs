@@ -20,7 +20,7 @@ use config::directives::replication::Durability as Mode;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 use platform::Platform;
-use roster::{Ack, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status};
+use roster::{Ack, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status, Stored};
 
 use self::member_file::MemberFile;
 pub use self::witness_file::WitnessFile;
@@ -73,7 +73,7 @@ pub struct State {
     aim: Proof,
     /// The configuration lets this server's data differ from its primary's.
     may_diverge: bool,
-    /// They do, until the next full sync.
+    /// They may differ already, until the next full sync or until this server leads.
     has_diverged: bool,
     /// The snapshot of the shutdown is being written, and the proof that it will be.
     final_snapshot: Option<Proof>,
@@ -106,6 +106,14 @@ impl Durability {
         }
     }
 
+    /// The start has failed on a damaged AOF. Whatever a repair leaves of it may lack acknowledged writes.
+    pub fn withdraw_proof(&self, config: &Config) {
+        if let (mut file, Some(stored)) = MemberFile::open(&self.platform, config) {
+            file.save(&self.platform, &Stored { proof: Proof::None, ..stored }, self.now());
+            self.platform.warning("Durability: the AOF is damaged, so this server no longer counts as a complete copy");
+        }
+    }
+
     /// The data are loaded. `has_aof`: from an existing AOF, and all of it.
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool) {
         let (file, stored) = MemberFile::open(&self.platform, config);
@@ -115,15 +123,19 @@ impl Durability {
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot };
         let settings = settings_of(config, false);
+        let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
+        let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
+        // Only a copy that follows its stream exactly has a proof. Nothing is known about any other.
+        let has_diverged = before != Some(member.stored().copy);
         *self.state.lock() = Some(State {
-            member: Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started),
+            member,
             rewrites_config: false,
             settings,
             file,
             is_primary,
             aim: Proof::None,
             may_diverge: false,
-            has_diverged: false,
+            has_diverged,
             final_snapshot: None,
             replicas: BTreeMap::new(),
             deposed_since: None,
@@ -147,6 +159,7 @@ impl Durability {
     }
 
     fn publish(&self, state: &mut State, at: Moment) {
+        state.has_diverged &= !state.member.leads();
         let State { member, file, .. } = state;
         if member.unsaved().is_some() || file.wants_retry(at.now) {
             file.save(&self.platform, member.stored(), at.now);
@@ -255,7 +268,7 @@ impl Durability {
                 state.member.configure(at, state.settings);
             }
             state.member.tick(at);
-            if !aof_is_sound {
+            if !aof_is_sound || state.has_diverged {
                 state.member.limit_proof(&Proof::None);
             } else if state.member.stored().proof != state.aim && state.member.roster().is_some() && aof_is_complete() {
                 state.member.stores(at, &state.aim, self.level(&state.aim));
@@ -292,7 +305,7 @@ impl Durability {
         self.publish(&mut state, Moment { now, end: self.journal.end().0 });
         let at = Moment { now, end: self.journal.end().0 };
         let proof = if sync_aof(at.end) { Some(Proof::Synced) } else { state.final_snapshot.take() };
-        state.member.shut_down(at, proof);
+        state.member.shut_down(at, proof.filter(|_| !state.has_diverged));
         self.publish(&mut state, at);
     }
 }

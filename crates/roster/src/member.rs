@@ -113,6 +113,8 @@ pub struct Member {
     link: follow::Link,
     leases: Leases,
     wants_announcement: bool,
+    /// The mode was switched off during this reign. A directive that was off at the start does not count.
+    wants_off: bool,
     drops: u64,
     log: Vec<(LogLevel, String)>,
 }
@@ -149,6 +151,7 @@ impl Member {
             link: follow::Link::default(),
             leases: Leases { last: None, earlier: started },
             wants_announcement: false,
+            wants_off: false,
             drops: 0,
             log: Vec::new(),
         };
@@ -157,6 +160,12 @@ impl Member {
                 member.warn("this server may have lost acknowledged writes in its restart, and is no longer a member");
             }
             member.discard_copy(started);
+        }
+        if member.roster().is_some() && !settings.is_replicated {
+            member.warn(
+                "the configuration says async, but this server's group is in the mode, and stays in it. To switch it off, set \
+                 durability to replicated and then to async, on the primary first",
+            );
         }
         if matches!(member.stored.proof, Proof::Saved { .. }) {
             member.set_proof(Proof::None);
@@ -177,6 +186,11 @@ impl Member {
     /// Whether this copy holds every committed write, by the newest roster known.
     pub fn is_member(&self) -> bool {
         self.roster().is_some_and(|roster| roster.members.contains(&self.stored.copy))
+    }
+
+    /// Whether this server is the primary of the newest roster known, in a reign of this process.
+    pub fn leads(&self) -> bool {
+        matches!(self.state, State::Leading(_))
     }
 
     /// Whether a replica is to change its role now.
@@ -290,7 +304,9 @@ impl Member {
     /// Applies changed directives. Returns true if the server has left the mode without a last version.
     pub fn configure(&mut self, at: Moment, settings: Settings) -> bool {
         let before = std::mem::replace(&mut self.settings, settings);
-        let leaves = before.is_replicated && !settings.is_replicated && !matches!(self.state, State::Leading(_));
+        let turns_off = before.is_replicated && !settings.is_replicated;
+        self.wants_off = !settings.is_replicated && (self.wants_off || turns_off);
+        let leaves = turns_off && !self.leads();
         if leaves {
             if self.roster().is_some() {
                 self.warn("this server has left its group; writes to it are no longer protected");
@@ -491,6 +507,7 @@ impl Member {
             self.last_committed = leader.committed.min(leader.end);
         }
         (self.state, self.state_since, self.proposer, self.wants_announcement) = (state, now, None, false);
+        self.wants_off = false;
     }
 
     /// Forgets the group.
@@ -671,7 +688,7 @@ impl Member {
         if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer) {
             let mut next = Roster { witnesses: self.peers.choose(at.now, roster, leader.since), ..roster.clone() };
             if leader.is_established() {
-                (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, self.settings.is_replicated);
+                (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, !self.wants_off);
             }
             if next != *roster {
                 self.propose(at, next.next());

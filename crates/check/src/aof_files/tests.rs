@@ -175,3 +175,14 @@ fn a_mended_file_with_a_command_that_the_server_lacks_is_not_called_good() {
     assert_eq!(log.check(&["--fix"], "a.aof", "y\n").0, 1);
     assert!(log.len("a.aof") > first as u64, "what is sound stays");
 }
+
+#[test]
+fn a_truncation_removes_the_durability_state() {
+    let log = Log::new(&[("durability-6379.state", &[b"proof"])]);
+    std::fs::create_dir(log.path("aof")).unwrap();
+    std::fs::write(log.path("aof/a.aof"), [&command("set a 1")[..], b"*3\r\n"].concat()).unwrap();
+    log.check(&["--fix"], "aof/a.aof", "n\n");
+    assert!(log.path("durability-6379.state").exists());
+    assert_eq!(log.check(&["--fix"], "aof/a.aof", "y\n").0, 0);
+    assert!(!log.path("durability-6379.state").exists());
+}

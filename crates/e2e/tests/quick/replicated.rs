@@ -1,5 +1,6 @@
 //! `durability replicated` in a group without witnesses. Automatic failovers are in the slow tier.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use e2e::{Connection, Server, wait};
@@ -34,6 +35,10 @@ fn send(server: &Server, line: &str) -> Connection {
     let mut client = server.connect();
     client.send(&line.split(' ').collect::<Vec<_>>()).unwrap();
     client
+}
+
+fn state_file(server: &Server) -> PathBuf {
+    server.file(&format!("durability-{}.state", server.port()))
 }
 
 fn refusal(server: &Server, line: &str) -> String {
@@ -158,7 +163,7 @@ fn a_copy_survives_a_restart_only_with_a_proof() {
         let mut primary = leader(&[HASTY, arguments].concat());
         primary.connect().expect("SET key value", "OK");
         if !arguments.is_empty() {
-            let file = primary.file(&format!("durability-{}.state", primary.port()));
+            let file = state_file(&primary);
             wait::until("the proof", || std::fs::read_to_string(&file).unwrap().contains("written"));
         }
         match shutdown {
@@ -171,12 +176,58 @@ fn a_copy_survives_a_restart_only_with_a_proof() {
     }
 }
 
+/// A server with an AOF that holds `key` and vouches for it.
+fn proven_leader() -> Server {
+    let primary = leader(&[HASTY, &["--appendonly", "yes"]].concat());
+    primary.connect().expect("SET key value", "OK");
+    wait::until("the proof", || std::fs::read_to_string(state_file(&primary)).unwrap().contains("written"));
+    primary
+}
+
+#[test]
+fn a_repaired_aof_is_no_proof() {
+    let mut primary = proven_leader();
+    primary.kill();
+    let aof = primary.file("appendonlydir/appendonly.aof.1.incr.aof");
+    std::fs::write(&aof, "*nonsense\r\n").unwrap();
+    primary.spawn();
+    assert!(!primary.wait_for_end().success());
+    std::fs::write(&aof, "").unwrap();
+    primary.boot();
+    primary.wait_for_info("durability_reason", "not-a-member");
+}
+
+#[test]
+fn a_restart_without_the_directive_keeps_the_mode() {
+    let mut primary = proven_leader();
+    primary.add_arguments(&["--durability", "async"]);
+    primary.kill_and_restart();
+    primary.wait_for_log("stays in it");
+    primary.wait_for_info("durability_state", "leading");
+    let replica = follower(&primary, MODE);
+    replica.wait_for_info("durability_member", "1");
+    assert_eq!(primary.info("durability_state"), "leading");
+}
+
+#[test]
+fn a_replica_that_was_writable_needs_a_full_sync_even_after_a_restart() {
+    let primary = leader(PATIENT);
+    primary.connect().expect("SET key value", "OK");
+    let mut replica = follower(&primary, &[MODE, &["--replica-read-only", "no"]].concat());
+    replica.connect().expect("DEL key", "(integer) 1");
+    assert!(replica.shut_down("SAVE").success());
+    replica.add_arguments(&["--replica-read-only", "yes"]);
+    replica.boot();
+    replica.wait_for_info("durability_member", "1");
+    assert_eq!(replica.run("GET key").text(), "value");
+}
+
 #[test]
 fn a_damaged_state_file_makes_a_newcomer() {
     let (primary, mut replica) = pair(&[HASTY, &["--appendonly", "yes"]].concat());
     let copy = replica.info("durability_copy");
     replica.kill();
-    std::fs::write(replica.file(&format!("durability-{}.state", replica.port())), "nonsense\n").unwrap();
+    std::fs::write(state_file(&replica), "nonsense\n").unwrap();
     replica.boot();
     replica.wait_for_log("damaged");
     replica.wait_for_info("durability_member", "1");
@@ -227,5 +278,5 @@ fn bad_input() {
         assert!(refusal(&server, line).contains(reason), "{line}: {}", server.run(line));
     }
     assert_eq!(server.info("durability_state"), "off");
-    assert!(!server.file(&format!("durability-{}.state", server.port())).exists());
+    assert!(!state_file(&server).exists());
 }

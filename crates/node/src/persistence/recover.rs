@@ -18,8 +18,14 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     let (recovery, has_whole_aof) = {
         let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
         let mut reader = Reader::new(&loading, &mut files);
-        (reader.recover()?, reader.found_whole_aof())
+        (reader.recover(), reader.found_whole_aof())
     };
+    let recovery = recovery.inspect_err(|error| {
+        use LoadError::{Base, Corrupt, OpenAof, Truncated};
+        if matches!(error, Base { .. } | Corrupt { .. } | Truncated { .. } | OpenAof { error: None, .. }) {
+            server.durability.withdraw_proof(&server.control.load().config);
+        }
+    })?;
     let offset = server.journal.end().0;
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());

@@ -25,7 +25,7 @@ pub struct Reader<'a> {
     pub(super) piece: usize,
     /// A command has failed, or a key was left out: the data are not those that the files' writer had.
     pub(super) is_incomplete: bool,
-    /// Startup has found an AOF manifest.
+    /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
 }
 
@@ -193,6 +193,7 @@ impl<'a> Reader<'a> {
                             self.platform.warning(log_text::aof::truncating(&name, good_up_to));
                             self.platform.disk.cut(path, good_up_to).map_err(fail)?;
                             self.platform.warning(log_text::aof::damaged_tail(&name, lost));
+                            self.found_aof = false;
                             return Ok(());
                         }
                         return Err(LoadError::Corrupt { name, error, is_last });
