@@ -51,7 +51,6 @@ impl Proxied {
             }
             is_served && self.clients_with(&['b', 'P', 't']) == 0
         });
-        self.control.run("SCRIPT FLUSH");
         self.control.run("FUNCTION FLUSH");
         self.control.run("FLUSHALL");
     }

@@ -51,7 +51,8 @@ fn run(mut runner: Runner, refusals: &[&str], differences: &BTreeSet<&str>) {
     assert!(whole > refused + differing, "most blocks must hold");
 }
 
-const REFUSALS: [&str; 2] = ["The proxy does not support", "through the proxy needs RESP3"];
+/// `QUEUED` stands where a server would have rejected the command at once.
+const REFUSALS: [&str; 3] = ["QUEUED", "The proxy does not support", "through the proxy needs RESP3"];
 
 #[test]
 #[ignore = "slow tier: runs every spec again"]
@@ -63,6 +64,6 @@ fn the_specs_hold_through_the_proxy_with_a_sentinel() {
 #[ignore = "slow tier: runs every spec again"]
 fn the_specs_hold_through_the_proxy_with_three_primaries() {
     let differences = &listed("Differences from a server") | &listed("Further differences in front of a cluster");
-    let refusals = [&REFUSALS[..], &["CROSSSLOT", "in cluster mode", "in Cluster mode"]].concat();
+    let refusals = [&REFUSALS[..], &["CROSSSLOT", "in cluster mode", "in Cluster mode", "non local key"]].concat();
     run(Runner::start_proxied_cluster(&Program::ours()), &refusals, &differences);
 }

@@ -40,6 +40,8 @@ pub struct Node {
     pub port: u16,
     /// The port of the cluster bus; 0 when not known.
     pub bus_port: u16,
+    /// Its `cluster-announce-hostname`, which redirections may name instead of `host`; empty if it has none.
+    pub hostname: String,
     /// In the order of the wire, with `myself`.
     pub flags: Vec<String>,
     /// The primary of a replica.
@@ -63,6 +65,7 @@ impl Node {
             host: host.to_owned(),
             port,
             bus_port: 0,
+            hostname: String::new(),
             flags: Vec::new(),
             primary: None,
             config_epoch: 0,
@@ -112,9 +115,11 @@ impl Node {
     pub fn parse(line: &str) -> Option<Node> {
         let mut words = line.split(' ');
         let id = NodeId::new(words.next()?);
-        let (host, port, bus_port) = address(words.next()?)?;
+        let mut names = words.next()?.split(',');
+        let (host, port, bus_port) = address(names.next()?)?;
+        let hostname = names.next().unwrap_or_default().to_owned();
         let flags: Vec<String> = words.next()?.split(',').map(str::to_owned).collect();
-        let mut node = Node { bus_port, flags, ..Node::new(id, host, port) };
+        let mut node = Node { bus_port, hostname, flags, ..Node::new(id, host, port) };
         let primary = words.next().unwrap_or("-");
         if node.is_replica() {
             node.primary = Some(NodeId::new(primary));
@@ -145,9 +150,8 @@ impl Node {
     }
 }
 
-/// `host:port@bus,hostname`: the fields after a comma are ignored.
+/// `host:port@bus`
 fn address(text: &str) -> Option<(&str, u16, u16)> {
-    let text = text.split(',').next()?;
     let (place, bus) = text.rsplit_once('@').unwrap_or((text, "0"));
     let (host, port) = place.rsplit_once(':')?;
     Some((host, port.parse().ok()?, bus.parse().unwrap_or(0)))

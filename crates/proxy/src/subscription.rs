@@ -12,7 +12,7 @@ use crate::class::Topic;
 use crate::part::Target;
 use crate::topology::Topology;
 
-const NOTIFICATIONS: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
+const NOTIFICATIONS: [&[u8]; 4] = [b"__keyspace@", b"__keyevent@", b"__subkeyspace", b"__subkeyevent@"];
 
 impl Topic {
     pub const ALL: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::ShardChannel];

@@ -44,6 +44,8 @@ pub struct Topology {
     pub(crate) shards: Vec<Shard>,
     /// For each slot, an index into `shards`. Empty without a cluster.
     owners: Vec<u16>,
+    /// The host names by which redirections may name cluster nodes, each with the node's address.
+    aliases: Vec<(Address, Address)>,
     /// The Sentinels, and whether each is up.
     pub(crate) sentinels: Vec<(Address, bool)>,
     /// A Sentinel failover is in progress, so nothing may be sent to the primary.
@@ -60,7 +62,9 @@ impl Topology {
         Topology { kind, nodes, shards: vec![Shard { primary: 0, replicas, first_slot: 0 }], ..Topology::default() }
     }
 
-    pub(crate) fn of_cluster(map: &SlotMap) -> Topology {
+    /// From the lines of `CLUSTER NODES`, as `asked_host` sent them.
+    pub(crate) fn of_cluster(nodes: &[discovery::Node], asked_host: &str) -> Topology {
+        let map = SlotMap::from_nodes(nodes, asked_host);
         let mut topology =
             Topology { kind: Kind::Cluster, owners: vec![UNASSIGNED; Slot::COUNT], ..Topology::default() };
         // Nodes list their peers in different orders, and equal views must yield equal values.
@@ -81,6 +85,10 @@ impl Topology {
                 topology.shards.push(Shard { primary, replicas, first_slot: first.number() });
             }
         }
+        let named = nodes.iter().filter(|node| !node.hostname.is_empty());
+        topology.aliases =
+            named.map(|node| (Address::tcp(&node.hostname, node.port), Address::tcp(&node.host, node.port))).collect();
+        topology.aliases.sort();
         topology
     }
 
@@ -96,6 +104,7 @@ impl Topology {
 
     /// A failed node may have left its address to a new one, which is preferred.
     pub(crate) fn find(&self, address: &Address) -> Option<NodeIndex> {
+        let address = self.aliases.iter().find(|(alias, _)| alias == address).map_or(address, |(_, own)| own);
         let matching = self.nodes.iter().enumerate().filter(|(_, node)| node.address == *address);
         matching.min_by_key(|(_, node)| node.is_failed).map(|(index, _)| index)
     }

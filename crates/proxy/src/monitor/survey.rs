@@ -1,7 +1,7 @@
 //! The commands of one refresh, and what their replies say.
 
 use discovery::sentinel::{self, Instance};
-use discovery::{Address, Role, SlotMap};
+use discovery::{Address, Role};
 use resp::Value;
 use resp::error::{cluster, common};
 
@@ -120,7 +120,7 @@ fn standalone(role: &Value, asked: &Address, has_choice: bool) -> Result<Finding
 fn cluster(reply: &Value, asked: &Address) -> Option<Finding> {
     let Address::Tcp { host, .. } = asked else { return None };
     let nodes = discovery::Node::parse_all(reply).ok()?;
-    let topology = Topology::of_cluster(&SlotMap::from_nodes(&nodes, host));
+    let topology = Topology::of_cluster(&nodes, host);
     let epoch =
         nodes.iter().filter(|node| !node.slots.is_empty()).map(|node| node.config_epoch.saturating_add(1)).max();
     Some(Finding::View { topology, epoch: epoch.unwrap_or(0), is_failing_over: false })

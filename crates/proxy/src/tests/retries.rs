@@ -93,6 +93,15 @@ fn a_whole_pipeline_fails_after_one_failover_wait() {
 }
 
 #[test]
+fn a_redirection_may_name_a_node_by_its_announced_hostname() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["GET b"]);
+    rig.serve(1, &["GET b"], "-ASK 3300 name4:4");
+    rig.expect(4, &["ASKING", "GET b"]);
+}
+
+#[test]
 fn a_redirection_to_an_unlisted_node_is_not_followed() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::Config;
-use discovery::{Address, Node, SlotMap};
+use discovery::{Address, Node};
 use newtypes::LogLevel;
 use resp::{Args, Parsed, Parser, RequestLimits};
 
@@ -39,7 +39,7 @@ pub fn nodes(primaries: [u16; 3], epoch: u64) -> String {
         let thirds = primaries.iter().zip(["0-5460", "5461-10922", "10923-16383"]).filter(|(owner, _)| **owner == port);
         let slots: String = thirds.map(|(_, slots)| format!(" {slots}")).collect();
         let role = if slots.is_empty() && port != 4 { "slave id4" } else { "master -" };
-        format!("id{port} host:{port}@0 {role} 0 0 {epoch} connected{slots}\n")
+        format!("id{port} host:{port}@0,name{port} {role} 0 0 {epoch} connected{slots}\n")
     };
     (1..=4).map(line).collect()
 }
@@ -96,7 +96,7 @@ impl Rig {
 
     pub fn set_primaries(&mut self, primaries: [u16; 3]) {
         let nodes: Vec<Node> = nodes(primaries, 1).lines().filter_map(Node::parse).collect();
-        self.shared.publish(Topology::of_cluster(&SlotMap::from_nodes(&nodes, "host")));
+        self.shared.publish(Topology::of_cluster(&nodes, "host"));
         self.worker.woken();
         self.turn();
     }

@@ -3,8 +3,12 @@
 use newtypes::LogLevel;
 
 use super::Worker;
+use crate::client::Access;
 use crate::slab::Key;
 use crate::stats::Stat;
+
+/// The input of a client that has not authenticated. A pipeline that begins with `AUTH` is not read this far ahead.
+const MOST_BEFORE_AUTH: usize = 4 << 20;
 
 impl Worker {
     /// Updates the statistics for a connection, and disconnects it if it exceeds a limit.
@@ -29,7 +33,9 @@ impl Worker {
         let is_overdue = |since: u64| now - since > limit.soft_seconds.saturating_mul(1000);
         if exceeds(limit.hard_bytes) || connection.over_soft_limit_since.is_some_and(is_overdue) {
             self.evict(key, "client-output-buffer-limit");
-        } else if input > settings.max_input {
+        } else if input > settings.max_input
+            || (input > MOST_BEFORE_AUTH && connection.client.access == Access::NeedsAuth)
+        {
             self.evict(key, "client-query-buffer-limit");
         }
     }

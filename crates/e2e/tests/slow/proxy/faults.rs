@@ -166,11 +166,13 @@ fn planned_changes_of_a_cluster_lose_nothing() {
 
 #[test]
 fn atomic_slot_migrations_cause_no_error_and_lose_nothing() {
-    let cluster = deployment::cluster(&Program::valkey(), 0, &[]);
-    survive(&proxy_of(&cluster, &[]), 6, false, |number| {
-        migrate_atomically(&cluster, TAGS[number % TAGS.len()]);
-        true
-    });
+    for program in [Program::ours(), Program::valkey()] {
+        let cluster = deployment::cluster(&program, 0, &[]);
+        survive(&proxy_of(&cluster, &[]), 6, false, |number| {
+            migrate_atomically(&cluster, TAGS[number % TAGS.len()]);
+            true
+        });
+    }
 }
 
 #[test]

@@ -67,6 +67,14 @@ fn clients_above_a_memory_limit_are_disconnected() {
 }
 
 #[test]
+fn a_client_that_has_not_authenticated_cannot_fill_the_memory() {
+    let server = Server::start(&["--requirepass", "secret"]);
+    let proxy = Server::proxy(&[server.address()], &["--upstream-password", "secret"]);
+    assert!(proxy.connect().send_bytes(&encode(&["GET", "k"]).repeat(4_000_000)).is_err());
+    proxy.wait_for_log("exceeds client-query-buffer-limit");
+}
+
+#[test]
 fn ten_thousand_clients_are_served() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
