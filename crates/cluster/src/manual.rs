@@ -95,7 +95,7 @@ impl Cluster {
         if mode == FailoverMode::Plain && (self.nodes[primary].has_failed() || !self.is_linked(primary)) {
             return Err(error::FAILOVER_PRIMARY_DOWN);
         }
-        if self.durability.own.is_active && !self.durability.own.is_member {
+        if self.durability.own.is_active && !self.durability.own.is_member || self.is_outside_roster(self.nodes.me) {
             return Err(error::FAILOVER_NOT_MEMBER);
         }
         self.reset_manual(t);

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use command::registry::RowId;
+use config::directives::replication::Durability;
 use engine::lease::{Attempt, Taken};
 use resp::error::{self, Error};
 use roster::Promotion;
@@ -115,6 +116,16 @@ fn promote(executor: &mut Executor<'_>) {
         if card.is(Flag::Blocked) && psync == Some(RowId(card.last_command.load(Ordering::Relaxed) as u16)) {
             server.unblock(&card, Some(error::client::UNBLOCKED_ROLE_CHANGE));
         }
+    }
+}
+
+/// Whether `CONFIG SET` may make this change.
+pub(crate) fn check_config(server: &Server, old: &config::Config, new: &config::Config) -> Result<(), Error> {
+    let turns_off =
+        old.replication.durability == Durability::Replicated && new.replication.durability == Durability::Async;
+    match turns_off && server.durability.with(|state, _| state.member.may_turn_off()) == Some(false) {
+        true => Err(error::replication::DURABILITY_STAYS),
+        false => Ok(()),
     }
 }
 

@@ -193,6 +193,11 @@ impl Member {
         matches!(self.state, State::Leading(_))
     }
 
+    /// Whether the directive may be turned off. Otherwise that would give up a complete copy, or open a primary that cannot lead.
+    pub fn may_turn_off(&self) -> bool {
+        self.leads() || self.roster().is_none() || !self.is_primary && !self.is_member()
+    }
+
     /// Whether a replica is to change its role now.
     pub fn has_won(&self) -> bool {
         matches!(self.state, State::Won { .. })

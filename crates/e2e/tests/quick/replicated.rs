@@ -140,12 +140,35 @@ fn a_planned_failover_keeps_both_members() {
 }
 
 #[test]
+fn a_failover_to_a_dropped_member_is_given_up() {
+    let (primary, target) = pair(&[]);
+    let _other = follower(&primary, MODE);
+    primary.wait_for_info("durability_copies", "3");
+    target.signal("STOP");
+    let mut client = primary.connect();
+    client.expect("CLIENT DURABILITY ASYNC", "OK");
+    client.expect("SET key value", "OK");
+    client.run(&format!("FAILOVER TO 127.0.0.1 {}", target.port()));
+    primary.wait_for_info("master_failover_state", "no-failover");
+    assert_eq!(primary.run("GET key").text(), "value");
+}
+
+#[test]
+fn a_new_cluster_node_takes_functions_before_it_has_witnesses() {
+    let node = Server::start(&[MODE, HASTY, &["--cluster-enabled", "yes"]].concat());
+    node.wait_for_info("durability_reason", "too-few-witnesses");
+    assert!(node.run("FUNCTION LIST").items().is_empty());
+    node.connect().expect("FUNCTION FLUSH", "OK");
+}
+
+#[test]
 fn a_primary_that_returns_empty_does_not_lead_or_wipe_its_replica() {
     let (mut primary, replica) = pair(PATIENT);
     primary.connect().expect("SET key value", "OK");
     primary.kill_and_restart();
     primary.wait_for_info("durability_reason", "not-a-member");
     replica.wait_for_log("does not lead");
+    replica.wait_for_info("durability_reason", "no-leader");
     assert!(refusal(&primary, "GET key").contains("MASTERDOWN"));
 
     replica.connect().expect("DURABILITY FORCE", "OK");
@@ -254,8 +277,11 @@ fn the_mode_is_turned_on_and_off_in_a_running_group() {
         primary.connect().expect("CONFIG SET durability replicated", "OK");
         primary.connect().expect("DURABILITY FORCE", "OK");
         replica.wait_for_info("durability_member", "1");
+        assert!(refusal(&replica, "CONFIG SET durability async").contains("only on the primary"));
+        assert!(refusal(&replica, "DEBUG RELOAD NOSAVE").contains("outside the replication stream"));
         primary.connect().expect("CONFIG SET durability async", "OK");
         primary.wait_for_info("durability_state", "off");
+        replica.wait_for_info("durability_member", "0");
         replica.connect().expect("CONFIG SET durability async", "OK");
         replica.signal("STOP");
         primary.connect().expect("SET key value", "OK");

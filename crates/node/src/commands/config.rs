@@ -47,6 +47,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         SetError::Refused(refusal) => refusal.error(),
     })?;
     let server = call.executor.server;
+    crate::takeover::check_config(server, &control.config, &update.config)?;
     let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
     if changed.is_ok()
         && let Err((name, reason)) = moves::follow(server, &control.config, &update.config)

@@ -61,7 +61,7 @@ fn status(call: &mut Call<'_, '_>) -> Done {
     out.map(9);
     for (name, text) in [
         ("state", Some(status.standing.name().to_owned())),
-        ("reason", status.standing.reason().map(|reason| reason.text().to_owned())),
+        ("reason", status.reason.map(|reason| reason.text().to_owned())),
         ("copy", Some(status.copy.to_string())),
         ("primary", roster.map(|roster| roster.primary.to_string())),
     ] {

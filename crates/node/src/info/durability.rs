@@ -24,7 +24,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         return;
     }
     page.field("durability_generation", roster.map_or(0, |roster| roster.generation));
-    page.field("durability_reason", status.standing.reason().map_or("none", |reason| reason.name()));
+    page.field("durability_reason", status.reason.map_or("none", |reason| reason.name()));
     page.flag("durability_member", status.is_member);
     page.field("durability_copy", status.copy.to_string());
     page.field("durability_copies", status.members.len());

@@ -112,6 +112,15 @@ fn next_step(server: &Server) -> FailoverStep {
         {
             FailoverStep::Wait
         }
+        // Every member is level, so the target is none or is gone. Reads would wait for a heartbeat until the failover ends.
+        FailoverStep::Wait
+            if server.durability.is_on()
+                && server.replication.with(|state| state.is_failing_over() && !state.is_handing_over())
+                && server.journal.committed.get().0 >= end
+                && server.durability.needed_for(0) != 0 =>
+        {
+            FailoverStep::GiveUp
+        }
         step => step,
     }
 }

@@ -229,11 +229,17 @@ pub(crate) fn reveals_data(row: &Row) -> bool {
 /// Whether this request does so now, as opposed to being queued in a transaction.
 pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
     match &client.multi {
-        // An empty transaction reveals whether its watched keys have changed.
+        // Any transaction reveals whether its watched keys have changed.
         Some(multi) if is_exec(row) => {
-            multi.queue.is_empty() || multi.queue.iter().any(|queued| reveals_data(server.registry.row(queued.row)))
+            client.watch.is_some() || multi.queue.iter().any(|queued| reveals_data(server.registry.row(queued.row)))
         }
         Some(_) => false,
+        // `add-node` gives a node its functions before it joins, and so before it can have witnesses.
+        None if row.fullname.starts_with("function|")
+            && server.cluster.as_ref().is_some_and(|it| it.view().nodes().len() == 1) =>
+        {
+            false
+        }
         None => reveals_data(row),
     }
 }

@@ -50,6 +50,8 @@ pub const FAILOVER_NOT_MEMBER: Error =
     Error::fixed("ERR This replica may lack committed writes: it is not a member of its shard's durability roster");
 pub const SETSLOT_NOT_DURABLE: Error =
     Error::fixed("ERR This shard has durability replicated, and the shard of the target node does not");
+pub const SETSLOT_UNCOMMITTED: Error =
+    Error::fixed("ERR CLUSTER SETSLOT is not allowed in a transaction with durability replicated");
 pub const FAILOVER_PRIMARY_DOWN: Error =
     Error::fixed("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE");
 pub const EPOCH_KNOWS_NODES: Error =

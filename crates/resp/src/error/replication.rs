@@ -100,3 +100,10 @@ pub fn cannot_lead(reason: &str) -> Error {
 pub fn cannot_take_over(reason: &str) -> Error {
     formatted(format_args!("ERR This server cannot become the primary: {reason}"))
 }
+
+pub const DURABILITY_STAYS: Error = Error::fixed(
+    "ERR durability can be switched off only on the primary that leads, and then on its replicas. If none can lead, use DURABILITY FORCE first",
+);
+pub const NOT_WHILE_DURABLE: Error = Error::fixed(
+    "ERR This would change data outside the replication stream, which durability replicated does not allow",
+);

@@ -56,11 +56,13 @@ pub(super) struct Link {
     pub acked: Option<(Reign, u64)>,
     /// A command has named the primary since the last handshake that succeeded.
     is_ordered: bool,
+    /// The last handshake was refused.
+    pub has_refused: bool,
 }
 
 impl Link {
     pub fn redirect(&mut self) {
-        (self.reign, self.is_ordered) = (None, true);
+        (self.reign, self.is_ordered, self.has_refused) = (None, true, false);
     }
 }
 
@@ -90,6 +92,17 @@ impl Member {
     /// Judges the server at the other end of a new link. `greeting` is `None` if it does not know the handshake. A primary that
     /// `hands_over` asks that server to take over, so it cannot lead yet.
     pub fn judge(&mut self, at: Moment, greeting: Option<&Greeting>, hands_over: bool) -> Result<Upstream, Refusal> {
+        let verdict = self.judge_upstream(at, greeting, hands_over);
+        self.link.has_refused = verdict.is_err();
+        verdict
+    }
+
+    fn judge_upstream(
+        &mut self,
+        at: Moment,
+        greeting: Option<&Greeting>,
+        hands_over: bool,
+    ) -> Result<Upstream, Refusal> {
         self.link.reign = None;
         let role = greeting.map(|greeting| greeting.role);
         let theirs = greeting.and_then(|greeting| greeting.roster.as_ref());

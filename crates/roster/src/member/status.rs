@@ -19,6 +19,8 @@ pub enum Reason {
     Replaced,
     NoWitnesses,
     OtherGroup,
+    HandedOver,
+    NoLeader,
 }
 
 impl Reason {
@@ -32,6 +34,8 @@ impl Reason {
             Reason::Replaced => "replaced",
             Reason::NoWitnesses => "no-witnesses",
             Reason::OtherGroup => "other-group",
+            Reason::HandedOver => "handed-over",
+            Reason::NoLeader => "no-leader",
         }
     }
 
@@ -48,6 +52,10 @@ impl Reason {
                 "this copy may lack committed writes. If no complete copy is left, use DURABILITY FORCE on the best one"
             }
             Reason::Replaced => "another copy has been made the primary",
+            Reason::HandedOver => {
+                "FAILOVER has named a successor. Use REPLICAOF NO ONE there, or DURABILITY FORCE here if it is down"
+            }
+            Reason::NoLeader => "the primary that this replica is pointed at does not lead its group",
             Reason::NoWitnesses => "the group has no witnesses. Use FAILOVER on the primary, or DURABILITY FORCE",
             Reason::OtherGroup => {
                 "the witnesses know another group under this name. Use DURABILITY FORCE to replace it"
@@ -93,6 +101,8 @@ impl Standing {
 #[derive(Clone, Debug)]
 pub struct Status {
     pub standing: Standing,
+    /// That of the standing, or why a replica refuses its primary.
+    pub reason: Option<Reason>,
     pub copy: CopyId,
     pub is_member: bool,
     pub roster: Option<Roster>,
@@ -131,6 +141,9 @@ impl Member {
                 Standing::TakingOver
             }
             (State::Idle, None) if self.is_primary && !self.is_deposed => Standing::TakingOver,
+            (State::Idle, Some(roster)) if self.is_primary && roster.witnesses.is_empty() => {
+                Standing::Outside(Reason::HandedOver)
+            }
             (State::Idle, _) if self.is_primary => Standing::Outside(Reason::Replaced),
             (State::Idle, Some(roster)) if self.is_member() || self.link.reign == Some(roster.reign) => {
                 Standing::Following
@@ -161,6 +174,10 @@ impl Member {
         let seats = self.roster().into_iter().flat_map(|roster| &roster.witnesses);
         Status {
             standing: self.standing(now),
+            reason: self
+                .standing(now)
+                .reason()
+                .or((self.link.has_refused && !self.is_primary).then_some(Reason::NoLeader)),
             copy: self.stored.copy,
             is_member: self.is_member(),
             roster: self.stored.roster.clone(),

@@ -140,6 +140,9 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     if !from_primary && matches!(what, SetSlot::Migrating(to) if node.ask(|machine| machine.would_downgrade(&to))) {
         return Err(error::cluster::SETSLOT_NOT_DURABLE);
     }
+    if !from_primary && call.executor.in_exec() && call.executor.control().gate != Gate::Off {
+        return Err(error::cluster::SETSLOT_UNCOMMITTED);
+    }
     let timeout = timeout(call, options)?;
     let replicated = std::mem::take(&mut call.client.replicated);
     if !from_primary && !replicated {

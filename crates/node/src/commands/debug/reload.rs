@@ -37,6 +37,9 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
     }
     let executor = &mut *call.executor;
     let server = executor.server;
+    if !save && server.durability.is_on() {
+        return Err(error::replication::NOT_WHILE_DURABLE);
+    }
     if save {
         server.persistence.cancel(&[Kind::Dump]);
         if let Err(reason) = executor.save_now() {
@@ -54,6 +57,7 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
         Reader::new(&Loading(server), &mut Files::in_command(executor, call.meanwhile)).reload_snapshot(options)
     {
         server.host.log(LogLevel::Warning, &reason.to_string());
+        server.durability.with(|state, at| state.diverge(at));
         return Err(error::debug::RELOAD_RDB);
     }
     finish_loading_imports(executor);
@@ -66,6 +70,9 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
 fn loadaof(call: &mut Call<'_, '_>) -> Done {
     let executor = &mut *call.executor;
     let server = executor.server;
+    if server.durability.is_on() {
+        return Err(error::replication::NOT_WHILE_DURABLE);
+    }
     let config = executor.control().config.clone();
     if let Err(reason) = server.persistence.aof.flush(server.journal.end().0, &config) {
         server.host.log(LogLevel::Warning, &reason.to_string());

@@ -131,6 +131,9 @@ fn populate(call: &mut Call<'_, '_>) -> Done {
     if size > call.executor.control().env.max_string {
         return Err(error::common::MUST_BE_POSITIVE);
     }
+    if call.executor.server.durability.is_on() {
+        return Err(error::replication::NOT_WHILE_DURABLE);
+    }
     call.executor.server.persistence.aof.diverge();
     let mut space = call.executor.lease.space(call.client.db);
     for n in 0..count {
