@@ -26,6 +26,7 @@
 mod counts;
 mod databases;
 mod db;
+mod defrag;
 mod door;
 mod kept;
 mod key;
@@ -45,6 +46,7 @@ mod watched;
 
 pub use counts::{Counts, Tally};
 pub use db::Db;
+pub use defrag::{DefragCounts, DefragCursor};
 pub use door::{Deletion, Removed};
 pub use kept::Kept;
 pub use key::{Key, ShardId, ShardMap};
@@ -54,6 +56,7 @@ pub use sample::Among;
 pub use shard::{Shard, WalkCursor};
 pub use snapshot::{BigHead, BigSink, HandOver, SnapshotId};
 pub use space::{AccessClock, Expiry, Lookup, Note, OnExpired, Space, SpaceStats, Typed, View, Wanted};
+pub use structures::defrag::Heap;
 pub use timed::ExpiredFields;
 pub use tracked::{Changed, Changes, Readers, Tracked, TrackedTotals};
 pub use undo::Undo;

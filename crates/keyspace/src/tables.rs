@@ -24,6 +24,7 @@
 
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::entry::Entry;
 use structures::table::{CURSOR_BITS, Found, Table};
 use value::Value;
@@ -102,6 +103,28 @@ impl Tables {
         match &mut self.slots {
             None => &mut self.one,
             Some(slots) => slots.table_mut(slots.place_of(hash)),
+        }
+    }
+
+    /// The same, without creating a table. The number of entries must stay as it is.
+    pub fn existing_mut(&mut self, hash: u64) -> Option<&mut KeyTable> {
+        match &mut self.slots {
+            None => Some(&mut self.one),
+            Some(slots) => slots.places[slots.place_of(hash)].as_deref_mut(),
+        }
+    }
+
+    /// Presents every table for defragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>, mut move_entry: impl FnMut(&mut Entry<Value>, &mut Defrag<'_>)) {
+        match &mut self.slots {
+            None => self.one.defrag(defrag, move_entry),
+            Some(slots) if slots.next_place(0).is_none() => {}
+            Some(slots) => {
+                for table in slots.places.iter_mut().flatten() {
+                    defrag.once(|defrag| defrag.boxed(table));
+                    table.defrag(defrag, &mut move_entry);
+                }
+            }
         }
     }
 

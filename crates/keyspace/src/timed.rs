@@ -16,6 +16,7 @@
 //!
 //! Costs: a hash without such fields costs nothing, one with them about 11 bytes and its key once more.
 
+use structures::defrag::Defrag;
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::{Probe, Table};
 use value::Value;
@@ -122,6 +123,13 @@ impl TimedHashes {
         let names: Vec<Box<[u8]>> =
             due.iter().filter(|found| is_gone(&found.key())).map(|found| found.key().into()).collect();
         names.iter().for_each(|name| self.forget(&map.key(name)));
+    }
+
+    /// Presents the table for defragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        if let Some(due) = &mut self.due {
+            due.defrag(defrag, Entry::defrag);
+        }
     }
 
     /// Takes others in.

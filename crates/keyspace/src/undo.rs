@@ -372,10 +372,11 @@ mod tests {
 
     use proptest::prelude::*;
     use smallvec::smallvec;
+    use structures::defrag::MoveAll;
     use value::{End, Hash, Limits, List, Set, Stream, Zset};
 
     use super::*;
-    use crate::{Expiry, OnExpired, Shard, ShardId, ShardMap, UnixMillis, WatchFlag};
+    use crate::{DefragCounts, DefragCursor, Expiry, OnExpired, Shard, ShardId, ShardMap, UnixMillis, WatchFlag};
 
     const KEYS: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
 
@@ -524,6 +525,15 @@ mod tests {
             let mut space = space_of(&mut shard, map, 100);
             space.undo = Some(Box::default());
             during.iter().for_each(|one| step(&mut space, *one, &limits));
+            // Defragmentation may get the shard while a long script holds its keys.
+            let undo = space.undo.take();
+            drop(space);
+            let mut cursor = DefragCursor::default();
+            while !cursor.is_done() {
+                shard.defrag(&MoveAll, &mut cursor, 2, &mut DefragCounts::default());
+            }
+            let mut space = space_of(&mut shard, map, 100);
+            space.undo = undo;
             let undo = space.rollback();
             drop(space);
             prop_assert_eq!(state(&shard), wanted);

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keyspace::{BigHead, BigSink, Db, DbIndex, Deletion, Expiry, HandOver, Shard, ShardId, ShardMap, SnapshotId};
-use keyspace::{Space, UnixMillis, WalkCursor};
+use keyspace::{DefragCounts, DefragCursor, Space, UnixMillis, WalkCursor};
 use parking_lot::Mutex;
 use proptest::prelude::*;
 use structures::crc16;
+use structures::defrag::MoveAll;
 use structures::entry::{Entry, Payload};
 use value::{Element, End, Hash, Item, Limits, List, Set, Stream, StreamId, Value, Zset};
 
@@ -377,6 +378,27 @@ fn a_database_emptied_while_it_is_walked_keeps_what_the_snapshot_lacks() {
     }
 }
 
+#[test]
+fn defragmentation_visits_every_key_and_element_in_short_steps() {
+    const KEYS: u64 = 1000;
+    const ELEMENTS: usize = 6000;
+    for map in [ShardMap::new(1), ShardMap::by_slot(1)] {
+        let mut node = Node::new(map);
+        (0..KEYS).for_each(|at| node.put(at as u16 % DATABASES, &format!("k{at}"), value(at as u8, 3, 1)));
+        (0..5).for_each(|kind| node.put(1, &format!("big{kind}"), value(kind, ELEMENTS, 1)));
+        let before = node.state();
+        let (mut cursor, mut counts) = (DefragCursor::default(), DefragCounts::default());
+        while !cursor.is_done() {
+            let hits = counts.hits;
+            node.shards[0].defrag(&MoveAll, &mut cursor, 100, &mut counts);
+            assert!(counts.hits - hits < 500, "one step moved {} allocations", counts.hits - hits);
+        }
+        assert_eq!((counts.key_hits, counts.key_misses), (KEYS + 5, 0));
+        assert!(counts.hits > 2 * KEYS + 3 * ELEMENTS as u64, "{counts:?}");
+        assert!(node.state() == before);
+    }
+}
+
 /// Several names share a slot.
 fn key_name(number: u8) -> String {
     format!("{{{}}}{number}", number % 4)
@@ -400,7 +422,15 @@ proptest! {
         }
         let at_cut = node.state();
         node.begin();
+        let mut passes: Vec<DefragCursor> = node.shards.iter().map(|_| DefragCursor::default()).collect();
         for (tag, (what, db, name, other_db, other_name)) in steps.into_iter().enumerate() {
+            // Defragmentation runs throughout, and resumes in values that have changed or been replaced.
+            for (shard, pass) in node.shards.iter_mut().zip(&mut passes) {
+                if pass.is_done() {
+                    *pass = DefragCursor::default();
+                }
+                (0..4).for_each(|_| shard.defrag(&MoveAll, pass, budget as u64, &mut DefragCounts::default()));
+            }
             let (name, other_name) = (key_name(name), key_name(other_name));
             match what {
                 0 => drop(node.space(0).flush(DbIndex(db))),

@@ -33,6 +33,7 @@
 //! | [`import`] | Applies the commands and snapshots of other servers and of files |
 //! | **Drivers** | Use an executor on behalf of a subsystem |
 //! | [`expiry`] | Active expiry |
+//! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`migrate`] | `MIGRATE` |
 //! | [`persistence`](crate::persistence) | Starting saves, and loading at startup |
 //! | [`replication`](crate::replication) | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
@@ -57,6 +58,7 @@ pub mod cluster;
 pub mod cluster_bus;
 pub mod commands;
 pub mod control;
+pub mod defrag;
 pub mod drive;
 pub mod expiry;
 pub mod frozen;

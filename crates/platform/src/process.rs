@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use config::{Config, Directive, Reason};
+use keyspace::Heap;
 
 use super::LogLevel;
 
@@ -37,6 +38,10 @@ pub trait Process: Send + Sync {
     }
     /// Gives free memory back to the system.
     fn purge_memory(&self) {}
+    /// The allocator, if it supports active defragmentation.
+    fn defrag_heap(&self) -> Option<&dyn Heap> {
+        None
+    }
     /// What processor time it has used.
     fn cpu(&self) -> CpuFacts;
     /// Starts a process that stands for a snapshot, as administrators know it. The work does not need it.

@@ -19,6 +19,8 @@
 //! jemalloc is built with size classes in steps of 8 bytes (`.cargo/config.toml`). One background thread returns pages
 //! that have been free for a while; arenas are made when a thread first allocates.
 
+mod defrag;
+
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
@@ -30,6 +32,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use tikv_jemalloc_sys as je;
+
+pub use self::defrag::DefragHeap;
 
 /// Options that jemalloc reads when the process begins.
 ///
@@ -81,6 +85,8 @@ static PEAK: AtomicU64 = AtomicU64::new(0);
 thread_local! {
     /// The thread's counter; `COUNTERS` before its first allocation.
     static OWN: Cell<usize> = const { Cell::new(COUNTERS) };
+    /// Flags that select an arena and bypass the thread cache while this thread moves an allocation; otherwise 0.
+    static RELOCATING: Cell<c_int> = const { Cell::new(0) };
 }
 
 #[inline]
@@ -145,7 +151,7 @@ fn flags(layout: Layout) -> c_int {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let flags = flags(layout);
+        let flags = flags(layout) | RELOCATING.get();
         // SAFETY: the caller promises a size above zero.
         let block = unsafe { if flags == 0 { je::malloc(layout.size()) } else { je::mallocx(layout.size(), flags) } };
         if !block.is_null() {
@@ -170,7 +176,7 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // SAFETY: the caller promises that the block came from here with this layout.
-        unsafe { je::sdallocx(block.cast(), layout.size(), flags(layout)) };
+        unsafe { je::sdallocx(block.cast(), layout.size(), flags(layout) | RELOCATING.get()) };
         count(-(usable_size(layout) as i64));
     }
 

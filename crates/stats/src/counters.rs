@@ -106,6 +106,16 @@ counters! {
     misses,
     /// Keys deleted because their time had come.
     expired,
+    /// Allocations that defragmentation has moved.
+    defrag_hits,
+    /// Allocations that it has examined and left in place.
+    defrag_misses,
+    /// Keys of which it has moved something.
+    defrag_key_hits,
+    /// Keys of which it has moved nothing.
+    defrag_key_misses,
+    /// Time during which it was active, including the pauses between its slices.
+    defrag_nanos,
     /// Fields of hashes removed or overwritten because their time had come.
     expired_fields,
     /// Keys deleted because memory was short.

@@ -41,6 +41,10 @@ pub struct Stats {
     pub hot_keys: HotKeys,
     /// Estimated TTLs.
     pub lifetimes: Lifetimes,
+    /// The CPU percentage that active defragmentation aims at; 0 while it is idle.
+    pub defrag_effort: Counter,
+    /// For how long its current pass has run.
+    pub defrag_pass_nanos: Counter,
     /// Bytes in use at startup, before any data.
     pub startup_memory: usize,
     baseline: Mutex<Baseline>,
@@ -68,6 +72,8 @@ impl Stats {
             command_logs: CommandLogs::default(),
             hot_keys: HotKeys::default(),
             lifetimes: Lifetimes::default(),
+            defrag_effort: Counter::default(),
+            defrag_pass_nanos: Counter::default(),
             startup_memory,
             baseline: Mutex::new(baseline),
             rates: Mutex::default(),

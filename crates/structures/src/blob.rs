@@ -10,6 +10,7 @@ use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
+use crate::defrag::Defrag;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
 use crate::table::{Found, Thin};
 
@@ -111,6 +112,15 @@ impl Clone for Blob {
 impl std::fmt::Debug for Blob {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "\"{}\"", self.bytes().escape_ascii())
+    }
+}
+
+impl Blob {
+    /// Moves the allocation if that reduces fragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let layout = layout(self.bytes().len());
+        // SAFETY: allocated with this layout, and owned exclusively.
+        unsafe { defrag.raw(&mut self.raw, layout) }
     }
 }
 

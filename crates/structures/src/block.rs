@@ -18,6 +18,7 @@
 use std::alloc::{self, Layout};
 use std::ptr::NonNull;
 
+use crate::defrag::Defrag;
 use crate::packed::size_class;
 
 /// Blocks are aligned so that their first words can be read as integers.
@@ -107,6 +108,17 @@ impl Block {
     pub(crate) unsafe fn free(&mut self, len: usize) {
         // SAFETY: allocated with this layout, see `copy_of` and `resize`.
         unsafe { alloc::dealloc(self.start.as_ptr(), layout(len)) };
+    }
+}
+
+impl Block {
+    /// Moves the block if that reduces fragmentation.
+    ///
+    /// # Safety
+    /// `len` is the block's length.
+    pub(crate) unsafe fn defrag(&mut self, len: usize, defrag: &mut Defrag<'_>) {
+        // SAFETY: allocated with this layout, and owned exclusively.
+        unsafe { defrag.raw(&mut self.start, layout(len)) }
     }
 }
 

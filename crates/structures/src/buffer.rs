@@ -14,6 +14,7 @@
 use std::alloc::{self, Layout};
 use std::ptr::NonNull;
 
+use crate::defrag::Defrag;
 use crate::packed::size_class;
 
 const HEADER: usize = 16;
@@ -222,6 +223,15 @@ impl PartialEq for Buffer {
 }
 
 impl Eq for Buffer {}
+
+impl Buffer {
+    /// Moves the allocation if that reduces fragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let layout = layout(self.head().capacity);
+        // SAFETY: allocated with this layout, and owned exclusively.
+        unsafe { defrag.raw(&mut self.header, layout) }
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -14,10 +14,12 @@
 //! [`SmallSet`] goes one step further: an intset and a listpack share the unmarked form, because their first four bytes tell
 //! them apart: 2, 4 or 8 (a width) begins an intset, while a listpack begins with its length, which is 7 or at least 9.
 
+use std::alloc::Layout;
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
+use crate::defrag::Defrag;
 use crate::intset::Intset;
 use crate::listpack::Listpack;
 
@@ -235,6 +237,27 @@ impl Clone for SmallSet {
         match self.get() {
             SmallSetRef::Ints(ints) => ints.clone().into(),
             SmallSetRef::Pack(pack) => pack.clone().into(),
+        }
+    }
+}
+
+impl<S: Handle, B> Dual<S, B> {
+    /// Moves the box of a big encoding if that reduces fragmentation. What either encoding owns stays in place.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        if let Some(mut boxed) = NonNull::new(self.pointer()).filter(|_| self.is_big()) {
+            // SAFETY: a marked word owns a box, which has this layout.
+            unsafe { defrag.raw(&mut boxed, Layout::new::<B>()) };
+            self.word = boxed.cast().map_addr(|address| address | 1);
+        }
+    }
+}
+
+impl SmallSet {
+    /// Moves the allocation if that reduces fragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        match self.get_mut() {
+            SmallSetMut::Ints(ints) => ints.defrag(defrag),
+            SmallSetMut::Pack(pack) => pack.defrag(defrag),
         }
     }
 }

@@ -24,6 +24,7 @@ mod payload;
 
 pub use payload::{Payload, PayloadMut};
 
+use crate::defrag::Defrag;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
 use crate::table::{Found, FoundMut, Thin};
 use payload::Content;
@@ -447,6 +448,15 @@ unsafe fn key_of<'a>(raw: NonNull<u8>) -> &'a [u8] {
     unsafe {
         let (at, len) = read_length(raw, KEY_LEN);
         slice(raw, at, len)
+    }
+}
+
+impl<V> Entry<V> {
+    /// Moves the entry if that reduces fragmentation. What a `V` owns stays in place.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let layout = layout(self.end());
+        // SAFETY: allocated with this layout, and owned exclusively.
+        unsafe { defrag.raw(&mut self.raw, layout) }
     }
 }
 

@@ -15,6 +15,7 @@
 //! Costs: look-up O(log n), insert and remove O(n) by memmove, rank and index O(log n) and O(1). The handle is 8 bytes.
 
 use crate::block::{Block, capacity};
+use crate::defrag::Defrag;
 
 const HEADER: usize = 8;
 
@@ -251,6 +252,15 @@ impl FromIterator<i64> for Intset {
             set.insert(value);
         }
         set
+    }
+}
+
+impl Intset {
+    /// Moves the allocation if that reduces fragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let len = self.byte_len();
+        // SAFETY: the header holds the length.
+        unsafe { self.block.defrag(len, defrag) }
     }
 }
 

@@ -12,6 +12,7 @@
 //! - [`number`], [`extended`]: numbers as Redis reads and prints them, and the 80-bit sums of INCRBYFLOAT.
 //! - [`bits`], [`glob`]: bit strings and patterns.
 //! - [`crc16`], [`crc64`], [`lzf`]: the checksums and the compression of the formats.
+//! - [`defrag`]: moving allocations out of sparsely used pages, in bounded steps.
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`pace`]: yielding while a huge value is freed.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
@@ -30,6 +31,7 @@ mod block;
 pub mod buffer;
 pub mod crc16;
 pub mod crc64;
+pub mod defrag;
 pub mod dual;
 pub mod entry;
 pub mod extended;

@@ -40,6 +40,7 @@ mod writer;
 use self::entry::{Encoded, back_len, decode, decode_back, entry_len, has_long_back};
 pub use self::writer::Writer;
 use crate::block::{Block, capacity};
+use crate::defrag::Defrag;
 use crate::item::{Item, are_equal};
 
 const HEADER: usize = 6;
@@ -582,3 +583,12 @@ impl DoubleEndedIterator for Iter<'_> {
 
 #[cfg(test)]
 mod tests;
+
+impl Listpack {
+    /// Moves the allocation if that reduces fragmentation.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let len = self.byte_len();
+        // SAFETY: the header holds the length.
+        unsafe { self.block.defrag(len, defrag) }
+    }
+}

@@ -38,6 +38,7 @@ use self::node::Node;
 pub use self::node::NodeView;
 use self::nodes::Nodes;
 use crate::buffer::Buffer;
+use crate::defrag::Defrag;
 use crate::item::Item;
 use crate::listpack::{self, Listpack};
 use crate::pace;
@@ -515,3 +516,10 @@ impl Drop for Quicklist {
 
 #[cfg(test)]
 mod tests;
+
+impl Quicklist {
+    /// Presents the list as one part, node by node.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.nodes.defrag(defrag);
+    }
+}

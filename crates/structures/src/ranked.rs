@@ -16,7 +16,8 @@
 //!
 //! Invariants
 //! 1. Table and tree hold the same members; the score in a member equals the score beside its pointer in inner nodes.
-//! 2. A member enters the tree after the table owns it and leaves the tree before the table lets it go; it never moves in memory.
+//! 2. A member enters the tree after the table owns it and leaves the tree before the table lets it go; only
+//!    defragmentation moves it in memory.
 //! 3. The order is that of scores, then of bytes; 0 and -0 are equal; NaN never enters.
 //! 4. All changes pass the table, so a [`Watch`] sees every member before it changes and a snapshot can walk a huge set step by
 //!    step.
@@ -35,6 +36,7 @@ mod tree;
 pub use member::Member;
 pub use tree::Elements;
 
+use crate::defrag::Defrag;
 use crate::hash::hash;
 use crate::table::{Found, Probe, Table, Watch};
 use cut::Cut;
@@ -365,5 +367,23 @@ impl Clone for SortedSet {
 impl std::fmt::Debug for SortedSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_map().entries(self.iter().map(|(bytes, score)| (bytes.escape_ascii().to_string(), score))).finish()
+    }
+}
+
+impl SortedSet {
+    /// Presents the members and the tree as one part each.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.table.defrag(defrag, |member, defrag| {
+            let address = member.pointer().address();
+            let reallocate = || {
+                let new = Member::new(member.score(), member.bytes());
+                // SAFETY: the table owns the new member from the next line on.
+                unsafe { self.tree.replace(member, new.pointer()) };
+                *member = new;
+            };
+            // SAFETY: the start of the member's allocation.
+            unsafe { defrag.relocate(address, reallocate) }
+        });
+        self.tree.defrag(defrag);
     }
 }

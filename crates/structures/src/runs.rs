@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use crate::defrag::Defrag;
 use crate::undo::{LogSlot, Meter, Record};
 
 /// What stands in a sequence under a key.
@@ -370,6 +371,21 @@ impl<T: Keyed> DoubleEndedIterator for Iter<'_, T> {
         }
         self.back.1 -= 1;
         self.runs[self.back.0].items.get(self.back.1)
+    }
+}
+
+impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
+    /// Presents the sequence as one part, run by run. `move_item` must not change the element's contents.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>, mut move_item: impl FnMut(&mut T, &mut Defrag<'_>)) {
+        defrag.each(self.runs.len(), |defrag, index| {
+            if index == 0 {
+                defrag.deque(&mut self.runs);
+            }
+            if let Some(items) = defrag.arc(&mut self.runs[index].items) {
+                defrag.vec(items);
+                items.iter_mut().for_each(|item| move_item(item, defrag));
+            }
+        });
     }
 }
 

@@ -46,6 +46,7 @@ compile_error!("a slot holds a pointer of 48 bits with 16 bits beside it");
 mod bucket;
 mod build;
 mod copy;
+mod defrag;
 mod directory;
 mod find;
 mod flagged;

@@ -355,3 +355,22 @@ fn members_in_no_order_are_ranked_at_the_end() {
     assert!(ranked.iter().eq(one_by_one.iter()));
     drop(Unranked::new().rank());
 }
+
+#[test]
+fn defragmentation_keeps_the_table_and_the_tree_in_step() {
+    use structures::defrag::{Cursor, Defrag, MoveAll};
+
+    // Three levels, and runs of equal scores that span leaves.
+    let names: Vec<String> = (0..8000).map(|at| format!("{at:05}")).collect();
+    let members = || names.iter().enumerate().map(|(at, name)| (name.as_bytes(), (at / 300) as f64));
+    let mut set = SortedSet::from_ordered(members());
+    let (mut cursor, mut hits) = (Some(Cursor::default()), 0);
+    while let Some(from) = cursor {
+        let mut step = Defrag::new(&MoveAll, from, 50);
+        set.defrag(&mut step);
+        (cursor, hits) = (step.cursor(), hits + step.hits);
+    }
+    assert!(hits > 8000 + 8000 / 85);
+    set.check();
+    assert!(set.range(0..8000).eq(members()));
+}

@@ -18,6 +18,7 @@ mod alive;
 
 pub use alive::Alive;
 
+use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::entry::{Entry, Payload};
 use structures::listpack::{self, Listpack, Pos};
@@ -430,6 +431,17 @@ impl<'a> Iterator for Fields<'a> {
         match &mut self.walk {
             Walk::Packed(items) => Some(FieldView { field: items.next()?, value: items.next()?, expire: None }),
             Walk::Table(found) => found.next().map(|found| view_of(&found)),
+        }
+    }
+}
+
+impl Hash {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.repr.defrag(defrag);
+        match self.repr.get_mut() {
+            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Big(big) => big.table.defrag(defrag, Field::defrag),
         }
     }
 }

@@ -44,6 +44,7 @@ pub mod stream;
 pub mod vectors;
 pub mod zset;
 
+use structures::defrag::Defrag;
 use structures::listpack::{self, Listpack};
 use structures::number;
 
@@ -262,6 +263,22 @@ fn all_differ<'a>(items: impl Iterator<Item = Item<'a>>) -> bool {
 /// Whether a listpack stays below its greatest size with `bytes` more.
 fn has_room(pack: &Listpack, bytes: usize) -> bool {
     pack.byte_len() + bytes <= listpack::MAX_BYTES
+}
+
+impl Value {
+    /// Does one step of active defragmentation. Only addresses change.
+    pub fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        match self {
+            Value::Raw(raw) => raw.defrag(defrag),
+            Value::List(list) => list.defrag(defrag),
+            Value::Set(set) => set.defrag(defrag),
+            Value::Hash(hash) => hash.defrag(defrag),
+            Value::Zset(zset) => zset.defrag(defrag),
+            Value::Stream(stream) => stream.defrag(defrag),
+            Value::VectorSet(set) => set.defrag(defrag),
+            Value::Array(array) => array.defrag(defrag),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@
 
 use std::ops::ControlFlow;
 
+use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::listpack::{self, Listpack};
 pub use structures::quicklist::End;
@@ -432,6 +433,17 @@ impl Elements<'_> {
         for _ in 0..count {
             let Some(item) = self.next_item() else { break };
             f(item);
+        }
+    }
+}
+
+impl List {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.repr.defrag(defrag);
+        match self.repr.get_mut() {
+            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Big(long) => long.list.defrag(defrag),
         }
     }
 }

@@ -15,6 +15,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use structures::buffer::Buffer;
+use structures::defrag::Defrag;
 use structures::hash::Map;
 use structures::packed::size_class;
 use structures::sealed;
@@ -261,6 +262,18 @@ impl PartialEq for RawString {
 }
 
 impl Eq for RawString {}
+
+impl RawString {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        match &mut self.0 {
+            Storage::Own(buffer) => buffer.defrag(defrag),
+            // Only the handle: the bytes have pages of their own, which a socket may still be reading.
+            Storage::Shared(handle) => defrag.boxed(handle),
+            Storage::Recording(_) => {}
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {

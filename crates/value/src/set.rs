@@ -10,6 +10,7 @@
 //! Costs: hash table O(1); the compact encodings O(n) within their limits, a look-up in an intset O(log n).
 
 use structures::blob::Blob;
+use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef, SmallSet, SmallSetMut, SmallSetRef};
 use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
@@ -416,6 +417,17 @@ impl<'a> Iterator for Members<'a> {
         match &mut self.walk {
             Walk::Table(found) => found.all(|found| f(Item::Bytes(found.bytes()))),
             _ => std::iter::from_fn(|| self.next()).all(f),
+        }
+    }
+}
+
+impl Set {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.repr.defrag(defrag);
+        match self.repr.get_mut() {
+            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Big(big) => big.table.defrag(defrag, Blob::defrag),
         }
     }
 }

@@ -16,6 +16,7 @@
 
 use std::ops::Range;
 
+use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::listpack::{self, Listpack, Pos};
 use structures::number;
@@ -565,3 +566,14 @@ impl DoubleEndedIterator for Elements<'_> {
 
 #[cfg(test)]
 mod tests;
+
+impl Zset {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.repr.defrag(defrag);
+        match self.repr.get_mut() {
+            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Big(sorted) => sorted.set.defrag(defrag),
+        }
+    }
+}

@@ -69,22 +69,19 @@ section! {
     jemalloc_bg_thread: bool = true => "jemalloc-bg-thread", YES_NO,
         accepted "The server's own background thread releases memory.";
     /// Enable active defragmentation.
-    activedefrag: bool = false => "activedefrag", YES_NO, accepted NO_DEFRAG;
+    activedefrag: bool = false => "activedefrag", YES_NO;
     /// Minimum CPU percentage for defragmentation.
-    active_defrag_cycle_min: u32 = 1 => "active-defrag-cycle-min", int(1, 99), accepted NO_DEFRAG;
+    active_defrag_cycle_min: u32 = 1 => "active-defrag-cycle-min", int(1, 99);
     /// Maximum CPU percentage for defragmentation.
-    active_defrag_cycle_max: u32 = 25 => "active-defrag-cycle-max", int(1, 99), accepted NO_DEFRAG;
-    /// Length of a defragmentation cycle, in microseconds.
-    active_defrag_cycle_us: u32 = 500 => "active-defrag-cycle-us", int(0, 100_000), accepted NO_DEFRAG;
+    active_defrag_cycle_max: u32 = 25 => "active-defrag-cycle-max", int(1, 99);
+    /// Length of one time slice of defragmentation, in microseconds.
+    active_defrag_cycle_us: u32 = 500 => "active-defrag-cycle-us", int(0, 100_000);
     /// Fragmentation percentage at which defragmentation starts.
-    active_defrag_threshold_lower: u32 = 10 => "active-defrag-threshold-lower", int(0, 1000), accepted NO_DEFRAG;
+    active_defrag_threshold_lower: u32 = 10 => "active-defrag-threshold-lower", int(0, 1000);
     /// Fragmentation percentage at which defragmentation uses maximum effort.
-    active_defrag_threshold_upper: u32 = 100 => "active-defrag-threshold-upper", int(0, 1000), accepted NO_DEFRAG;
+    active_defrag_threshold_upper: u32 = 100 => "active-defrag-threshold-upper", int(0, 1000);
     /// Minimum fragmented bytes for defragmentation to start.
-    active_defrag_ignore_bytes: u64 = 100 * MB => "active-defrag-ignore-bytes", memory(1, super::SIZE_MAX),
-        accepted NO_DEFRAG;
-    /// Collection size above which a key is defragmented separately.
-    active_defrag_max_scan_fields: u64 = 1000 => "active-defrag-max-scan-fields", int(1, LONG_MAX), accepted NO_DEFRAG;
+    active_defrag_ignore_bytes: u64 = 100 * MB => "active-defrag-ignore-bytes", memory(1, super::SIZE_MAX);
+    /// Number of allocations above which a value is defragmented in several steps.
+    active_defrag_max_scan_fields: u64 = 1000 => "active-defrag-max-scan-fields", int(1, LONG_MAX);
 }
-
-const NO_DEFRAG: &str = "Active defragmentation is not supported.";

@@ -204,7 +204,7 @@ fn what_only_we_read_at_the_start_can_be_set_to_what_it_is() {
 #[test]
 fn what_was_set_in_vain_is_named() {
     assert!(in_vain(&Config::default()).is_empty());
-    let text = "activerehashing no\nactivedefrag no\ntls-dh-params-file x\nport 1\n";
+    let text = "activerehashing no\njemalloc-bg-thread yes\ntls-dh-params-file x\nport 1\n";
     let config = load(text.as_bytes(), Mode::Server, &mut Nowhere).unwrap().config;
     assert_eq!(in_vain(&config), ["tls-dh-params-file", "activerehashing"]);
 }

@@ -17,6 +17,7 @@ mod cli_modes;
 mod cli_terminal;
 mod console;
 mod dashboard;
+mod defrag;
 mod disks;
 mod doctor;
 mod durability;

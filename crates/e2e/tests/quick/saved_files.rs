@@ -113,11 +113,11 @@ fn users_and_settings_survive_a_rewrite_in_the_files_where_they_stand() {
 
 #[test]
 fn directives_do_what_they_say_or_the_log_says_that_they_do_nothing() {
-    let mut server = Server::start(&["--activedefrag", "yes", "--locale-collate", "C", "--hz", "20"]);
+    let mut server = Server::start(&["--jemalloc-bg-thread", "no", "--locale-collate", "C", "--hz", "20"]);
     let log = server.log();
     let told: Vec<&str> = log.lines().filter(|line| line.contains("accepted but have no effect")).collect();
     assert_eq!(told.len(), 1, "{log}");
-    assert!(told[0].contains("activedefrag") && told[0].contains("locale-collate") && !told[0].contains("hz"));
+    assert!(told[0].contains("jemalloc-bg-thread") && told[0].contains("locale-collate") && !told[0].contains("hz"));
     server.run("CONFIG SET activerehashing no");
     server.wait_for_log("accepted but have no effect: activerehashing.");
     server.kill();

@@ -3,6 +3,7 @@
 //! ```text
 //!   every 100 ms   pauses, room, rates ─► expiry ─► snapshots ─► replicas ─► append-only file
 //!   a wake         expiry, eviction ─► failover ─► the end ─► snapshots ─► replicas
+//!   in between     slices of active defragmentation
 //!   always after   the cluster's bus, by whoever has its sockets
 //! ```
 //!
@@ -15,6 +16,7 @@ use engine::lease::Attempt;
 use engine::ticket::Wake;
 
 use super::cron;
+use crate::defrag::Defragmenter;
 use crate::expiry::{Expirer, Sweep};
 use crate::life::shutdown::Wish;
 use crate::persistence::saving;
@@ -44,6 +46,7 @@ pub struct ServerCron<'s> {
     pub cluster_attempt: Attempt,
     attempts: cron::Attempts,
     expirer: Expirer<'s>,
+    defragmenter: Defragmenter<'s>,
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
     replicas: ReplicationCron,
@@ -62,6 +65,7 @@ impl<'s> ServerCron<'s> {
             attempts: cron::Attempts::new(&executor),
             executor,
             expirer: Expirer::new(server, first + 1),
+            defragmenter: Defragmenter::new(server, first + 1),
             replicas: ReplicationCron::default(),
             next_tick: 0,
             next_sync: 0,
@@ -106,8 +110,22 @@ impl<'s> ServerCron<'s> {
         if self.server.persistence.aof.is_on() {
             self.write_aof();
         }
+        self.defragmenter.tick();
         let expiry = expired - expiring;
         self.executor.account_tick(clock.nanos() - began, expiry, expiry > budget);
+    }
+
+    /// When [`ServerCron::defrag`] is due, in ms; `None` while defragmentation is idle.
+    pub fn next_defrag(&self) -> Option<u64> {
+        self.defragmenter.next_slice_nanos().map(|nanos| nanos.div_ceil(1_000_000))
+    }
+
+    /// Runs a slice of active defragmentation if one is due.
+    pub fn defrag(&mut self) {
+        if self.next_defrag().is_some_and(|due| due <= self.millis()) {
+            let _working = self.server.life.activity[self.executor.me].begin(0);
+            self.defragmenter.run_slice();
+        }
     }
 
     /// Queues at the barrier for expiry: commands that take the global lock back to back never leave it open.

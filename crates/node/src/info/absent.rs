@@ -4,7 +4,6 @@
 
 use super::Page;
 
-const DEFRAG: &str = "Active defragmentation is not supported.";
 const SLOTS: &str = "Not counted separately. `CLIENT LIST` shows the traffic of a running slot migration.";
 const MODULES: &str = "Modules are not supported.";
 const THREADS: &str = "Every thread reads, executes and writes for its own clients.";
@@ -12,14 +11,8 @@ const REPLIES: &str = "Reply buffers are not resized periodically.";
 
 /// Each field with its value and the reason, by name.
 pub const ABSENT: &[(&str, &str, &str)] = &[
-    ("active_defrag_hits", "0", DEFRAG),
-    ("active_defrag_key_hits", "0", DEFRAG),
-    ("active_defrag_key_misses", "0", DEFRAG),
-    ("active_defrag_misses", "0", DEFRAG),
-    ("active_defrag_running", "0", DEFRAG),
     ("allocator_muzzy", "0", "The allocator keeps no muzzy pages."),
     ("aof_delayed_fsync", "0", "AOF writes are never postponed by a running fsync."),
-    ("current_active_defrag_time", "0", DEFRAG),
     ("current_cow_size_age", "0", "`current_cow_size` is always current."),
     ("dump_payload_sanitizations", "0", "Payloads are always fully validated."),
     ("eventloop_duration_aof_sum", "0", "AOF writes are shared between threads and not timed per event loop."),
@@ -40,7 +33,6 @@ pub const ABSENT: &[(&str, &str, &str)] = &[
     ("redis_git_sha1", "00000000", "`redis_build_id` identifies the build."),
     ("reply_buffer_expands", "0", REPLIES),
     ("reply_buffer_shrinks", "0", REPLIES),
-    ("total_active_defrag_time", "0", DEFRAG),
     ("total_net_cluster_slot_export_bytes", "0", SLOTS),
     ("total_net_cluster_slot_import_bytes", "0", SLOTS),
 ];

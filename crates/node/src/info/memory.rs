@@ -68,7 +68,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.absent(&["mem_cluster_slot_import", "mem_cluster_slot_export"]);
     page.field("mem_aof_buffer", figures.aof);
     page.field("mem_allocator", &facts.allocator);
-    page.absent(&["mem_overhead_db_hashtable_rehashing", "active_defrag_running"]);
+    page.absent(&["mem_overhead_db_hashtable_rehashing"]);
+    page.field("active_defrag_running", server.stats.defrag_effort.get());
     page.field("lazyfree_pending_objects", server.host.pending_garbage());
     page.field("lazyfreed_objects", server.stats.totals().lazy_freed);
     // The figures stand: the rest of the page may have its memory at once.

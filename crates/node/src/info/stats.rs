@@ -53,8 +53,12 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("total_forks", history.started);
     page.field("migrate_cached_sockets", server.host.migration_sockets());
     page.field("slave_expires_tracked_keys", server.replication.local_expiry_count());
-    page.absent(&["active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses"]);
-    page.absent(&["total_active_defrag_time", "current_active_defrag_time"]);
+    page.field("active_defrag_hits", totals.defrag_hits);
+    page.field("active_defrag_misses", totals.defrag_misses);
+    page.field("active_defrag_key_hits", totals.defrag_key_hits);
+    page.field("active_defrag_key_misses", totals.defrag_key_misses);
+    page.field("total_active_defrag_time", totals.defrag_nanos / 1_000_000);
+    page.field("current_active_defrag_time", server.stats.defrag_pass_nanos.get() / 1_000_000);
     page.field("tracking_total_keys", server.engine.tracked().keys());
     page.field("tracking_total_items", server.engine.tracked().readers());
     page.field("tracking_total_prefixes", server.clients.tracking.prefixes());

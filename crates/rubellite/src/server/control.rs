@@ -142,7 +142,8 @@ impl Handler for ControlThread<'_> {
 
     fn deadline(&self) -> Option<i64> {
         let cluster = self.server.cluster.as_ref().and_then(|node| node.deadline());
-        let tick = clock::unix_ms() + (self.cron.next_tick() as i64 - monotonic_ms()).max(0);
+        let next = self.cron.next_tick().min(self.cron.next_defrag().unwrap_or(u64::MAX));
+        let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
         let migration = self.bus.as_ref().and_then(Bus::deadline);
         [Some(tick), cluster.map(|at| at.0), migration].into_iter().flatten().min()
     }
@@ -153,6 +154,7 @@ impl Handler for ControlThread<'_> {
             self.cron.tick();
             self.feel_pulse(monotonic_ms());
         }
+        self.cron.defrag();
         cluster_bus::note_standing(self.server);
         cluster_bus::note_time(self.server);
         self.drive(io);

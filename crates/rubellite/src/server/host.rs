@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use config::{Config, Directive, Reason};
 use engine::Clock;
-use keyspace::Db;
+use keyspace::{Db, Heap};
 use platform::process::{CpuFacts, Crash, Ended, MemoryFacts, ProcessFacts, StandIn};
 use platform::sockets::{Order, Sent};
 use platform::{Background, LogLevel, Process, Sockets};
@@ -52,6 +52,7 @@ pub struct ProcessHost {
     outside: Arc<Outside>,
     facts: ProcessFacts,
     migrator: Migrator,
+    heap: Option<alloc::DefragHeap>,
 }
 
 impl ProcessHost {
@@ -76,7 +77,8 @@ impl ProcessHost {
             boot_id: usage::boot_id(),
         };
         let (lazy_free, elsewhere, migrator) = (Lane::new("lazyfree"), Lane::new("elsewhere"), Migrator::default());
-        ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, control, outside, facts, migrator }
+        let heap = alloc::DefragHeap::new();
+        ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, control, outside, facts, migrator, heap }
     }
 
     fn free_later<T: Send + 'static>(&self, count: usize, garbage: T) {
@@ -156,6 +158,10 @@ impl Process for ProcessHost {
     fn purge_memory(&self) {
         alloc::flush_thread_cache();
         alloc::purge();
+    }
+
+    fn defrag_heap(&self) -> Option<&dyn Heap> {
+        self.heap.as_ref().map(|heap| heap as &dyn Heap)
     }
 
     fn cpu(&self) -> CpuFacts {

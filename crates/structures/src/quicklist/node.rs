@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::{Buffer, Listpack, Options};
+use crate::defrag::Defrag;
 use crate::lzf;
 
 /// Bodies shorter than this are not compressed.
@@ -203,5 +204,16 @@ impl Node {
 impl Compressed {
     pub(super) fn decompressed(&self) -> Vec<u8> {
         lzf::decompress(&self.bytes, self.len).expect("these bytes were compressed here")
+    }
+}
+
+impl Node {
+    /// Moves a body that is not shared, if that reduces fragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        match self {
+            Self::Packed { pack, .. } => defrag.arc(pack).into_iter().for_each(|pack| pack.defrag(defrag)),
+            Self::Plain(bytes) => defrag.arc(bytes).into_iter().for_each(|bytes| bytes.defrag(defrag)),
+            Self::Lzf { data, .. } => defrag.arc(data).into_iter().for_each(|data| defrag.slice(&mut data.bytes)),
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::ops::{Deref, Range};
 
 use super::node::Node;
+use crate::defrag::Defrag;
 use crate::undo::{LogSlot, Meter};
 
 /// See the module's page. It is read as the deque that it is.
@@ -173,5 +174,17 @@ impl Nodes {
 
     pub(super) fn commit(&mut self) {
         *self.log = None;
+    }
+}
+
+impl Nodes {
+    /// A move changes no contents, so it is not logged.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.each(self.deque.len(), |defrag, index| {
+            if index == 0 {
+                defrag.deque(&mut self.deque);
+            }
+            self.deque[index].defrag(defrag);
+        });
     }
 }

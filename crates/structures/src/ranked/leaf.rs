@@ -85,6 +85,12 @@ impl Leaf {
         (self.high[at], self.low[at]) = member.to_parts();
     }
 
+    /// Replaces the address of a member of this leaf.
+    pub(super) fn replace(&mut self, old: Pointer, new: Pointer) {
+        let at = self.place_of(old);
+        (self.high[at], self.low[at]) = new.to_parts();
+    }
+
     pub(super) fn remove(&mut self, at: usize, n: usize) {
         self.move_tail(at + n, at);
     }

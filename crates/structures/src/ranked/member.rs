@@ -118,6 +118,10 @@ impl Pointer {
     /// Stands where no member is; never followed.
     pub(super) const NONE: Pointer = Pointer(std::ptr::null_mut());
 
+    pub(super) fn address(self) -> *const u8 {
+        self.0
+    }
+
     /// Its 48 bits. The table, which a member enters first, refuses an address that has more.
     #[inline]
     pub(super) fn to_parts(self) -> (u16, u32) {

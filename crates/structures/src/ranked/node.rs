@@ -199,6 +199,13 @@ impl Inner {
         }
     }
 
+    /// Replaces the address of the first member of child `at`, if it is `old`.
+    pub(super) fn replace_first(&mut self, at: usize, old: Pointer, new: Pointer) {
+        if self.members[at] == old {
+            self.members[at] = new;
+        }
+    }
+
     /// Whether what is noted about child `at` is so.
     pub(super) fn notes_are_right(&self, at: usize) -> bool {
         let child = self.child(at);

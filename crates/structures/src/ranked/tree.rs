@@ -11,6 +11,7 @@ use super::cut::Cut;
 use super::leaf::{LEAF, Leaf};
 use super::member::{Member, Pointer};
 use super::node::{FANOUT, Inner, Node};
+use crate::defrag::Defrag;
 use std::ops::Range;
 
 pub(super) struct Tree {
@@ -150,6 +151,48 @@ impl Tree {
             leaf.insert(leaf.position(&to), member);
         }
         true
+    }
+
+    /// Replaces a member of the tree with a copy of it. O(log n).
+    ///
+    /// # Safety
+    /// The copy lives as [`Tree::insert`] requires.
+    pub(super) unsafe fn replace(&mut self, member: &Member, copy: Pointer) {
+        let cut = Cut::Element { score: member.score(), bytes: member.bytes(), after: true };
+        let mut node = &mut self.root;
+        loop {
+            match node {
+                Node::Leaf(leaf) => return leaf.replace(member.pointer(), copy),
+                Node::Inner(inner) => {
+                    let at = inner.position(&cut).saturating_sub(1);
+                    inner.replace_first(at, member.pointer(), copy);
+                    node = inner.child_mut(at);
+                }
+            }
+        }
+    }
+
+    /// Presents the nodes as one part, leaf by leaf. An inner node goes with its first leaf, and a position is a rank.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.part(|defrag, rank| {
+            let (mut node, mut within) = (&mut self.root, rank as usize);
+            loop {
+                match node {
+                    Node::Leaf(leaf) => {
+                        defrag.boxed(leaf);
+                        let next = rank as usize - within + leaf.len();
+                        return (next < self.len).then_some(next as u64);
+                    }
+                    Node::Inner(inner) => {
+                        if within == 0 {
+                            defrag.boxed(inner);
+                        }
+                        let (at, rest) = inner.child_of_rank(within);
+                        (node, within) = (inner.child_mut(at), rest);
+                    }
+                }
+            }
+        });
     }
 
     /// Takes elements from rank `rank` on, at most `max` and at most to the end of their leaf, shows them in order, and answers

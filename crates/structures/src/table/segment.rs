@@ -19,7 +19,9 @@
 //! The handle is one word: the address of the buckets, `n` in its six low bits, `64 - bits` and the depth in its two high bytes.
 
 use super::bucket::{Bucket, SLOTS, Word};
+use crate::defrag::Defrag;
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
+use std::ptr::NonNull;
 
 /// The sizes of segments, in buckets: the size classes of jemalloc, so that no allocation is rounded up.
 pub(super) const SIZES: [u8; 19] = [1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16, 20, 24, 28, 32, 40, 48, 56];
@@ -351,6 +353,22 @@ pub(super) fn larger(n: usize) -> Option<usize> {
 /// The smallest size that holds `count` entries with some room to spare.
 pub(super) fn fitting(count: usize) -> usize {
     SIZES.iter().map(|&size| size.into()).find(|&size: &usize| count * 10 <= size * 56).unwrap_or(LARGEST)
+}
+
+impl Segment {
+    /// Moves a segment if that reduces fragmentation, updates its handles and returns one.
+    ///
+    /// # Safety
+    /// The segment is alive, no bucket of it is borrowed, and `handles` are all copies of its handle that are used again.
+    pub(super) unsafe fn defrag(handles: &mut [Segment], defrag: &mut Defrag<'_>) -> Segment {
+        let old = handles[0];
+        let mut base = NonNull::new(old.base()).expect("a live segment has an address");
+        // SAFETY: allocated in `new` with this layout; the handles are replaced below.
+        unsafe { defrag.raw(&mut base, Segment::layout(old.buckets())) };
+        let new = Segment(base.as_ptr().map_addr(|address| address | old.0.addr() & !ADDRESS));
+        handles.fill(new);
+        new
+    }
 }
 
 #[cfg(test)]

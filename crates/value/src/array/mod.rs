@@ -17,6 +17,7 @@ mod slice;
 
 use std::ops::RangeInclusive;
 
+use structures::defrag::Defrag;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -193,3 +194,11 @@ impl Array {
 
 #[cfg(test)]
 mod tests;
+
+impl Array {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.boxed(&mut self.parts);
+        self.parts.slices.defrag(defrag, Slice::defrag);
+    }
+}

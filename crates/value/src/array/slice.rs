@@ -14,6 +14,7 @@
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::runs::Keyed;
 
 use crate::Item;
@@ -222,5 +223,15 @@ impl Slice {
 
     pub(super) fn append(&mut self, next: &Self) {
         Arc::make_mut(&mut self.body).extend(&next.body, 0..next.count());
+    }
+}
+
+impl Slice {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        if let Some(body) = defrag.arc(&mut self.body) {
+            defrag.vec(&mut body.slots);
+            defrag.vec(&mut body.bytes);
+        }
     }
 }

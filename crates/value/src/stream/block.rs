@@ -18,6 +18,7 @@
 //! How large the same entries would be as the peers' listpack is counted all the same: it decides when a block is full, so
 //! that trimming by whole blocks drops what it would drop there.
 
+use structures::defrag::Defrag;
 use structures::listpack::Listpack;
 use structures::number;
 
@@ -382,4 +383,11 @@ struct Cut {
     /// The last of them.
     last: StreamId,
     count: u32,
+}
+
+impl Block {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.vec(&mut self.bytes);
+    }
 }

@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -429,5 +430,20 @@ impl Group {
     /// Whether each delivery has got its owner.
     pub fn is_owned(&self) -> bool {
         self.pending.len() == self.consumers.iter().flatten().map(Consumer::pending).sum()
+    }
+}
+
+impl Group {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.once(|defrag| {
+            defrag.vec(&mut self.consumers);
+            defrag.small_map(&mut self.names);
+        });
+        self.pending.defrag(defrag, |_, _| ());
+        if let Some(ages) = &mut self.ages {
+            ages.defrag(defrag, |_, _| ());
+        }
+        self.consumers.iter_mut().flatten().for_each(|consumer| consumer.owned.defrag(defrag, |_, _| ()));
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Deref;
 
+use structures::defrag::Defrag;
 use structures::undo::{LogSlot, Meter, Record};
 
 use super::Group;
@@ -124,5 +125,13 @@ impl<'a> IntoIterator for &'a Groups {
 
     fn into_iter(self) -> Self::IntoIter {
         self.map.iter()
+    }
+}
+
+impl Groups {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.once(|defrag| defrag.small_map(&mut self.map));
+        self.map.values_mut().for_each(|group| group.defrag(defrag));
     }
 }

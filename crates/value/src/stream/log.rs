@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::runs::{self, Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -399,5 +400,16 @@ impl<'a> Iterator for RangeBack<'a> {
             self.entries.extend(entries.take_while(|entry| entry.id <= to));
         }
         self.entries.pop()
+    }
+}
+
+impl Log {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.blocks.defrag(defrag, |shelf, defrag| {
+            if let Some(block) = defrag.arc(&mut shelf.block) {
+                block.defrag(defrag);
+            }
+        });
     }
 }

@@ -21,6 +21,7 @@ mod producers;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::undo::{LogSlot, Meter, Record};
 
 pub use self::block::{Entry, Pair};
@@ -217,3 +218,15 @@ impl<'a> Node<'a> {
 
 #[cfg(test)]
 mod tests;
+
+impl Stream {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.boxed(&mut self.parts);
+        if let Some(producers) = &mut self.parts.producers {
+            defrag.arc(producers);
+        }
+        self.parts.log.defrag(defrag);
+        self.parts.groups.defrag(defrag);
+    }
+}

@@ -25,6 +25,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::undo::Record;
 
 use super::points::{Point, Points};
@@ -466,5 +467,17 @@ impl Graph {
     /// The bytes allocated, but for what only some elements have.
     pub(super) fn memory(&self) -> usize {
         self.low.memory() + self.high.memory()
+    }
+}
+
+impl Graph {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        self.low.defrag(defrag, |_, _| ());
+        self.high.defrag(defrag, |cells, defrag| {
+            for levels in cells.iter_mut().flatten() {
+                defrag.arc_slice(levels);
+            }
+        });
     }
 }

@@ -30,6 +30,7 @@ mod undo;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::undo::LogSlot;
 
 pub use self::load::{LoadedNode, Loader, Misfit};
@@ -401,3 +402,31 @@ fn level_for(at: u32) -> usize {
 
 #[cfg(test)]
 mod tests;
+
+impl VectorSet {
+    /// Presents its allocations for defragmentation.
+    pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        let Some(Parts { projection, names, places, labels, points, graph, .. }) = defrag.arc(&mut self.parts) else {
+            return;
+        };
+        defrag.once(|defrag| {
+            places.defrag(defrag);
+            projection.iter_mut().for_each(|projection| projection.defrag(defrag));
+        });
+        labels.defrag(defrag, |labels, defrag| {
+            for attributes in labels.iter_mut().filter_map(|label| label.attributes.as_mut()) {
+                defrag.arc_slice(attributes);
+            }
+        });
+        names.defrag(defrag, |name, defrag| {
+            // The label shares the name. It drops its reference for the move, which then sees whether a clone has one too.
+            if let Some([label]) = labels.get_unshared(name.at) {
+                label.name = Arc::default();
+                defrag.arc_slice(&mut name.text);
+                label.name = name.text.clone();
+            }
+        });
+        points.defrag(defrag);
+        graph.defrag(defrag);
+    }
+}

@@ -10,6 +10,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
+
 /// Names in a full block.
 const BLOCK: usize = 128;
 
@@ -112,6 +114,21 @@ impl Names {
     pub(super) fn memory(&self) -> usize {
         let names: usize = self.blocks.iter().map(|block| block.capacity()).sum();
         self.blocks.capacity() * size_of::<usize>() + names * size_of::<Name>()
+    }
+}
+
+impl Names {
+    /// Presents the blocks as one part for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>, mut move_name: impl FnMut(&mut Name, &mut Defrag<'_>)) {
+        defrag.each(self.blocks.len(), |defrag, index| {
+            if index == 0 {
+                defrag.vec(&mut self.blocks);
+            }
+            if let Some(names) = defrag.arc(&mut self.blocks[index]) {
+                defrag.vec(names);
+                names.iter_mut().for_each(|name| move_name(name, defrag));
+            }
+        });
     }
 }
 

@@ -3,6 +3,8 @@
 //! A newcomer gets the lowest free one. So which it gets is told by who is there, and a set that was read from a file goes on as
 //! the one that was written.
 
+use structures::defrag::Defrag;
+
 /// A bit for each place; the last word is never empty.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Places {
@@ -59,5 +61,12 @@ impl Places {
                 Some((at * WORD) as u32 + within)
             })
         })
+    }
+}
+
+impl Places {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.vec(&mut self.taken);
     }
 }

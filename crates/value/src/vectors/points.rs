@@ -9,6 +9,7 @@
 //! The formulas are Redis' to the last rounding, as far as they can be told from its answers. The length that a vector had is
 //! kept beside it, so that what comes back resembles what was given.
 
+use structures::defrag::Defrag;
 use structures::undo::Record;
 use structures::vector;
 
@@ -287,4 +288,16 @@ impl Points {
 fn place<T: Copy + Default>(rows: &mut Rows<T>, at: u32, parts: &[T]) {
     rows.reach(at);
     rows.get_mut(at).copy_from_slice(parts);
+}
+
+impl Points {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        match &mut self.cells {
+            Cells::Floats(rows) => rows.defrag(defrag, |_, _| ()),
+            Cells::Bytes(rows) => rows.defrag(defrag, |_, _| ()),
+            Cells::Bits(rows) => rows.defrag(defrag, |_, _| ()),
+        }
+        self.sizes.defrag(defrag, |_, _| ());
+    }
 }

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::vector;
 
 /// No matrix has more cells.
@@ -57,5 +58,12 @@ impl Projection {
 
     pub(super) fn memory(&self) -> usize {
         size_of_val(&*self.cells)
+    }
+}
+
+impl Projection {
+    /// Presents its allocations for defragmentation.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.arc_slice(&mut self.cells);
     }
 }

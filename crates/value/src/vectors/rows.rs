@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use structures::defrag::Defrag;
 use structures::hash::Map;
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -80,6 +81,24 @@ impl<T: Clone + Default> Rows<T> {
             });
         }
         cells
+    }
+
+    /// A row whose page is not shared, for defragmentation: its contents must not change, because nothing is logged.
+    pub(super) fn get_unshared(&mut self, row: u32) -> Option<&mut [T]> {
+        let (page, at) = self.place(row);
+        Arc::get_mut(&mut self.pages[page])?.get_mut(at..at + self.width)
+    }
+
+    /// Presents the pages as one part for defragmentation. `move_cells` moves what the cells of a page own.
+    pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>, mut move_cells: impl FnMut(&mut [T], &mut Defrag<'_>)) {
+        defrag.each(self.pages.len(), |defrag, index| {
+            if index == 0 {
+                defrag.vec(&mut self.pages);
+            }
+            if let Some(cells) = defrag.arc_slice(&mut self.pages[index]) {
+                move_cells(cells, defrag);
+            }
+        });
     }
 
     /// Makes a place for a row. A new one holds defaults; one that was there may hold what it had.
