@@ -51,7 +51,7 @@ pub use inbox::{ConnInfo, Inbox, Incoming};
 pub use loan::set_zero_copy;
 pub use waker::Waker;
 
-use self::crowd::Crowd;
+use self::crowd::{Crowd, Idle};
 use self::loan::Lender;
 use self::low_water::Mark;
 use self::transfer::{fill, send};
@@ -326,8 +326,9 @@ impl Core {
             timeout = Some(Duration::ZERO);
         }
         let streams = std::mem::take(&mut self.streams);
-        if timeout != Some(Duration::ZERO) && self.busy && !streams {
-            if !gathering.is_zero() && self.crowd.can_wait(Instant::now) {
+        let idle = self.crowd.end_turn(Instant::now());
+        if idle != Idle::Sleep && timeout != Some(Duration::ZERO) && self.busy && !streams {
+            if idle == Idle::PauseAndPoll && !gathering.is_zero() {
                 std::thread::sleep(gathering);
             }
             if polls && self.look_again(events)? {

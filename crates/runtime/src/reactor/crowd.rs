@@ -1,17 +1,17 @@
-//! When does a loop do better to rest for a moment, and then serve several at once?
+//! Decides when an event loop may poll before it sleeps, and when it may pause to batch requests.
 //!
-//! Requests of many clients that trickle in one by one cost a turn each, and between them the loop either looks in vain or is put to
-//! sleep and woken, at the sender's expense. A rest by the clock costs neither. It delays a request by a part of its length, so it
-//! is taken only where nobody would notice:
+//! Both save wakeups, and both cost latency at moderate load: a pause delays requests, and a polling thread keeps the CPU from a
+//! client or another thread that has just been woken. So both need *sustained* load: `MANY` events per `WINDOW`, or a loop that
+//! works half of the time, averaged over `SMOOTHING`. A burst does not count, because nothing follows it.
 //!
-//! | no rest | because |
+//! Even under load, the loop does not pause in these cases:
+//!
+//! | No pause | Reason |
 //! |---|---|
-//! | a client came back within `UNHURRIED` | it does nothing but wait for us |
-//! | another thread has called | a shard may be reserved for this one |
-//! | fewer than `MANY` requests in a `WINDOW` | nothing would gather |
-//! | the last turn took `LONG_TURN` or more | enough gathers by itself |
-//!
-//! Network cards do the same with their interrupts.
+//! | a client came back within `UNHURRIED` | it does nothing but wait for the server |
+//! | another thread has woken this one | a shard may be reserved for it |
+//! | fewer than `MANY` requests in the last `WINDOW` | there would be no batch |
+//! | the last iteration took `LONG_TURN` or more | a batch forms by itself |
 
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,15 @@ const UNHURRIED: Duration = Duration::from_micros(200);
 const WINDOW: Duration = Duration::from_millis(1);
 const MANY: u32 = 24;
 const LONG_TURN: Duration = Duration::from_micros(100);
+const SMOOTHING: Duration = Duration::from_millis(16);
+
+/// What a loop without work does first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Idle {
+    Sleep,
+    Poll,
+    PauseAndPoll,
+}
 
 /// What a loop has seen of its clients lately.
 #[derive(Debug)]
@@ -30,11 +39,23 @@ pub(super) struct Crowd {
     is_hurried: bool,
     /// Of the window before this one.
     was_crowd: bool,
+    /// How long the iterations of this window took.
+    work: Duration,
+    /// The moving average of the load; 1 is the threshold.
+    load: f32,
 }
 
 impl Crowd {
     pub(super) fn new(now: Instant) -> Self {
-        Crowd { turn: now, window: now, served: 0, is_hurried: false, was_crowd: false }
+        Crowd {
+            turn: now,
+            window: now,
+            served: 0,
+            is_hurried: false,
+            was_crowd: false,
+            work: Duration::ZERO,
+            load: 0.0,
+        }
     }
 
     pub(super) fn begin_turn(&mut self, now: Instant) {
@@ -42,7 +63,9 @@ impl Crowd {
         let age = now - self.window;
         if age >= WINDOW {
             let was_crowd = !self.is_hurried && WINDOW * self.served >= age * MANY;
-            *self = Crowd { was_crowd, ..Crowd::new(now) };
+            let sample = (WINDOW * self.served / MANY).max(self.work * 2).div_duration_f32(age);
+            let load = self.load + (sample - self.load) * age.div_duration_f32(SMOOTHING).min(1.0);
+            *self = Crowd { was_crowd, load, ..Crowd::new(now) };
         }
     }
 
@@ -55,12 +78,21 @@ impl Crowd {
 
     /// Another thread has called.
     pub(super) fn hurry(&mut self) {
+        self.served = self.served.saturating_add(1);
         self.is_hurried = true;
     }
 
-    /// Asked when a turn is over.
-    pub(super) fn can_wait(&self, now: impl FnOnce() -> Instant) -> bool {
-        self.was_crowd && !self.is_hurried && now() - self.turn < LONG_TURN
+    /// Ends an iteration, and returns what the loop may do before it sleeps.
+    pub(super) fn end_turn(&mut self, now: Instant) -> Idle {
+        let work = now - self.turn;
+        self.work += work;
+        if self.load < 1.0 {
+            Idle::Sleep
+        } else if self.was_crowd && !self.is_hurried && work < LONG_TURN {
+            Idle::PauseAndPoll
+        } else {
+            Idle::Poll
+        }
     }
 }
 
@@ -77,7 +109,7 @@ pub(super) fn be_punctual() {
 mod tests {
     use super::*;
 
-    /// After how many of a thousand turns the loop may rest. They come `gap` µs apart, take `work` µs, and serve one client each.
+    /// After how many of a thousand turns the warmed-up loop may pause. They come `gap` µs apart, take `work` µs, and serve one client each.
     fn rests(gap: u64, work: u64, client: impl Fn(usize) -> Option<usize>) -> usize {
         let mut now = Instant::now();
         let (mut crowd, mut clients) = (Crowd::new(now), [None; 100]);
@@ -88,9 +120,30 @@ mod tests {
                 Some(client) => crowd.serve(&mut clients[client]),
                 None => crowd.hurry(),
             }
-            crowd.can_wait(|| now + Duration::from_micros(work))
+            crowd.end_turn(now + Duration::from_micros(work)) == Idle::PauseAndPoll
         };
-        (0..1000).filter(may_rest).count()
+        (0..2000).filter(may_rest).filter(|turn| *turn >= 1000).count()
+    }
+
+    /// Of 5,000 iterations, how many end without sleeping at once. Every `period` µs comes a burst of 50, of `work` µs each.
+    fn polls(period: u64, work: u64) -> usize {
+        let start = Instant::now();
+        let (mut crowd, mut clients) = (Crowd::new(start), [None; 50]);
+        let polls = |turn: &u64| {
+            let now = start + Duration::from_micros(turn / 50 * period + turn % 50 * work);
+            crowd.begin_turn(now);
+            crowd.serve(&mut clients[*turn as usize % 50]);
+            crowd.end_turn(now + Duration::from_micros(work)) != Idle::Sleep
+        };
+        (0..5000).filter(polls).count()
+    }
+
+    #[test]
+    fn only_sustained_load_makes_the_loop_poll_or_pause() {
+        assert_eq!(polls(2500, 10), 0, "20,000 requests per second, in bursts");
+        assert_eq!(polls(2500, 22), 0, "the same in bursts that outlast a window");
+        assert!(polls(1000, 10) > 4000, "50,000 requests per second");
+        assert!(polls(5000, 90) > 4000, "few requests that keep the loop busy");
     }
 
     #[test]
