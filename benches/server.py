@@ -28,6 +28,13 @@ def wire(*words: Word) -> bytes:
     return b"*%d\r\n" % len(encoded) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in encoded)
 
 
+def free_port() -> int:
+    """A loopback port that is unused at the moment."""
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        return int(free.getsockname()[1])
+
+
 class Server:
     """A process and one connection to it."""
 
@@ -37,9 +44,7 @@ class Server:
 
     def start(self) -> float:
         """Starts it, and answers how long it took until it served."""
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port: int = free.getsockname()[1]
+        self.port = free_port()
         options = ["--port", str(self.port), "--bind", "127.0.0.1", "--dir", self.folder, "--save", ""]
         began = time.perf_counter()
         self.process = subprocess.Popen(
@@ -203,11 +208,16 @@ def both(options: Options) -> Iterator[tuple[Server, Server]]:
                 server.stop()
 
 
-def generate(options: Options, server: Server, count: int, arguments: str) -> float:
-    """Load from one generator for both; answers requests per second."""
+def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:
+    """Runs the load generator, which is the same for both servers, and returns its report."""
     generator = options.generator or options.peers / "bin/valkey-benchmark"
-    command: list[str | pathlib.Path] = [generator, "-p", str(server.port), "-n", str(count), "-q"]
-    text = subprocess.run([*command, *shlex.split(arguments)], capture_output=True, text=True, check=True).stdout
+    command: list[str | pathlib.Path] = [generator, "-p", str(server.port), "-n", str(count)]
+    return subprocess.run([*command, *shlex.split(arguments)], capture_output=True, text=True, check=True).stdout
+
+
+def generate(options: Options, server: Server, count: int, arguments: str) -> float:
+    """Runs the load generator and returns the requests per second."""
+    text = generator_output(options, server, count, f"-q {arguments}")
     rates = re.findall(r"([\d.]+) requests per second", text.replace("\r", "\n"))
     return float(rates[-1]) if rates else 0.0
 
