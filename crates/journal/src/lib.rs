@@ -12,6 +12,7 @@
 //!
 //! - [`mod@unit`]: what one atomic operation appends, and its `MULTI`/`EXEC` framing.
 //! - `tail`: the bytes in memory and the operation boundaries in them.
+//! - `holds`: what readers still need, in memory or spilled to disk.
 //! - `log`: the interface: append, read, hold, sleep, wake.
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
 //! - `level`: the durability levels that replies wait for.
@@ -22,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 pub mod history;
+mod holds;
 mod level;
 mod log;
 pub mod renames;
@@ -31,6 +33,7 @@ pub mod unit;
 pub mod watermark;
 
 pub use history::{History, ReplId};
+pub use holds::SpillWork;
 pub use level::{Level, Levels, Progress};
 pub use log::{Backlog, Hold, Journal, Reader};
 pub use newtypes::{DbIndex, ReplOffset};

@@ -10,7 +10,7 @@
 //!
 //! 1. The end of the log is the number of bytes of the stream so far; it never moves but by the bytes appended, except by
 //!    [`Journal::restart`].
-//! 2. What a [`Hold`] is set to, and everything after it, is in memory.
+//! 2. What a [`Hold`] is set to, and everything after it, is in memory, or for a spillable hold on disk (`holds.rs`).
 //! 3. At least the last `backlog size` bytes are in memory, and rarely more than a block beyond that if nothing is held
 //!    (Valkey trims by the same rule, so `repl_backlog_histlen` moves alike).
 //! 4. While the journal sleeps nothing is kept and offsets stand still, though data changes. So a wake gives it a new
@@ -20,18 +20,19 @@
 //! not be passed (the AOF writer, a snapshot under way, replicas within their limit) holds.
 
 use crate::history::{History, ReplId};
+use crate::holds::{Holds, SpillWork};
 use crate::level::Level;
 use crate::renames::Renames;
 use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
-use crate::watermark::Watermark;
+use crate::watermark::{Reached, Watermark};
 use bytes::Bytes;
 use newtypes::{DbIndex, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use resp::args::SHARE_MIN;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The one log.
 pub struct Journal {
@@ -39,6 +40,8 @@ pub struct Journal {
     awake: AtomicBool,
     epoch: AtomicU64,
     renames: Renames,
+    /// Is called when a reader needs bytes from disk.
+    spiller: OnceLock<Arc<dyn Reached>>,
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
     leaving: AtomicU64,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
@@ -58,14 +61,13 @@ struct State {
     /// The next record that names a database is preceded by a SELECT, whatever the stream's database is.
     select: bool,
     backlog_size: u64,
-    holds: BTreeMap<u64, ReplOffset>,
-    next_hold: u64,
+    holds: Holds,
 }
 
 /// What INFO tells of the backlog.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Backlog {
-    /// The first position in memory; `repl_backlog_first_byte_offset` is its [`ReplOffset::next_byte`].
+    /// The first position in memory or on disk; `repl_backlog_first_byte_offset` is its [`ReplOffset::next_byte`].
     pub start: ReplOffset,
     /// The end of the log.
     pub end: ReplOffset,
@@ -91,14 +93,14 @@ impl Journal {
             awake: false,
             select: true,
             backlog_size,
-            holds: BTreeMap::new(),
-            next_hold: 0,
+            holds: Holds::default(),
         };
         Journal {
             state: Mutex::new(state),
             awake: AtomicBool::new(false),
             epoch: AtomicU64::new(0),
             renames: Renames::default(),
+            spiller: OnceLock::new(),
             leaving: AtomicU64::new(0),
             applied: Watermark::new(at),
             written: Watermark::new(at),
@@ -192,7 +194,7 @@ impl Journal {
     /// Lets go of the lock, and of what nobody needs any more.
     #[inline]
     fn trim(&self, mut state: MutexGuard<'_, State>) {
-        let (limit, keep) = (state.holds.values().copied().min().unwrap_or(ReplOffset(u64::MAX)), state.backlog_size);
+        let (limit, keep) = (state.holds.floor(), state.backlog_size);
         let trimmed = state.tail.trim(limit, keep);
         if !trimmed.is_empty() {
             self.leaving.fetch_add(trimmed.memory(), Ordering::Relaxed);
@@ -212,14 +214,54 @@ impl Journal {
 
     /// Keeps everything from `offset` on in memory, until the hold is moved or dropped; `None` if it is not there.
     pub fn hold(self: &Arc<Self>, offset: ReplOffset) -> Option<Hold> {
+        self.add_hold(offset, false)
+    }
+
+    /// Keeps everything from `offset` on in memory or on disk, to be read with [`Hold::read`]; `None` if it is in neither.
+    pub fn hold_spillable(self: &Arc<Self>, offset: ReplOffset) -> Option<Hold> {
+        self.add_hold(offset, true)
+    }
+
+    fn add_hold(self: &Arc<Self>, offset: ReplOffset, is_spillable: bool) -> Option<Hold> {
         let mut state = self.state.lock();
-        if !state.awake || offset < state.tail.start() || offset > state.tail.end() {
-            return None;
-        }
-        let id = state.next_hold;
-        state.next_hold += 1;
-        state.holds.insert(id, offset);
-        Some(Hold { journal: self.clone(), id })
+        let memory = state.tail.start();
+        let first = if is_spillable { state.holds.first(memory) } else { memory };
+        let is_there = state.awake && (first..=state.tail.end()).contains(&offset);
+        is_there.then(|| Hold { journal: self.clone(), id: state.holds.add(offset, is_spillable, memory) })
+    }
+
+    /// Names the spiller, which is called when a reader needs bytes from disk.
+    pub fn set_spiller(&self, spiller: Arc<dyn Reached>) {
+        let _ = self.spiller.set(spiller);
+    }
+
+    /// What the spiller has to do, writing at most `max` bytes. Writing starts when a spillable hold is `slack` bytes before the
+    /// backlog.
+    pub fn spill_work(&self, slack: u64, max: u64) -> SpillWork {
+        let mut state = self.state.lock();
+        let (work, unwritten) = state.holds.work(state.tail.start().0..state.tail.end().0, state.backlog_size, slack);
+        let len = unwritten.end.saturating_sub(unwritten.start).min(max) as usize;
+        let write = (len > 0).then(|| state.tail.read(ReplOffset(unwritten.start), len).ok()).flatten();
+        SpillWork { write, ..work }
+    }
+
+    /// The spiller has written these offsets, the start of [`SpillWork::write`]. Their memory is freed.
+    pub fn spill_written(&self, generation: u64, offsets: Range<u64>) {
+        let mut state = self.state.lock();
+        let memory = state.tail.start();
+        state.holds.written(generation, offsets, memory);
+        self.trim(state);
+    }
+
+    /// The spiller has done one of [`SpillWork::reads`]; `None` if it failed.
+    pub fn spill_read(&self, reader: u64, from: u64, bytes: Option<Bytes>) {
+        let waiter = self.state.lock().holds.deliver(reader, from, bytes);
+        waiter.inspect(|waiter| waiter.reached(0));
+    }
+
+    /// The offsets that are on disk.
+    pub fn spilled(&self) -> Range<u64> {
+        self.state.lock().holds.on_disk()
     }
 
     /// Begins to keep what is appended, under a new name. Inside a world unit.
@@ -285,16 +327,17 @@ impl Journal {
         state.select = true;
     }
 
-    /// Whether somebody who has history `id` up to `from` can be sent the rest from memory.
+    /// Whether somebody who has history `id` up to `from` can be sent the rest, from memory or from disk.
     pub fn can_continue(&self, id: &ReplId, from: ReplOffset) -> bool {
         let state = self.state.lock();
-        state.awake && state.history.covers(id, from) && (state.tail.start()..=state.tail.end()).contains(&from)
+        let first = state.holds.first(state.tail.start());
+        state.awake && state.history.covers(id, from) && (first..=state.tail.end()).contains(&from)
     }
 
     /// The backlog, unless the journal sleeps.
     pub fn backlog(&self) -> Option<Backlog> {
         let state = self.state.lock();
-        let (start, end) = (state.tail.start(), state.tail.end());
+        let (start, end) = (state.holds.first(state.tail.start()), state.tail.end());
         let memory = state.tail.memory() + self.leaving.load(Ordering::Acquire);
         state.awake.then_some(Backlog { start, end, size: state.backlog_size, memory })
     }
@@ -359,7 +402,7 @@ impl Log for InDb<'_> {
     }
 }
 
-/// Keeps a part of the log in memory for as long as it lives.
+/// Keeps a part of the log for as long as it lives.
 pub struct Hold {
     journal: Arc<Journal>,
     id: u64,
@@ -369,16 +412,33 @@ impl Hold {
     /// Lets go of what is before `offset`; a hold moves only forwards. False if a restart of the journal has voided it.
     pub fn advance(&self, offset: ReplOffset) -> bool {
         let mut state = self.journal.state.lock();
-        let is_valid = state.holds.get_mut(&self.id).map(|held| *held = offset.max(*held)).is_some();
+        let memory = state.tail.start();
+        let is_valid = state.holds.advance(self.id, offset, memory);
         self.journal.trim(state);
         is_valid
+    }
+
+    /// Like [`Journal::read`], but a spillable hold also reads what is on disk. That never blocks: after [`ReadError::OnDisk`],
+    /// `waiter` is called when the same read will succeed.
+    pub fn read(&self, from: ReplOffset, max: usize, waiter: &Arc<dyn Reached>) -> Result<Chunk, ReadError> {
+        let mut state = self.journal.state.lock();
+        let start = state.tail.start();
+        if from >= start {
+            state.holds.stop_fetching(self.id);
+            return state.tail.read(from, max);
+        }
+        let result = state.holds.fetched(self.id, from.0, max, waiter).unwrap_or(Err(ReadError::Behind { start }));
+        drop(state);
+        self.journal.spiller.get().inspect(|spiller| spiller.reached(0));
+        result
     }
 }
 
 impl Drop for Hold {
     fn drop(&mut self) {
         let mut state = self.journal.state.lock();
-        state.holds.remove(&self.id);
+        let memory = state.tail.start();
+        state.holds.remove(self.id, memory);
         self.journal.trim(state);
     }
 }
@@ -403,7 +463,6 @@ impl Reader {
 mod tests {
     use super::*;
     use crate::unit::Kind;
-    use crate::watermark::Reached;
 
     fn id(byte: u8) -> ReplId {
         ReplId::from_entropy([byte; 20])

@@ -50,6 +50,8 @@ pub enum ReadError {
         /// The first position in memory.
         start: ReplOffset,
     },
+    /// The bytes are being read from disk, and the reader will be called.
+    OnDisk,
     /// The stream ends at `end` already.
     Ahead {
         /// The last position.

@@ -195,6 +195,7 @@ fn run(ops: &[Op], mut backlog: u64) -> Result<(), TestCaseError> {
                         prop_assert_eq!(chunk.pieces.concat(), &model.bytes[from..until]);
                     }
                     Err(ReadError::Ahead { end: at }) => prop_assert_eq!((from, at), (end + 1, offset(end))),
+                    Err(ReadError::OnDisk) => prop_assert!(false, "nothing is spilled"),
                     Err(ReadError::Behind { start }) => {
                         prop_assert_eq!(start, backlog.start);
                         prop_assert!(offset(from) < start);

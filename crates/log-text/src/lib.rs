@@ -16,6 +16,7 @@
 
 pub mod acl;
 pub mod aof;
+pub mod backlog;
 pub mod client;
 pub mod cluster;
 pub mod cluster_node;

@@ -6,6 +6,7 @@
 //! | A snapshot and the journal's tail, for any receiver | `export/` |
 //! | `BGSAVE`, save points, AOF rewrites, full syncs, and their thread | `save/` |
 //! | One snapshot shared by several replicas | `transfer.rs` |
+//! | The part of the replication backlog that is on disk | `backlog.rs` |
 //! | Writing the AOF | `aof/` |
 //! | Loading snapshots and the AOF | `load/`, `staging.rs` |
 //! | Encoding keys, and queueing what writers have encoded | `records.rs`, `spool.rs` |
@@ -13,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 pub mod aof;
+pub mod backlog;
 mod dataset;
 pub mod export;
 pub mod load;
@@ -41,6 +43,8 @@ use self::transfer::Transfers;
 pub struct Persistence {
     /// The append-only file.
     pub aof: Aof,
+    /// The journal on disk, for readers that are far behind.
+    pub spill: Arc<backlog::Spill>,
     /// Starts exports.
     pub exports: Exports,
     /// The snapshots that replicas are reading.
@@ -63,6 +67,7 @@ impl Persistence {
     pub fn new(platform: Platform, journal: Arc<Journal>, started_ms: i64) -> Self {
         Persistence {
             aof: Aof::new(journal.clone(), platform.clone()),
+            spill: backlog::Spill::new(journal.clone(), platform.clone()),
             exports: Exports::new(platform.clone(), journal.clone()),
             transfers: Transfers::default(),
             jobs: save::Jobs::default(),

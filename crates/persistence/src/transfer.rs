@@ -96,7 +96,7 @@ impl Transfer {
             format,
             keys: AtomicU64::new(0),
             mark: std::array::from_fn(|at| mark.as_bytes()[at]),
-            tail: Mutex::new(Tail::resume(journal, start).ok()),
+            tail: Mutex::new(Tail::spillable(journal, start).ok()),
             progress: Mutex::default(),
             taken: Condvar::new(),
         })

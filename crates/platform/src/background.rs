@@ -17,6 +17,10 @@ pub trait Background: Send + Sync {
     fn elsewhere(&self, job: Box<dyn FnOnce() + Send>) {
         job();
     }
+    /// Runs disk I/O of the replication backlog, in order, on a thread that does nothing else.
+    fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
     /// Makes the control thread look at what is due.
     fn wake_control(&self);
 }

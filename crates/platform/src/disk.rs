@@ -98,6 +98,10 @@ pub trait Disk: Send + Sync {
         let (kind, text) = (ErrorKind::Unsupported, "Operation not supported".to_owned());
         Err(DiskError { operation: Operation::Open, path: PathBuf::from("."), kind, text })
     }
+    /// The bytes that are available to files without a name, if that is known.
+    fn free_space(&self) -> Option<u64> {
+        None
+    }
     /// The length of a file; `None` when there is no such file.
     fn len(&self, path: &Path) -> Option<u64>;
     /// How much later a file was written than another; zero where it was not, or nobody can say.

@@ -11,6 +11,7 @@
 //! ```
 //!
 //! - [`State`] is the state machine. It takes time and offsets as arguments. [`Replication`] shares it between threads.
+//! - [`feed`] sends each replica its snapshot and the stream.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
 //! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
@@ -20,6 +21,7 @@
 
 mod announced;
 pub mod durability;
+pub mod feed;
 pub mod follower;
 pub mod link;
 mod shared;

@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use engine::background::Sleeper;
 use engine::ticket::Wake;
+use journal::Journal;
 use keyspace::DbIndex;
 use parking_lot::Mutex;
 
-use crate::{Replica, Role, State};
+use crate::{Action, Replica, Role, State, Tick};
 
 type Key = (DbIndex, Box<[u8]>);
 
@@ -21,6 +22,8 @@ pub struct Replication {
     /// Copies of values of `state`, updated before its lock is released.
     generation: AtomicU64,
     replica_count: AtomicUsize,
+    /// The last result of [`State::write_ceiling`]. The ceiling may have risen since.
+    write_ceiling: AtomicU64,
     keepalive_bytes: AtomicU64,
     has_local_writes: AtomicBool,
     local_expiries: Mutex<BTreeSet<Key>>,
@@ -35,6 +38,7 @@ impl Replication {
             state: Mutex::new(State::new(role)),
             generation: AtomicU64::new(0),
             replica_count: AtomicUsize::new(0),
+            write_ceiling: AtomicU64::new(u64::MAX),
             keepalive_bytes: AtomicU64::new(0),
             has_local_writes: AtomicBool::new(false),
             local_expiries: Mutex::default(),
@@ -70,6 +74,28 @@ impl Replication {
     #[inline]
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Runs the timers of the state machine. Called about ten times a second.
+    pub fn tick(&self, tick: &Tick<'_>) -> Vec<Action> {
+        self.with(|state| {
+            let actions = state.tick(tick);
+            self.write_ceiling.store(state.write_ceiling(), Ordering::Relaxed);
+            actions
+        })
+    }
+
+    /// Whether [`Replication::throttles`] has to be asked, without locking.
+    #[inline]
+    pub fn may_throttle(&self, journal: &Journal) -> bool {
+        let ceiling = self.write_ceiling.load(Ordering::Relaxed);
+        ceiling != u64::MAX && journal.end().0 >= ceiling
+    }
+
+    /// Whether writes have to wait for a lagging replica.
+    pub fn throttles(&self, journal: &Journal) -> bool {
+        self.with(|state| self.write_ceiling.store(state.write_ceiling(), Ordering::Relaxed));
+        self.may_throttle(journal)
     }
 
     /// How many bytes at the end of the applied stream are `PING` and `REPLCONF GETACK`, which change no data.

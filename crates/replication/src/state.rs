@@ -17,6 +17,7 @@
 
 mod failover;
 mod info;
+mod lag;
 mod missed;
 mod replicas;
 mod upstream;
@@ -26,6 +27,7 @@ use std::collections::HashMap;
 use self::failover::Failover;
 pub use self::failover::{FailoverRequest, FailoverStep};
 pub use self::info::backlog_info;
+use self::lag::Pacing;
 pub use self::replicas::{Action, Replica, Stage, Tick};
 use self::upstream::Upstream;
 pub use self::upstream::{LinkStage, LinkStatus};
@@ -69,6 +71,7 @@ pub struct State {
     /// `REPLCONF` options by client ID, until the client sends `PSYNC`.
     announced: HashMap<u64, Announced>,
     replicas: Vec<Replica>,
+    pacing: Pacing,
     /// When the last replica left, in Unix ms.
     alone_since: Option<i64>,
     /// The Unix second of the last tick.

@@ -82,9 +82,9 @@ pub fn unnamed(dir: &Path) -> io::Result<File> {
             return Ok(file);
         }
     }
-    // File systems without nameless files: a name that lives for a moment.
+    // File systems without nameless files: a name that lives for a moment. The next start removes one that a crash leaves.
     static COUNT: AtomicU64 = AtomicU64::new(0);
-    let name = format!("temp-{}-spool-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+    let name = format!("temp-{}-{}.spool", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
     let path = dir.join(name);
     let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
     std::fs::remove_file(&path)?;

@@ -160,6 +160,8 @@ pub struct Client {
     pub attempt: Attempt,
     /// When its parked command runs again, if it waits for eviction.
     pub retry_at: Option<UnixMillis>,
+    /// Since when its current write has been delayed for a lagging replica.
+    pub throttled_since: Option<UnixMillis>,
     /// Its scripts are debugged.
     pub debugs: bool,
     /// What its script lacked the last time: it is run again from the start.
@@ -213,6 +215,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(card_id),
             retry_at: None,
+            throttled_since: None,
             debugs: false,
             rerun: None,
             unpacked: None,

@@ -1,6 +1,6 @@
 //! Primary and replica.
 
-use super::{INT_MAX, LONG_MAX, MB, SIZE_MAX};
+use super::{GB, INT_MAX, LONG_MAX, MB, SIZE_MAX};
 use crate::kind::{Endpoint, YES_NO, anything, choice, int, memory, optional_text, primary};
 
 choice! {
@@ -74,6 +74,12 @@ section! {
     repl_disable_tcp_nodelay: bool = false => "repl-disable-tcp-nodelay", YES_NO;
     /// Size of the replication backlog, used for partial resynchronization.
     repl_backlog_size: u64 = 10 * MB => "repl-backlog-size", memory(1, SIZE_MAX), takes Backlog;
+    /// Maximum backlog kept in temporary files in `dir` for replicas that are far behind or disconnected, and at most half of the free
+    /// space; 0 keeps it all in memory.
+    repl_backlog_disk_size: u64 = 4 * GB => "repl-backlog-disk-size", memory(0, SIZE_MAX);
+    /// Slow writes down to a lagging replica's pace when the backlog on disk is three quarters full. Not with an explicit
+    /// `client-output-buffer-limit replica`.
+    repl_throttle: bool = true => "repl-throttle", YES_NO;
     /// Seconds without replicas after which the backlog is freed; 0 never frees it. It is kept under Sentinel, and in a shard with other nodes.
     repl_backlog_ttl: u64 = 3600 => "repl-backlog-ttl", int(0, LONG_MAX);
     /// Maximum snapshot data buffered for the slowest replica during a diskless sync; at least 1 MB is used.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use journal::watermark::Reached;
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
+use persistence::export::{Position, Tail};
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
 use session::{Flag, Letter, Mailbox, Waiting};
@@ -13,7 +14,7 @@ use structures::number;
 use super::{Call, ControlBinding, Done, free, world};
 use crate::control::{Gate, Role};
 use crate::replication::role::change_role;
-use crate::replication::{Feed, failover, primary, wait, watched};
+use crate::replication::{failover, primary, wait, watched};
 use crate::server::{LogLevel, Server};
 use crate::takeover;
 use platform::replication_id;
@@ -261,7 +262,9 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
-    let resumes_at = wish.filter(|(id, from)| server.journal.can_continue(id, *from)).map(|(_, from)| from.0);
+    let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
+    let (resumes_at, mailbox) =
+        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.card.thread].clone());
     client.card.set(Flag::Replica, true);
     let replica = server.replication.with(|it| it.add_replica(client.card.clone(), resumes_at, server.engine.now().0));
     let name = replica.name();
@@ -289,7 +292,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
             let bytes = server.journal.end().0 - from.0;
             notice(&log_text::primary::partial_accepted(&name, bytes, from.next_byte()));
             add(&call.executor.counters.sync_partial_ok, 1);
-            call.executor.pending.feeds.add(Feed::stream(&server.journal, replica, from));
+            call.executor.pending.feeds.add(replica, tail, mailbox);
             server.host.wake_control();
             return Ok(());
         }
@@ -307,7 +310,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if announced.wants != Wants::All {
         primary::send_part(call.executor, &replica);
     }
-    call.executor.pending.feeds.add(Feed::full(replica));
+    call.executor.pending.feeds.add(replica, None, mailbox);
     primary::begin_sync(call.executor);
     Ok(())
 }

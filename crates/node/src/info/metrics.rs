@@ -139,6 +139,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("master_repl_offset", "master_repl_offset", Gauge, Same, "Replication offset."),
     ("repl_backlog_histlen", "repl_backlog_history_bytes", Gauge, Same, "Bytes in the replication backlog."),
     ("repl_backlog_size", "replication_backlog_bytes", Gauge, Same, "Capacity of the replication backlog."),
+    ("repl_backlog_disk_bytes", "repl_backlog_disk_bytes", Gauge, Same, "Bytes of the replication backlog on disk."),
+    ("repl_throttling", "repl_throttling", Gauge, Same, "Whether writes are being delayed for a lagging replica."),
     ("sync_full", "replica_resyncs_full", Gauge, Same, "Full syncs served to replicas."),
     ("sync_partial_ok", "replica_partial_resync_accepted", Gauge, Same, "Partial resyncs accepted."),
     ("sync_partial_err", "replica_partial_resync_denied", Gauge, Same, "Partial resyncs denied."),

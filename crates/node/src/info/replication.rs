@@ -15,5 +15,5 @@ pub(super) fn write(page: &mut Page<'_>) {
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
     server.watched.with(|monitored| monitored.info(put));
-    replication::backlog_info(&server.journal, &control.config, end, put);
+    replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
 }

@@ -3,18 +3,18 @@
 //! | topic | location |
 //! |---|---|
 //! | role changes | `role.rs` |
-//! | serving replicas | `primary.rs` |
+//! | snapshots for replicas, pings, timers | `primary.rs` |
 //! | `FAILOVER` | `failover.rs` |
 //! | a primary under `durability replicated` | `gate.rs` |
 //! | holding writes until the Sentinels confirm the role | `watched.rs` |
 //! | `WAIT` and `WAITAOF` | `wait.rs` |
 //! | the link to a primary | `../replica/` |
 
+#[cfg(test)]
+mod backlog_tests;
 pub mod failover;
 pub(crate) mod gate;
 pub mod primary;
 pub mod role;
 pub mod wait;
 pub mod watched;
-
-pub use primary::{Feed, gone};

@@ -1,282 +1,21 @@
-//! What a replica is sent.
-//!
-//! ```text
-//!   PSYNC ─┬─ in the journal ──────────────────────────────────────────────────────────────► Stream
-//!          └─ Waits ─► begin_sync (a cut, shared by all who wait) ─► Told ─┬─ complete ─► File ─────────► Stream
-//!                                                                          └─ at once ──► File ─► Acks ─► Stream
-//! ```
-//!
-//! A feed belongs to the thread of its client and gives it a bounded amount at a time, when the socket has taken what was
-//! there before; so a slow replica costs a position in the copy or in the journal and no buffer. What it has yet to be sent
-//! of the stream is held in the journal, up to a limit that is that of a replica's output buffer.
-//!
-//! Snapshots are in [`persistence::transfer`]. Whoever has read the mark at the end of a streamed one must acknowledge before the stream begins:
-//! the peers' replicas look for the mark at the end of what they have read.
+//! What serving replicas needs the global lock or the journal for: starting snapshots, pings and requests for acknowledgements.
+//! [`replication::feed`] sends the bytes.
 
 use std::sync::Arc;
 
 use engine::lease::{Attempt, Taken};
 use journal::Kind;
-use journal::watermark::Reached;
-use journal::{Journal, ReplOffset};
 use keyspace::RdbFeatures;
-use persistence::export::{Position, Tail};
-use persistence::transfer::{Part, Transfer};
+use persistence::transfer::Transfer;
 use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
 use resp::encode;
-use session::{Client, ClientCard, Flag, Letter, Mailbox};
+use session::{Client, Flag, Letter};
 
 use crate::control::{Control, Pause, PauseReason};
 use crate::persistence::saving;
 use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
-
-/// What one replica is being sent. In the [`Executor`] of its thread.
-pub struct Feed {
-    /// The replica as it was when it sent `PSYNC`.
-    replica: Replica,
-    at: At,
-    /// `None` until its snapshot has started, or if the journal has lost its position.
-    tail: Option<Tail>,
-    write_ahead: WriteAhead,
-}
-
-enum At {
-    /// No cut has been made for it.
-    Waits,
-    /// It has been told of this cut; the file is being written.
-    Told(Arc<Transfer>),
-    File(Arc<Transfer>, u64),
-    /// It has all of the snapshot; when it says so, the stream begins here.
-    Acks,
-    Stream,
-}
-
-impl Feed {
-    /// Everything behind `from`, which the journal has.
-    pub fn stream(journal: &Arc<Journal>, replica: Replica, from: ReplOffset) -> Self {
-        let from = Position { id: journal.history().id, offset: from, db: None };
-        Feed { at: At::Stream, tail: Tail::resume(journal, from).ok(), ..Feed::full(replica) }
-    }
-
-    /// A snapshot and what follows.
-    pub fn full(replica: Replica) -> Self {
-        Feed { replica, at: At::Waits, tail: None, write_ahead: WriteAhead::default() }
-    }
-
-    fn has_acked(&self, server: &Server) -> bool {
-        server.replication.with(|state| state.replica(self.replica.id()).is_some_and(Replica::has_acked))
-    }
-
-    /// Whether there may be something to send.
-    fn is_due(&self, server: &Server, end: ReplOffset) -> bool {
-        match &self.at {
-            At::Waits => server.persistence.transfers.of(self.replica.id()).is_some(),
-            At::Told(sync) => sync.may_begin(),
-            At::File(sync, at) => sync.has_more(*at),
-            At::Acks => self.has_acked(server),
-            At::Stream => self
-                .tail
-                .as_ref()
-                .map(Tail::offset)
-                .is_none_or(|at| at < end && at < end_of_stream(server, self.replica.id())),
-        }
-    }
-
-    /// Gives the client its next piece, when the one before has left. False when there is none for now.
-    fn pump(&mut self, server: &Server, client: &mut Client) -> bool {
-        match &mut self.at {
-            At::Waits => {
-                let Some(sync) = server.persistence.transfers.of(client.id()) else { return false };
-                let start = sync.start();
-                self.tail = Tail::resume(&server.journal, start).ok();
-                if self.write_ahead.limit(server, client, start.offset) < start.offset {
-                    return false;
-                }
-                if !self.replica.announced().old_sync {
-                    client.out.raw(format!("+FULLRESYNC {} {}\r\n", start.id, start.offset).as_bytes());
-                }
-                self.at = At::Told(sync);
-                true
-            }
-            At::Told(sync) => {
-                if !sync.may_begin() {
-                    return false;
-                }
-                let Some(head) = sync.head().filter(|_| self.tail.is_some()) else {
-                    client.close_asap = true;
-                    return false;
-                };
-                client.out.raw(&head);
-                server.replication.with(|state| state.snapshot_progressed(client.id(), false, server.engine.now().0));
-                self.at = At::File(sync.clone(), 0);
-                true
-            }
-            At::File(sync, at) => {
-                let part = sync.part(client.id(), *at);
-                let (is_starved, now) = (matches!(part, Part::Nothing), server.engine.now().0);
-                server.replication.with(|state| state.snapshot_progressed(client.id(), is_starved, now));
-                match part {
-                    Part::Piece(piece) => {
-                        *at += piece.len() as u64;
-                        client.out.bytes.link(piece);
-                        true
-                    }
-                    Part::Nothing => false,
-                    Part::Broken => {
-                        client.close_asap = true;
-                        false
-                    }
-                    Part::End => {
-                        let (sync, bytes) = (sync.clone(), *at);
-                        self.end_of_snapshot(server, client, &sync, bytes)
-                    }
-                }
-            }
-            At::Acks => {
-                if !self.has_acked(server) {
-                    return false;
-                }
-                self.at = At::Stream;
-                true
-            }
-            At::Stream => {
-                let end = self.write_ahead.limit(server, client, end_of_stream(server, client.id()));
-                match self.tail.as_mut().map(|tail| tail.read(end)) {
-                    Some(Ok(Some(chunk))) => {
-                        server.replication.with(|state| state.stream_sent(client.id(), chunk.end.0));
-                        chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
-                        true
-                    }
-                    Some(Ok(None)) => false,
-                    Some(Err(_)) | None => {
-                        client.close_asap = true;
-                        false
-                    }
-                }
-            }
-        }
-    }
-
-    fn end_of_snapshot(&mut self, server: &Server, client: &mut Client, sync: &Transfer, bytes: u64) -> bool {
-        self.at = if sync.is_streamed() { At::Acks } else { At::Stream };
-        server.replication.with(|state| state.snapshot_sent(client.id()));
-        if sync.is_streamed() {
-            client.out.raw(sync.mark());
-        }
-        leave(server, &self.replica, true);
-        if self.replica.announced().rdb_only {
-            client.close_after_reply = true;
-            return sync.is_streamed();
-        }
-        server.host.log(LogLevel::Notice, &log_text::primary::succeeded(&self.replica.name()));
-        let (keys, ms) = (sync.keys(), server.engine.now().0 - self.replica.since());
-        let summary = log_text::primary::full_sync_sent(&self.replica.name(), keys, bytes, ms.max(0) as f64 / 1e3);
-        server.host.log(LogLevel::Notice, &summary);
-        server.host.wake_control();
-        true
-    }
-}
-
-/// The offset up to which a replica may be sent the stream.
-fn end_of_stream(server: &Server, replica: u64) -> ReplOffset {
-    let end = server.journal.end();
-    end.min(ReplOffset(server.replication.with(|state| state.replica(replica).map_or(0, Replica::until))))
-}
-
-/// Keeps a replica from getting ahead of the AOF.
-#[derive(Default)]
-struct WriteAhead {
-    /// The offset at which the `written` watermark will wake the feed's thread.
-    armed: ReplOffset,
-}
-
-impl WriteAhead {
-    /// How much of the journal up to `to` may be sent now. If not all, the client's thread is woken when there is more.
-    fn limit(&mut self, server: &Server, client: &Client, to: ReplOffset) -> ReplOffset {
-        if server.persistence.aof.write_ahead(to, || server.control.load().config.clone()) {
-            return to;
-        }
-        let written = server.journal.written.get().min(to);
-        let (next, mailbox) = (ReplOffset(written.0 + 1), &server.clients.mailboxes[client.card.thread]);
-        if std::mem::replace(&mut self.armed, next) != next
-            && server.journal.written.wait(next, mailbox.clone(), 0).is_none()
-        {
-            mailbox.post(Letter::Progress);
-        }
-        written
-    }
-}
-
-/// Tells a thread that the journal has grown.
-struct Grown(Arc<Mailbox>);
-
-impl Reached for Grown {
-    fn reached(&self, _: u64) {
-        self.0.post(Letter::Stream);
-    }
-}
-
-/// The feeds of one thread.
-#[derive(Default)]
-pub struct Feeds {
-    list: Vec<Feed>,
-    /// The journal will say when it grows.
-    watching: bool,
-}
-
-impl Feeds {
-    /// Whether there are none.
-    pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
-    }
-
-    /// One more.
-    pub fn add(&mut self, feed: Feed) {
-        self.list.push(feed);
-    }
-
-    /// A client is gone.
-    pub fn remove(&mut self, client: u64) {
-        self.list.retain(|feed| feed.replica.id() != client);
-    }
-
-    /// The journal has said that it has grown.
-    pub fn woken(&mut self) {
-        self.watching = false;
-    }
-
-    /// The clients for which there is something to send, and makes sure that news will come.
-    pub fn due(&mut self, server: &Server, thread: usize, into: &mut Vec<u64>) {
-        if self.list.is_empty() {
-            return;
-        }
-        let mut end = server.journal.end();
-        if !self.watching {
-            let mailbox = &server.clients.mailboxes[thread];
-            while server.journal.applied.wait(ReplOffset(end.0 + 1), Arc::new(Grown(mailbox.clone())), 0).is_none() {
-                end = server.journal.end();
-            }
-            self.watching = true;
-        }
-        into.extend(self.list.iter().filter(|feed| feed.is_due(server, end)).map(|feed| feed.replica.id()));
-    }
-
-    /// Gives a client its next piece. False when there is none for now.
-    pub fn pump(&mut self, server: &Server, client: &mut Client) -> bool {
-        if client.card.is(Flag::CloseAsap) || client.close_asap {
-            return false;
-        }
-        let id = client.id();
-        self.list.iter_mut().find(|feed| feed.replica.id() == id).is_some_and(|feed| feed.pump(server, client))
-    }
-
-    /// A sign of life for those whose snapshot is being made.
-    pub fn waiting(&self) -> impl Iterator<Item = u64> {
-        self.list.iter().filter(|feed| matches!(feed.at, At::Waits | At::Told(_))).map(|feed| feed.replica.id())
-    }
-}
 
 /// Makes a cut for the replicas that wait for one, unless a snapshot is under way or it is not time yet. The lease has the
 /// world.
@@ -336,12 +75,6 @@ fn join(server: &Server, transfer: &Arc<Transfer>, replica: &Replica) {
             server.persistence.transfers.join(transfer, replica.id(), replica.name());
         }
     });
-}
-
-/// A replica has received its whole snapshot, or has disconnected.
-fn leave(server: &Server, replica: &Replica, was_served: bool) {
-    let is_connected = |client| server.replication.with(|state| state.replica(client).is_some());
-    server.persistence.leave_transfer(replica.id(), was_served, &server.control.load().config, is_connected);
 }
 
 fn waiting(server: &Server) -> Vec<Replica> {
@@ -451,18 +184,6 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
     }
 }
 
-/// A client has disconnected, and may have been a replica.
-pub fn gone(server: &Server, card: &ClientCard) {
-    if server.durability.is_on() {
-        server.durability.with(|state, _| state.detach(card.id));
-    }
-    if let Some(replica) = server.replication.with(|state| state.remove_client(card.id, server.engine.now().0)) {
-        leave(server, &replica, false);
-        server.host.log(LogLevel::Notice, &log_text::primary::lost(&replica.name()));
-        server.host.wake_control();
-    }
-}
-
 /// Whether a replica that returns could be promoted automatically. Such a primary keeps its backlog, because without one its
 /// snapshots record no offset, and after a restart any outdated replica would seem to have more data.
 fn can_be_replaced(server: &Server) -> bool {
@@ -485,15 +206,15 @@ impl ReplicationCron {
         let now = server.engine.now().0;
         self.world_work(executor, &control, now);
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
-        for action in
-            server.replication.with(|state| state.tick(&Tick { config: &control.config, now, monotonic_ms, end }))
-        {
+        let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);
+        for action in server.replication.tick(&Tick { config: &control.config, now, monotonic_ms, end, spill }) {
             match action {
                 Action::Ping => {
                     append_notice(executor, b"*1\r\n$4\r\nPING\r\n");
                     executor.lease.release();
                 }
                 Action::KeepAlive => server.clients.mailboxes.iter().for_each(|it| it.post(Letter::SignOfLife)),
+                Action::Log(level, text) => server.host.log(level, &text),
                 Action::Disconnect(card, why) => {
                     server.host.log(LogLevel::Warning, &why);
                     server.kill(&card);

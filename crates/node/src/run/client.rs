@@ -228,7 +228,12 @@ impl Executor<'_> {
             crate::run::subscriptions::hear_last(self, client);
         }
         match judge(self.server, control, client, id, row, args, &how) {
-            Admission::Run if !room.delays(self.server, client, row, how.flags) => Ok(()),
+            Admission::Run
+                if !room.delays(self.server, client, row, how.flags)
+                    && !super::throttle::delays(self.server, client, row, how.flags) =>
+            {
+                Ok(())
+            }
             // A command that was parked before may have a place in a queue, which it gives up.
             Admission::Run | Admission::Pause => {
                 client.attempt.reset();

@@ -67,6 +67,7 @@ pub(crate) mod script;
 pub(crate) mod slot_keys;
 mod streak;
 pub(crate) mod subscriptions;
+mod throttle;
 mod tracking;
 pub mod transaction;
 mod unpack;

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use engine::lease::Attempt;
 use keyspace::WaitEntry;
+use replication::feed::Feeds;
 use session::WatchSet;
 
 use super::script::debug::Debugging;
 use crate::control::Change;
 use crate::frozen::Migration;
-use crate::replication::primary::Feeds;
 
 /// What a thread still has to do for the commands that it has run.
 #[derive(Default)]

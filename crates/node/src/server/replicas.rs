@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use engine::unit::Sink;
 use journal::Journal;
 use platform::disk;
+use replication::feed::Source;
 use session::Letter;
 
 use super::Server;
@@ -29,6 +31,12 @@ impl Sink for NoLog {
 }
 
 impl Server {
+    /// What its replicas are fed from.
+    pub(crate) fn feed_source<'a>(&'a self, config: &'a Arc<Config>) -> Source<'a> {
+        let Server { replication, journal, persistence, .. } = self;
+        Source { replication, journal, persistence, host: &*self.host, clock: self.engine.clock(), config }
+    }
+
     /// How many replicas have acknowledged this offset.
     pub fn replicas_at(&self, offset: u64) -> i64 {
         self.replication.with(|state| state.online().filter(|replica| replica.acked() >= offset).count() as i64)

@@ -459,7 +459,8 @@ impl<'s> Worker<'s> {
     /// Names the replicas for which there is something to send; [`Worker::refill`] fetches it when the socket has room.
     fn touch_replicas(&mut self) {
         let mut due = Vec::new();
-        self.executor.pending.feeds.due(self.executor.server, self.executor.me, &mut due);
+        let Executor { server, seen, pending, .. } = &mut *self.executor;
+        pending.feeds.due(&server.feed_source(&seen.latest().config), &mut due);
         self.touched.extend(due.iter().filter_map(|id| self.tokens.get(id)));
     }
 
@@ -469,7 +470,8 @@ impl<'s> Worker<'s> {
             return false;
         }
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_mut) else { return false };
-        self.executor.pending.feeds.pump(self.executor.server, client)
+        let Executor { server, seen, pending, .. } = &mut *self.executor;
+        pending.feeds.pump(&server.feed_source(&seen.get(&server.control).config), client)
     }
 
     /// A replica has had its share of this turn.

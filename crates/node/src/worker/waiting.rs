@@ -218,7 +218,6 @@ pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
     executor.end_debugging(client);
     executor.server.tracker(executor.counters).end(client);
     executor.server.clients.memory.forget(executor.counters, client);
-    executor.pending.feeds.remove(client.id());
-    crate::replication::gone(executor.server, &client.card);
+    executor.pending.feeds.remove(&executor.server.feed_source(&executor.seen.latest().config), client.id());
     executor.server.clients.cards.remove(client.id());
 }

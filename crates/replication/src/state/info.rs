@@ -2,6 +2,7 @@
 
 use config::Config;
 use journal::{Journal, ReplId};
+use persistence::backlog::SpillStatus;
 
 use super::{LinkStage, Role, Stage, State};
 
@@ -38,6 +39,9 @@ impl State {
             put(&format!("slave{i}"), text);
         }
         put("master_failover_state", self.failover_name().to_owned());
+        let (is_throttling, throttled_ms) = self.throttling();
+        put("repl_throttling", u8::from(is_throttling).to_string());
+        put("repl_throttled_ms", throttled_ms.to_string());
     }
 
     fn link_info(&self, online: bool, now: i64, end: u64, distrusts_primary: bool, put: Put<'_>) {
@@ -73,7 +77,7 @@ impl State {
 }
 
 /// Reports the replication IDs and the backlog. `end` is the offset that the other fields were given.
-pub fn backlog_info(journal: &Journal, config: &Config, end: u64, put: Put<'_>) {
+pub fn backlog_info(journal: &Journal, spill: SpillStatus, config: &Config, end: u64, put: Put<'_>) {
     let history = journal.history();
     let (second, limit) = history.second.map_or((ReplId::NONE, -1), |(id, limit)| (id, limit.next_byte() as i64));
     put("master_replid", history.id.to_string());
@@ -85,4 +89,6 @@ pub fn backlog_info(journal: &Journal, config: &Config, end: u64, put: Put<'_>) 
     put("repl_backlog_size", config.replication.repl_backlog_size.to_string());
     put("repl_backlog_first_byte_offset", backlog.map_or(0, |b| b.start.next_byte()).to_string());
     put("repl_backlog_histlen", backlog.map_or(0, |b| b.histlen()).to_string());
+    put("repl_backlog_disk_bytes", spill.bytes.to_string());
+    put("repl_backlog_disk_status", if spill.has_failed { "err" } else { "ok" }.to_owned());
 }

@@ -3,9 +3,13 @@
 use std::sync::Arc;
 
 use config::Config;
+use persistence::backlog::SpillStatus;
+use persistence::export::Tail;
+use platform::LogLevel;
 use session::{ClientCard, Flag};
 
 use super::State;
+use super::lag::{Lag, goes_by_disk};
 use crate::Announced;
 
 /// The progress of a replica's sync.
@@ -28,7 +32,7 @@ pub struct Replica {
     /// Its snapshot is sent while it is written.
     is_diskless: bool,
     /// The offset from which it has yet to be sent the stream; `None` until a snapshot is assigned to it.
-    sent: Option<u64>,
+    pub(super) sent: Option<u64>,
     /// It is sent nothing after this offset.
     until: u64,
     acked: u64,
@@ -39,6 +43,7 @@ pub struct Replica {
     has_acked: bool,
     /// It has been sent all of its snapshot that exists so far.
     is_starved: bool,
+    pub(super) lag: Lag,
     over_soft_limit_since: Option<i64>,
     since: i64,
 }
@@ -134,7 +139,7 @@ impl Replica {
     }
 
     /// Bytes of the journal that are kept for it.
-    fn behind(&self, end: u64) -> u64 {
+    pub(super) fn behind(&self, end: u64) -> u64 {
         self.sent.map_or(0, |sent| end.saturating_sub(sent))
     }
 
@@ -147,7 +152,7 @@ impl Replica {
     /// full sync only an explicit limit counts, so that the default cannot cause a loop of full syncs.
     fn exceeds_limit(&mut self, config: &Config, end: u64, now: i64) -> bool {
         let limits = &config.clients.client_output_buffer_limit;
-        if !self.is_online() && !limits.replica_given {
+        if goes_by_disk(config) || !self.is_online() && !limits.replica_given {
             return false;
         }
         let behind = self.behind(end);
@@ -164,7 +169,7 @@ impl Replica {
     }
 }
 
-/// The input of [`State::tick`].
+/// The input of [`Replication::tick`](crate::Replication::tick).
 pub struct Tick<'a> {
     /// The configuration.
     pub config: &'a Config,
@@ -174,14 +179,18 @@ pub struct Tick<'a> {
     pub monotonic_ms: u64,
     /// The end of the journal.
     pub end: u64,
+    /// The backlog on disk.
+    pub spill: SpillStatus,
 }
 
-/// What the driver has to do after [`State::tick`].
+/// What the driver has to do after a tick.
 pub enum Action {
     /// Append a `PING` to the stream.
     Ping,
     /// Send a newline to the replicas that wait for their snapshot.
     KeepAlive,
+    /// Log this line.
+    Log(LogLevel, String),
     /// Log the warning and close the replica's connection.
     Disconnect(Arc<ClientCard>, String),
 }
@@ -211,20 +220,31 @@ impl State {
             heard_at: now,
             has_acked: false,
             is_starved: false,
+            lag: Lag::default(),
             over_soft_limit_since: None,
             since: now,
         };
+        self.forget_departed(Some(&replica.name()));
         self.replicas.push(replica.clone());
         self.alone_since = None;
         replica
     }
 
-    /// Forgets a closed client, and returns it if it was a replica.
-    pub fn remove_client(&mut self, client: u64, now: i64) -> Option<Replica> {
+    /// Forgets a closed client, and returns it if it was a replica. `tail` is its position in the stream.
+    pub(crate) fn remove_client(
+        &mut self,
+        client: u64,
+        tail: Option<Tail>,
+        config: &Config,
+        now: i64,
+    ) -> Option<Replica> {
         self.announced.remove(&client);
         let replica = self.replicas.remove(self.replicas.iter().position(|replica| replica.id() == client)?);
         if self.replicas.is_empty() {
             self.alone_since = Some(now);
+        }
+        if let Some(tail) = tail {
+            self.keep_for(&replica, tail, config, now);
         }
         Some(replica)
     }
@@ -249,14 +269,14 @@ impl State {
     }
 
     /// The replica's socket has room for more of its snapshot. It `is_starved` if no more has been written yet.
-    pub fn snapshot_progressed(&mut self, client: u64, is_starved: bool, now: i64) {
+    pub(crate) fn snapshot_progressed(&mut self, client: u64, is_starved: bool, now: i64) {
         self.change(client, |replica| {
             (replica.stage, replica.heard_at, replica.is_starved) = (Stage::Sends, now, is_starved);
         });
     }
 
     /// The replica has been sent all of its snapshot.
-    pub fn snapshot_sent(&mut self, client: u64) {
+    pub(crate) fn snapshot_sent(&mut self, client: u64) {
         self.change(client, |replica| {
             (replica.has_acked, replica.is_diskless) = (false, false);
             if !replica.announced.rdb_only {
@@ -266,7 +286,7 @@ impl State {
     }
 
     /// The replica has been sent the stream up to `offset`.
-    pub fn stream_sent(&mut self, client: u64, offset: u64) {
+    pub(crate) fn stream_sent(&mut self, client: u64, offset: u64) {
         self.change(client, |replica| replica.sent = Some(offset));
     }
 
@@ -319,13 +339,18 @@ impl State {
 
     /// The driver frees an unused backlog. Returns false if a replica has connected meanwhile.
     pub fn free_backlog(&mut self) -> bool {
-        self.replicas.is_empty() && self.alone_since.take().is_some()
+        let is_unused = self.replicas.is_empty() && self.alone_since.take().is_some();
+        if is_unused {
+            self.forget_departed(None);
+        }
+        is_unused
     }
 
-    /// Sends keepalives and enforces timeouts and limits. It acts once a second, however often it is called.
-    pub fn tick(&mut self, tick: &Tick<'_>) -> Vec<Action> {
-        let Tick { config, now, monotonic_ms, end } = *tick;
+    /// Sends keepalives and enforces timeouts and limits. Only the pacing of writers happens more than once a second.
+    pub(crate) fn tick(&mut self, tick: &Tick<'_>) -> Vec<Action> {
+        let Tick { config, now, monotonic_ms, end, .. } = *tick;
         let mut actions = Vec::new();
+        self.pace(tick, &mut actions);
         let elapsed = now / 1000 - std::mem::replace(&mut self.ticked, now / 1000);
         if elapsed == 0 {
             return actions;
@@ -374,7 +399,13 @@ mod tests {
     /// Ticks through these seconds, and returns the first in which the replica is disconnected.
     fn disconnected(state: &mut State, config: &Config, end: u64, mut seconds: std::ops::Range<i64>) -> Option<i64> {
         seconds.find(|second| {
-            let actions = state.tick(&Tick { config, now: second * 1000, monotonic_ms: *second as u64 * 1000, end });
+            let actions = state.tick(&Tick {
+                config,
+                now: second * 1000,
+                monotonic_ms: *second as u64 * 1000,
+                end,
+                spill: SpillStatus::default(),
+            });
             actions.iter().any(|action| matches!(action, Action::Disconnect(..)))
         })
     }
@@ -401,8 +432,9 @@ mod tests {
     }
 
     #[test]
-    fn only_an_explicit_output_limit_ends_a_full_sync() {
+    fn without_a_backlog_on_disk_only_an_explicit_output_limit_ends_a_full_sync() {
         let mut config = Config::default();
+        config.replication.repl_backlog_disk_size = 0;
         let mut state = with_replica(None);
         state.snapshot_assigned(1, 0, true);
         assert_eq!(disconnected(&mut state, &config, 1 << 30, 1..5), None);

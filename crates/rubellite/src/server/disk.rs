@@ -66,6 +66,10 @@ impl Disk for SystemDisk {
         Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?)))
     }
 
+    fn free_space(&self) -> Option<u64> {
+        rustix::fs::statvfs(".").ok().map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))
+    }
+
     fn len(&self, path: &Path) -> Option<u64> {
         fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|meta| meta.len())
     }

@@ -48,6 +48,7 @@ pub struct ProcessHost {
     garbage: Arc<AtomicUsize>,
     /// Not the migrator's threads: they may all wait for another server's answer, which waits for this.
     elsewhere: Lane,
+    backlog: Lane,
     control: Arc<Waker>,
     outside: Arc<Outside>,
     facts: ProcessFacts,
@@ -77,8 +78,8 @@ impl ProcessHost {
             boot_id: usage::boot_id(),
         };
         let (lazy_free, elsewhere, migrator) = (Lane::new("lazyfree"), Lane::new("elsewhere"), Migrator::default());
-        let heap = alloc::DefragHeap::new();
-        ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, control, outside, facts, migrator, heap }
+        let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
+        ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, backlog, control, outside, facts, migrator, heap }
     }
 
     fn free_later<T: Send + 'static>(&self, count: usize, garbage: T) {
@@ -207,6 +208,10 @@ impl Background for ProcessHost {
 
     fn elsewhere(&self, job: Box<dyn FnOnce() + Send>) {
         self.elsewhere.submit(job);
+    }
+
+    fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
+        self.backlog.submit(job);
     }
 
     fn wake_control(&self) {

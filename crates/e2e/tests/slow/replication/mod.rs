@@ -6,5 +6,6 @@ mod newer;
 mod peers;
 mod redis_8_8;
 mod replicated;
+mod slow_link;
 mod vectors;
 mod way_back;

@@ -1,0 +1,202 @@
+//! What the journal must keep for its readers, in memory or on disk.
+//!
+//! ```text
+//!            on disk ──────────────────────┐
+//!   ─────────┬──────────────────────────┬──┴──────────────────┬─────► offset
+//!            ▲ oldest spillable hold    ▲ start of memory     ▲ end
+//! ```
+//!
+//! An ordinary hold pins memory. A *spillable* hold pins it only until its bytes are on disk. The journal does no I/O itself: a
+//! spiller asks it for [`SpillWork`], and reports what it has written and read.
+//!
+//! Invariants
+//! 1. The range on disk is empty, or it contains the start of memory. So the readable part of the stream has no gap.
+//! 2. The range is empty unless a spillable hold is before its end.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use newtypes::ReplOffset;
+
+use crate::tail::{Chunk, ReadError};
+use crate::watermark::Reached;
+
+/// Bytes that are read from disk at a time, and how many such pieces are kept ready for a reader.
+const FETCH: u64 = 512 * 1024;
+const PIECES_AHEAD: usize = 2;
+
+/// What a spiller has to do next.
+#[derive(Debug)]
+pub struct SpillWork {
+    /// Changes whenever the range on disk is given up. The files of an earlier generation are garbage.
+    pub generation: u64,
+    /// The offsets that have to stay on disk.
+    pub on_disk: Range<u64>,
+    /// The bytes to append to them.
+    pub write: Option<Chunk>,
+    /// The ranges that readers wait for, or will need soon, each with the name of its reader.
+    pub reads: Vec<(u64, Range<u64>)>,
+}
+
+#[derive(Default)]
+pub(crate) struct Holds {
+    by_id: BTreeMap<u64, Held>,
+    next_id: u64,
+    on_disk: Range<u64>,
+    generation: u64,
+    /// The first offset that must stay in memory, if any.
+    floor: Option<u64>,
+}
+
+struct Held {
+    at: u64,
+    /// `None` unless it is spillable.
+    fetch: Option<Fetch>,
+}
+
+/// What has been read from disk for one hold.
+#[derive(Default)]
+struct Fetch {
+    /// The offset after `pieces`, while the reader is before the start of memory.
+    next: Option<u64>,
+    pieces: VecDeque<Bytes>,
+    has_failed: bool,
+    waiter: Option<Arc<dyn Reached>>,
+}
+
+impl Fetch {
+    fn start(&self) -> Option<u64> {
+        Some(self.next? - self.pieces.iter().map(|piece| piece.len() as u64).sum::<u64>())
+    }
+}
+
+impl Holds {
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    #[inline]
+    pub fn floor(&self) -> ReplOffset {
+        ReplOffset(self.floor.unwrap_or(u64::MAX))
+    }
+
+    pub fn on_disk(&self) -> Range<u64> {
+        self.on_disk.clone()
+    }
+
+    /// The first offset that can be read, given the start of memory.
+    pub fn first(&self, memory: ReplOffset) -> ReplOffset {
+        if self.on_disk.is_empty() { memory } else { ReplOffset(self.on_disk.start) }
+    }
+
+    pub fn add(&mut self, at: ReplOffset, is_spillable: bool, memory: ReplOffset) -> u64 {
+        self.next_id += 1;
+        self.by_id.insert(self.next_id, Held { at: at.0, fetch: is_spillable.then(Fetch::default) });
+        self.refresh(memory);
+        self.next_id
+    }
+
+    pub fn advance(&mut self, id: u64, to: ReplOffset, memory: ReplOffset) -> bool {
+        let is_valid = self.by_id.get_mut(&id).map(|held| held.at = held.at.max(to.0)).is_some();
+        self.refresh(memory);
+        is_valid
+    }
+
+    pub fn remove(&mut self, id: u64, memory: ReplOffset) {
+        self.by_id.remove(&id);
+        self.refresh(memory);
+    }
+
+    /// Voids all holds.
+    pub fn clear(&mut self) {
+        *self = Holds { next_id: self.next_id, generation: self.generation + 1, ..Holds::default() };
+    }
+
+    fn oldest(&self, is_spillable: bool) -> Option<u64> {
+        self.by_id.values().filter(|held| held.fetch.is_some() == is_spillable).map(|held| held.at).min()
+    }
+
+    fn refresh(&mut self, memory: ReplOffset) {
+        let spillable = self.oldest(true);
+        match spillable {
+            _ if self.on_disk.is_empty() => {}
+            Some(at) if at < self.on_disk.end => self.on_disk.start = self.on_disk.start.max(at.min(memory.0)),
+            _ => (self.on_disk, self.generation) = (0..0, self.generation + 1),
+        }
+        self.floor = spillable.map(|at| at.max(self.on_disk.end)).into_iter().chain(self.oldest(false)).min();
+    }
+
+    /// Reads before the start of memory. If the bytes are not ready, `waiter` is called when they are.
+    pub fn fetched(
+        &mut self,
+        id: u64,
+        from: u64,
+        max: usize,
+        waiter: &Arc<dyn Reached>,
+    ) -> Option<Result<Chunk, ReadError>> {
+        let fetch = self.by_id.get_mut(&id)?.fetch.as_mut()?;
+        if fetch.has_failed || !self.on_disk.contains(&from) {
+            return None;
+        }
+        if fetch.start() != Some(from) {
+            *fetch = Fetch { next: Some(from), ..Fetch::default() };
+        }
+        let Some(front) = fetch.pieces.front_mut() else {
+            fetch.waiter = Some(waiter.clone());
+            return Some(Err(ReadError::OnDisk));
+        };
+        let piece = front.split_to(max.min(front.len()));
+        if front.is_empty() {
+            fetch.pieces.pop_front();
+        }
+        let (start, end) = (ReplOffset(from), ReplOffset(from + piece.len() as u64));
+        Some(Ok(Chunk { start, end, pieces: [piece].into_iter().collect() }))
+    }
+
+    /// The reader has reached memory.
+    pub fn stop_fetching(&mut self, id: u64) {
+        if let Some(fetch) = self.by_id.get_mut(&id).and_then(|held| held.fetch.as_mut()) {
+            *fetch = Fetch::default();
+        }
+    }
+
+    /// The work without its write, and the offsets to write. The newest `keep` bytes are never written, and writing starts only when
+    /// a spillable hold is `slack` bytes before them.
+    pub fn work(&self, memory: Range<u64>, keep: u64, slack: u64) -> (SpillWork, Range<u64>) {
+        let until = memory.end.saturating_sub(keep);
+        let unwritten = match self.oldest(true) {
+            _ if !self.on_disk.is_empty() => self.on_disk.end..until,
+            Some(at) if at + slack < until => memory.start..until,
+            _ => 0..0,
+        };
+        let wanted = |(id, held): (&u64, &Held)| {
+            let next = held.fetch.as_ref().filter(|it| it.pieces.len() < PIECES_AHEAD && !it.has_failed)?.next?;
+            self.on_disk.contains(&next).then(|| (*id, next..self.on_disk.end.min(next + FETCH)))
+        };
+        let reads = self.by_id.iter().filter_map(wanted).collect();
+        (SpillWork { generation: self.generation, on_disk: self.on_disk(), write: None, reads }, unwritten)
+    }
+
+    pub fn written(&mut self, generation: u64, range: Range<u64>, memory: ReplOffset) {
+        if generation != self.generation {
+            return;
+        }
+        if self.on_disk.is_empty() {
+            self.on_disk = range;
+        } else {
+            self.on_disk.end = range.end;
+        }
+        self.refresh(memory);
+    }
+
+    /// Returns the waiter to call.
+    pub fn deliver(&mut self, id: u64, from: u64, bytes: Option<Bytes>) -> Option<Arc<dyn Reached>> {
+        let fetch = self.by_id.get_mut(&id)?.fetch.as_mut().filter(|fetch| fetch.next == Some(from))?;
+        fetch.has_failed = bytes.is_none();
+        fetch.next = Some(from + bytes.as_ref().map_or(0, |bytes| bytes.len() as u64));
+        fetch.pieces.extend(bytes);
+        fetch.waiter.take()
+    }
+}

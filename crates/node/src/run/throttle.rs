@@ -1,0 +1,42 @@
+//! Delays writes while a replica is about to lose its place in the backlog. [`replication::State`] decides from which offset on.
+
+use command::row::{Flags, Row};
+use command::traits::Traits;
+use keyspace::UnixMillis;
+use session::Client;
+
+use crate::server::Server;
+use crate::watched;
+
+/// The longest delay of one write, in ms.
+const MAX_DELAY_MS: i64 = 500;
+/// How often a delayed write asks again, in ms.
+const RETRY_MS: i64 = 10;
+
+/// Whether an admitted command has to wait. Then it is run again at `client.retry_at`.
+#[inline(always)]
+pub(super) fn delays(server: &Server, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {
+    let flags = flags.unwrap_or(row.flags);
+    let may_propagate = flags.contains(Flags::WRITE) || flags.contains(Flags::MAY_REPLICATE);
+    (may_propagate || row.is(Traits::RUNS_QUEUE))
+        && (server.replication.may_throttle(&server.journal) || client.throttled_since.is_some())
+        && delay(server, client, row)
+}
+
+#[cold]
+fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
+    let now = server.engine.now();
+    let writes_now = client.multi.as_ref().map_or(!row.is(Traits::RUNS_QUEUE), |multi| {
+        row.is(Traits::RUNS_QUEUE) && (multi.may_write || multi.flags.contains(Flags::MAY_REPLICATE))
+    });
+    // A command that has waited for a lock was let through before. A Sentinel's hello would delay its PING.
+    let is_exempt = client.attempt.is_queued() || client.rerun.is_some() || watched::is_sentinel(&client.card);
+    let since = client.throttled_since.take().unwrap_or(now);
+    let is_due = !(0..MAX_DELAY_MS).contains(&(now.0 - since.0));
+    let waits = writes_now && !is_exempt && !is_due && server.replication.throttles(&server.journal);
+    if waits {
+        (client.throttled_since, client.retry_at) = (Some(since), Some(UnixMillis(now.0 + RETRY_MS)));
+        server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
+    }
+    waits
+}

@@ -1,0 +1,256 @@
+//! What a replica is sent.
+//!
+//! ```text
+//!   PSYNC ─┬─ partial resynchronization ──────────────────────────────────────────────► Stream
+//!          └─ Waits ─► a snapshot starts ─► Announced ─┬─ file complete ─► Snapshot ─────────► Stream
+//!                                                      └─ diskless ──────► Snapshot ─► Acks ─► Stream
+//! ```
+//!
+//! A feed belongs to the thread of its client, and gives it one piece at a time, when the socket has taken the one before. So a slow
+//! replica costs a position in the snapshot or in the journal, and no buffer. No step waits for the disk's backlog or an fsync.
+//!
+//! After a diskless snapshot the stream starts with the first acknowledgement, because Redis and Valkey look for the end mark at the
+//! end of what they have read.
+
+use std::sync::Arc;
+
+use config::Config;
+use engine::Clock;
+use journal::{Journal, Reached, ReplOffset};
+use persistence::Persistence;
+use persistence::export::Tail;
+use persistence::transfer::{Part, Transfer};
+use platform::{Host, LogLevel};
+use session::{Client, Flag, Letter, Mailbox};
+
+use crate::{Replica, Replication};
+
+/// The parts of a server from which its replicas are fed.
+pub struct Source<'a> {
+    /// The replication state.
+    pub replication: &'a Replication,
+    /// The stream.
+    pub journal: &'a Arc<Journal>,
+    /// The snapshots and the AOF.
+    pub persistence: &'a Persistence,
+    /// The log.
+    pub host: &'a dyn Host,
+    /// The time.
+    pub clock: &'a dyn Clock,
+    /// The current configuration.
+    pub config: &'a Arc<Config>,
+}
+
+impl Source<'_> {
+    fn replica<R>(&self, client: u64, read: impl FnOnce(&Replica) -> R) -> Option<R> {
+        self.replication.with(|state| state.replica(client).map(read))
+    }
+
+    /// A replica has received its whole snapshot, or has disconnected.
+    fn leave_transfer(&self, client: u64, was_served: bool) {
+        self.persistence.leave_transfer(client, was_served, self.config, |other| self.replica(other, |_| ()).is_some());
+    }
+}
+
+/// Wakes a thread whose feeds may have something to send.
+struct Wakeup(Arc<Mailbox>);
+
+impl Reached for Wakeup {
+    fn reached(&self, _: u64) {
+        self.0.post(Letter::Stream);
+    }
+}
+
+/// The position of one replica in what it is sent.
+struct Feed {
+    /// The replica as it was when it sent `PSYNC`.
+    replica: Replica,
+    at: At,
+    /// `None` until its snapshot has started, or if the journal has lost its position.
+    tail: Option<Tail>,
+    wakeup: Arc<dyn Reached>,
+    /// The offset at which the AOF writer will wake the thread.
+    awaits_written: ReplOffset,
+}
+
+enum At {
+    Waits,
+    Announced(Arc<Transfer>),
+    Snapshot(Arc<Transfer>, u64),
+    Acks,
+    Stream,
+}
+
+impl Feed {
+    /// Whether there may be something to send.
+    fn is_due(&self, source: &Source<'_>, end: ReplOffset) -> bool {
+        let id = self.replica.id();
+        match &self.at {
+            At::Waits => source.persistence.transfers.of(id).is_some(),
+            At::Announced(transfer) => transfer.may_begin(),
+            At::Snapshot(transfer, at) => transfer.has_more(*at),
+            At::Acks => source.replica(id, Replica::has_acked) == Some(true),
+            At::Stream => {
+                let at = self.tail.as_ref().map(Tail::offset);
+                at.is_none_or(|at| at < end && source.replica(id, Replica::until).is_some_and(|until| at.0 < until))
+            }
+        }
+    }
+
+    /// Gives the client its next piece. Returns whether there was one, or `None` if the connection must be closed.
+    fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
+        let id = client.id();
+        let progressed = |is_starved| {
+            source.replication.with(|state| state.snapshot_progressed(id, is_starved, source.clock.unix_millis()));
+        };
+        match &mut self.at {
+            At::Waits => {
+                let Some(transfer) = source.persistence.transfers.of(id) else { return Some(false) };
+                let start = transfer.start();
+                self.tail = Tail::spillable(source.journal, start).ok();
+                if self.written(source, start.offset) < start.offset {
+                    return Some(false);
+                }
+                if !self.replica.announced().old_sync {
+                    client.out.raw(format!("+FULLRESYNC {} {}\r\n", start.id, start.offset).as_bytes());
+                }
+                self.at = At::Announced(transfer);
+            }
+            At::Announced(transfer) if transfer.may_begin() => {
+                client.out.raw(&transfer.head().filter(|_| self.tail.is_some())?);
+                progressed(false);
+                self.at = At::Snapshot(transfer.clone(), 0);
+            }
+            At::Snapshot(transfer, at) => {
+                let part = transfer.part(id, *at);
+                progressed(matches!(part, Part::Nothing));
+                match part {
+                    Part::Piece(piece) => {
+                        *at += piece.len() as u64;
+                        client.out.bytes.link(piece);
+                    }
+                    Part::Nothing => return Some(false),
+                    Part::Broken => return None,
+                    Part::End => {
+                        let (transfer, bytes) = (transfer.clone(), *at);
+                        return Some(self.end_snapshot(source, client, &transfer, bytes));
+                    }
+                }
+            }
+            At::Acks if source.replica(id, Replica::has_acked)? => self.at = At::Stream,
+            At::Announced(_) | At::Acks => return Some(false),
+            At::Stream => return self.stream(source, client),
+        }
+        Some(true)
+    }
+
+    fn stream(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
+        let end = source.journal.end();
+        let (until, needed) = source.replica(client.id(), |it| (it.until(), it.may_resume_from(source.config)))?;
+        let end = self.written(source, end.min(ReplOffset(until)));
+        let tail = self.tail.as_mut()?;
+        tail.keep_from(ReplOffset(needed));
+        let Some(chunk) = tail.read_or_wake(end, &self.wakeup).ok()? else { return Some(false) };
+        source.replication.with(|state| state.stream_sent(client.id(), chunk.end.0));
+        chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
+        Some(true)
+    }
+
+    /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF. If not all, a wakeup follows.
+    fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
+        if source.persistence.aof.write_ahead(to, || source.config.clone()) {
+            return to;
+        }
+        let written = source.journal.written.get().min(to);
+        let next = ReplOffset(written.0 + 1);
+        if std::mem::replace(&mut self.awaits_written, next) != next
+            && source.journal.written.wait(next, self.wakeup.clone(), 0).is_none()
+        {
+            self.wakeup.reached(0);
+        }
+        written
+    }
+
+    fn end_snapshot(&mut self, source: &Source<'_>, client: &mut Client, transfer: &Transfer, bytes: u64) -> bool {
+        self.at = if transfer.is_streamed() { At::Acks } else { At::Stream };
+        source.replication.with(|state| state.snapshot_sent(client.id()));
+        if transfer.is_streamed() {
+            client.out.raw(transfer.mark());
+        }
+        source.leave_transfer(client.id(), true);
+        if self.replica.announced().rdb_only {
+            client.close_after_reply = true;
+            return transfer.is_streamed();
+        }
+        let (name, ms) = (self.replica.name(), (source.clock.unix_millis() - self.replica.since()).max(0));
+        source.host.log(LogLevel::Notice, &log_text::primary::succeeded(&name));
+        let summary = log_text::primary::full_sync_sent(&name, transfer.keys(), bytes, ms as f64 / 1e3);
+        source.host.log(LogLevel::Notice, &summary);
+        source.host.wake_control();
+        true
+    }
+}
+
+/// The feeds of one thread.
+#[derive(Default)]
+pub struct Feeds {
+    list: Vec<Feed>,
+    /// The journal will wake the thread when it grows.
+    is_watching: bool,
+}
+
+impl Feeds {
+    /// Whether the thread has no replicas.
+    pub fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// Feeds a replica of the thread with this mailbox: from `tail` on, or without one from a snapshot on.
+    pub fn add(&mut self, replica: Replica, tail: Option<Tail>, mailbox: Arc<Mailbox>) {
+        let at = if tail.is_some() { At::Stream } else { At::Waits };
+        self.list.push(Feed { replica, at, tail, wakeup: Arc::new(Wakeup(mailbox)), awaits_written: ReplOffset(0) });
+    }
+
+    /// A client of the thread has disconnected, and may have been a replica.
+    pub fn remove(&mut self, source: &Source<'_>, client: u64) {
+        let feed = self.list.iter().position(|feed| feed.replica.id() == client).map(|at| self.list.remove(at));
+        let (tail, now) = (feed.and_then(|feed| feed.tail), source.clock.unix_millis());
+        if let Some(replica) = source.replication.with(|state| state.remove_client(client, tail, source.config, now)) {
+            source.leave_transfer(client, false);
+            source.host.log(LogLevel::Notice, &log_text::primary::lost(&replica.name()));
+            source.host.wake_control();
+        }
+    }
+
+    /// The thread has been woken for its feeds.
+    pub fn woken(&mut self) {
+        self.is_watching = false;
+    }
+
+    /// Lists the clients for which there is something to send, and asks for a wakeup when the journal grows.
+    pub fn due(&mut self, source: &Source<'_>, into: &mut Vec<u64>) {
+        let Some(first) = self.list.first() else { return };
+        let mut end = source.journal.end();
+        if !std::mem::replace(&mut self.is_watching, true) {
+            while source.journal.applied.wait(ReplOffset(end.0 + 1), first.wakeup.clone(), 0).is_none() {
+                end = source.journal.end();
+            }
+        }
+        into.extend(self.list.iter().filter(|feed| feed.is_due(source, end)).map(|feed| feed.replica.id()));
+    }
+
+    /// Gives a client its next piece. Returns false if there is none for now.
+    pub fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> bool {
+        let feed = self.list.iter_mut().find(|feed| feed.replica.id() == client.id());
+        let Some(feed) = feed.filter(|_| !client.card.is(Flag::CloseAsap) && !client.close_asap) else { return false };
+        let has_piece = feed.pump(source, client);
+        client.close_asap |= has_piece.is_none();
+        has_piece == Some(true)
+    }
+
+    /// The clients that wait for the first byte of their snapshot, and need keepalives.
+    pub fn waiting(&self) -> impl Iterator<Item = u64> {
+        let waiting = self.list.iter().filter(|feed| matches!(feed.at, At::Waits | At::Announced(_)));
+        waiting.map(|feed| feed.replica.id())
+    }
+}
