@@ -160,11 +160,11 @@ fn heard(settings: &Settings, stream: &[u8], piece: usize) -> Heard {
             step => heard.steps.push(step),
         }
         while !heard.is_broken {
-            match cutter.next_unit() {
-                Ok(Some(unit)) => {
+            match cutter.next_batch(3) {
+                Ok(Some(batch)) => heard.units.extend(batch.units().map(|unit| {
                     let words = unit.commands().flat_map(|args| args.iter().map(<[u8]>::to_vec).collect::<Vec<_>>());
-                    heard.units.push((unit.bytes.len(), words.collect()));
-                }
+                    (unit.size(), words.collect())
+                })),
                 Ok(None) => break,
                 Err(_) => heard.is_broken = true,
             }

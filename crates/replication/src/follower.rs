@@ -20,15 +20,17 @@ use session::ClientCard;
 
 use self::backoff::Backoff;
 use self::full_sync::Destination;
-pub use self::ports::{Applied, Introduction, Line, LinkError, Load, Local, OldData};
+pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData};
 use crate::link::{Action, Link, Settings};
-use crate::stream::{Cutter, Unit};
+use crate::stream::{Batch, Cutter};
 use crate::{LinkStage, NEWER_DATA, Replication, Target};
 
 /// How often [`Follower::poll`] is to be called while connected, in ms.
 pub const PATIENCE_MS: u64 = 50;
 /// The longest time between acknowledgements, in ms.
 const ACK_MS: u64 = 1000;
+/// How many units are parsed, and have their keys prefetched, before the first is applied.
+const BATCH: usize = 32;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
 /// The newest Valkey version whose data this server reads.
@@ -63,8 +65,8 @@ struct Session {
     streams_since: Option<u64>,
     heard_ms: u64,
     acked_ms: u64,
-    /// The unit that a client pause has postponed.
-    paused: Option<Unit>,
+    /// The units that a client pause has postponed.
+    paused: Option<Batch>,
     /// Bytes that are received and wait for the end of that pause.
     held: usize,
 }
@@ -163,9 +165,13 @@ impl<'s, L: Local> Follower<'s, L> {
     /// Bytes have arrived from the primary.
     pub fn received(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
         self.local.received(bytes.len());
-        let mut actions = Vec::new();
-        self.session()?.link.handle(bytes, &mut actions);
-        self.act(actions, line)?;
+        if self.session()?.link.is_streaming() {
+            self.stream(bytes, line)?;
+        } else {
+            let mut actions = Vec::new();
+            self.session()?.link.handle(bytes, &mut actions);
+            self.act(actions, line)?;
+        }
         // The time that processing took, perhaps a whole load, was not the primary's silence.
         self.session()?.heard_ms = self.now_ms();
         self.poll(line)
@@ -293,23 +299,19 @@ impl<'s, L: Local> Follower<'s, L> {
         let session = self.session.as_mut().ok_or(LinkError::Lost)?;
         let mut is_asked = false;
         loop {
-            let next = session.paused.take().map_or_else(|| session.cutter.next_unit(), |unit| Ok(Some(unit)));
+            let next = session.paused.take().map_or_else(|| session.cutter.next_batch(BATCH), |batch| Ok(Some(batch)));
             let next = next.map_err(|e| LinkError::Protocol(String::from_utf8_lossy(e.text()).into_owned()))?;
-            let Some(unit) = next else { break };
-            match self.local.apply(&unit) {
-                Ok(Applied::Done { asks }) => is_asked |= asks || self.local.is_awaited(),
-                Ok(Applied::Paused) => {
-                    session.paused = Some(unit);
-                    break;
-                }
-                Err(error) => {
-                    self.needs_full_sync |= matches!(error, LinkError::Refused(_));
-                    return Err(error);
-                }
+            let Some(mut batch) = next else { break };
+            let applied = self.local.apply(&mut batch);
+            self.needs_full_sync |= matches!(applied, Err(LinkError::Refused(_)));
+            is_asked |= applied? || self.local.is_awaited();
+            if batch.size() > 0 {
+                session.paused = Some(batch);
+                break;
             }
         }
         self.local.rest();
-        let held = session.paused.as_ref().map_or(0, |unit| unit.bytes.len() + session.cutter.len());
+        let held = session.paused.as_ref().map_or(0, |batch| batch.size() + session.cutter.len());
         if std::mem::replace(&mut session.held, held) != held {
             self.replication.with(|state| state.stream_held(held));
         }

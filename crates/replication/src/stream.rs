@@ -1,54 +1,105 @@
-//! The stream of a primary, cut into units.
+//! Splits a primary's command stream into atomic units, and hands them out in batches.
 //!
 //! ```text
 //!   SELECT 0 │ SET a 1 │ MULTI · SET b 2 · SET c 3 · EXEC │ PING │ SET d …
 //!   unit       unit      one unit                            unit   waits for the rest
+//!   └──────────────────────── one batch ──────────────────────┘
 //! ```
 //!
-//! Offsets count bytes, so a unit is a range of bytes first; what is in it comes second. A connection that ends inside a
-//! unit leaves nothing of it behind.
+//! Offsets count bytes, so a unit is first of all a range of bytes. A connection that ends inside a unit leaves nothing of it behind.
+//! Memory is allocated per batch, not per command.
+
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use resp::args::{ArgRange, Args};
 use resp::error::Error;
 use resp::request::{Parsed, Parser, RequestLimits};
 
-/// One command of a unit: where its request lies in the unit's bytes, and its arguments relative to that.
+/// One command: its bytes in the batch, and its arguments among the batch's ranges.
 #[derive(Debug)]
 struct Request {
-    start: usize,
-    end: usize,
-    args: Vec<ArgRange>,
+    bytes: Range<usize>,
+    args: Range<usize>,
 }
 
-/// What is applied at once or not at all.
+/// The end of a unit, in bytes and in commands.
+#[derive(Clone, Copy, Debug, Default)]
+struct End {
+    bytes: usize,
+    requests: usize,
+}
+
+/// Consecutive units of the stream, which are taken from the front.
 #[derive(Debug)]
-pub struct Unit {
-    /// The bytes as they came.
-    pub bytes: Bytes,
+pub struct Batch {
+    bytes: Bytes,
+    ranges: Vec<ArgRange>,
     requests: Vec<Request>,
+    /// The start, then the end of each unit.
+    bounds: Vec<End>,
+    taken: usize,
 }
 
-impl Unit {
-    /// Its commands in order, MULTI and EXEC among them. None for a line without words.
-    pub fn commands(&self) -> impl Iterator<Item = Args<'_>> {
-        self.requests.iter().map(|request| {
-            let bytes = &self.bytes[request.start..request.end];
-            Args::new(bytes, &request.args, bytes.first() == Some(&b'*'))
+/// What is applied completely or not at all: one command, a transaction, or an empty line.
+#[derive(Clone, Copy)]
+pub struct Unit<'b> {
+    batch: &'b Batch,
+    start: End,
+    end: End,
+}
+
+impl<'b> Unit<'b> {
+    /// Its length in bytes.
+    pub fn size(&self) -> usize {
+        self.end.bytes - self.start.bytes
+    }
+
+    /// Its commands in order, including `MULTI` and `EXEC`.
+    #[inline]
+    pub fn commands(&self) -> impl ExactSizeIterator<Item = Args<'b>> + use<'b> {
+        let batch = self.batch;
+        batch.requests[self.start.requests..self.end.requests].iter().map(|request| {
+            let bytes = &batch.bytes[request.bytes.clone()];
+            Args::new(bytes, &batch.ranges[request.args.clone()], bytes.first() == Some(&b'*'))
         })
     }
 }
 
-/// See the head of this file.
+impl Batch {
+    /// The units that have not been taken.
+    #[inline]
+    pub fn units(&self) -> impl ExactSizeIterator<Item = Unit<'_>> {
+        self.bounds[self.taken..].windows(2).map(|pair| Unit { batch: self, start: pair[0], end: pair[1] })
+    }
+
+    /// The bytes of the first `count` of them, as they came.
+    pub fn bytes(&self, count: usize) -> Bytes {
+        self.bytes.slice(self.bounds[self.taken].bytes..self.bounds[self.taken + count].bytes)
+    }
+
+    /// Removes the first `count` of them.
+    pub fn take(&mut self, count: usize) {
+        self.taken += count;
+    }
+
+    /// The length of all of them in bytes.
+    pub fn size(&self) -> usize {
+        self.bytes.len() - self.bounds[self.taken].bytes
+    }
+}
+
+/// Buffers the stream until units are complete.
 #[derive(Debug, Default)]
 pub struct Cutter {
     buffer: BytesMut,
-    /// Where the request begins that has not been read to its end.
+    /// Where the first request starts that is not completely parsed.
     at: usize,
     parser: Parser,
     ranges: Vec<ArgRange>,
     requests: Vec<Request>,
     in_transaction: bool,
+    error: Option<Error>,
 }
 
 impl Cutter {
@@ -67,41 +118,46 @@ impl Cutter {
         self.buffer.is_empty()
     }
 
-    /// The next whole unit. After an error the stream is beyond repair.
-    pub fn next_unit(&mut self) -> Result<Option<Unit>, Error> {
+    /// Up to `max` complete units. A malformed request is an error once the units before it have been returned.
+    pub fn next_batch(&mut self, max: usize) -> Result<Option<Batch>, Error> {
         let limits = RequestLimits { replicated: true, ..RequestLimits::default() };
-        loop {
-            if self.at == self.buffer.len() {
-                return Ok(None);
-            }
+        let mut bounds = Vec::with_capacity(max + 1);
+        bounds.push(End::default());
+        while bounds.len() <= max && self.at < self.buffer.len() && self.error.is_none() {
             match self.parser.next(&mut self.buffer[self.at..], &limits, &mut self.ranges) {
-                Parsed::Incomplete { .. } => return Ok(None),
-                Parsed::Error(e) => return Err(e),
+                Parsed::Incomplete { .. } => break,
+                Parsed::Error(error) => self.error = Some(error),
                 Parsed::Complete { consumed, argc, .. } => {
-                    let (start, end) = (self.at, self.at + consumed);
-                    self.at = end;
-                    let args = std::mem::take(&mut self.ranges);
+                    let (bytes, args) = (self.at..self.at + consumed, self.ranges.len() - argc..self.ranges.len());
+                    self.at = bytes.end;
                     if argc > 0 {
-                        let name = args[0].of(&self.buffer[start..end]);
-                        if name.eq_ignore_ascii_case(b"multi") {
-                            self.in_transaction = true;
-                        } else if name.eq_ignore_ascii_case(b"exec") {
-                            self.in_transaction = false;
-                        }
-                        self.requests.push(Request { start, end, args });
+                        let name = self.ranges[args.start].of(&self.buffer[bytes.clone()]);
+                        self.in_transaction |= name.eq_ignore_ascii_case(b"multi");
+                        self.in_transaction &= !name.eq_ignore_ascii_case(b"exec");
+                        self.requests.push(Request { bytes, args });
                     }
                     if !self.in_transaction {
-                        return Ok(Some(self.cut()));
+                        bounds.push(End { bytes: self.at, requests: self.requests.len() });
                     }
                 }
             }
         }
+        match bounds[..] {
+            [_, .., end] => Ok(Some(self.cut(end, bounds, max))),
+            _ => self.error.clone().map_or(Ok(None), Err),
+        }
     }
 
-    fn cut(&mut self) -> Unit {
-        let bytes = self.buffer.split_to(self.at).freeze();
-        self.at = 0;
-        Unit { bytes, requests: std::mem::take(&mut self.requests) }
+    fn cut(&mut self, end: End, bounds: Vec<End>, max: usize) -> Batch {
+        let args = self.requests[..end.requests].last().map_or(0, |request| request.args.end);
+        let mut requests = std::mem::replace(&mut self.requests, Vec::with_capacity(max));
+        let mut ranges = std::mem::replace(&mut self.ranges, Vec::with_capacity(4 * max));
+        let shift = |range: Range<usize>, by: usize| range.start - by..range.end - by;
+        let rest = requests.drain(end.requests..);
+        self.requests.extend(rest.map(|it| Request { bytes: shift(it.bytes, end.bytes), args: shift(it.args, args) }));
+        self.ranges.extend(ranges.drain(args..));
+        self.at -= end.bytes;
+        Batch { bytes: self.buffer.split_to(end.bytes).freeze(), ranges, requests, bounds, taken: 0 }
     }
 }
 
@@ -113,35 +169,36 @@ mod tests {
         b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n\n*1\r\n$5\r\nmulti\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n\
         *1\r\n$4\r\nEXEC\r\n*1\r\n$4\r\nPING\r\n";
 
-    fn shown(units: &[Unit]) -> Vec<String> {
+    fn shown(unit: Unit<'_>) -> String {
         let words = |args: Args<'_>| args.iter().map(|a| String::from_utf8_lossy(a).into_owned()).collect::<Vec<_>>();
-        units
-            .iter()
-            .map(|unit| unit.commands().map(|args| words(args).join(" ")).collect::<Vec<_>>().join(" | "))
-            .collect()
+        unit.commands().map(|args| words(args).join(" ")).collect::<Vec<_>>().join(" | ")
     }
 
     #[test]
     fn units_are_the_same_however_the_bytes_come() {
-        for step in [1, 2, 7, STREAM.len()] {
-            let mut cutter = Cutter::default();
-            let mut units = Vec::new();
+        for (step, max) in (1..=STREAM.len()).flat_map(|step| [(step, 1), (step, 3), (step, 32)]) {
+            let (mut cutter, mut units, mut bytes) = (Cutter::default(), Vec::new(), Vec::new());
             for chunk in STREAM.chunks(step) {
                 cutter.feed(chunk);
-                while let Some(unit) = cutter.next_unit().expect("a good stream") {
-                    units.push(unit);
+                while let Some(mut batch) = cutter.next_batch(max).expect("a good stream") {
+                    assert!(batch.units().len() <= max);
+                    units.extend(batch.units().map(shown));
+                    while batch.size() > 0 {
+                        bytes.extend(batch.bytes(1));
+                        batch.take(1);
+                    }
                 }
             }
-            assert_eq!(shown(&units), ["SELECT 0", "", "multi | SET a 1 | EXEC", "PING"], "{step}");
-            let all: Vec<u8> = units.iter().flat_map(|unit| unit.bytes.to_vec()).collect();
-            assert_eq!(all, STREAM);
+            assert_eq!(units, ["SELECT 0", "", "multi | SET a 1 | EXEC", "PING"], "{step} {max}");
+            assert_eq!(bytes, STREAM);
         }
     }
 
     #[test]
-    fn a_broken_stream_is_an_error() {
+    fn a_malformed_request_is_an_error_after_the_units_before_it() {
         let mut cutter = Cutter::default();
-        cutter.feed(b"*1\r\n#4\r\n");
-        assert!(cutter.next_unit().is_err());
+        cutter.feed(b"*1\r\n$4\r\nPING\r\n*1\r\n#4\r\n");
+        assert!(cutter.next_batch(32).is_ok_and(|batch| batch.is_some_and(|batch| batch.units().len() == 1)));
+        assert!(cutter.next_batch(32).is_err());
     }
 }

@@ -15,7 +15,10 @@ mod replay;
 mod resolve;
 mod snapshot;
 
-use command::registry::RowId;
+use std::ops::Range;
+
+use command::binding::Class;
+use command::registry::{Lookup, RowId};
 use command::row::Row;
 use engine::lease::Taken;
 pub use persistence::load::Refused;
@@ -31,6 +34,7 @@ use self::resolve::Step;
 pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::run::busy::Meanwhile;
+use crate::run::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 use crate::server::Server;
 
@@ -72,6 +76,45 @@ impl<'a> Operation<'a> {
         Operation { source, steps: commands.into_iter().map(resolve).collect() }
     }
 
+    /// Starts an operation that consists of several units, for [`Operation::join`].
+    pub fn with_capacity(source: Source, commands: usize) -> Self {
+        Operation { source, steps: SmallVec::with_capacity(commands) }
+    }
+
+    /// Adds a unit and returns true, if it has only data commands that touch nothing but the keys they name. Such units can share their
+    /// locks and their commit.
+    #[inline]
+    pub fn join(&mut self, server: &Server, unit: impl Iterator<Item = Args<'a>>) -> bool {
+        let before = self.steps.len();
+        for args in unit {
+            let step = match server.registry.lookup_logged(&args, None) {
+                Lookup::Found(id) if server.registry.row(id).accepts(args.len()) => {
+                    match server.handlers.bound[id.index()] {
+                        Bound::Data(_, Class::Keys) => Some(Step::Run(id)),
+                        _ => matches!(server.registry.row(id).fullname, "multi" | "exec").then_some(Step::Frame(id)),
+                    }
+                }
+                _ => None,
+            };
+            let Some(step) = step else {
+                self.steps.truncate(before);
+                return false;
+            };
+            self.steps.push((step, args));
+        }
+        self.steps.len() > before
+    }
+
+    /// Fetches the keys into the CPU cache, under the locks. `hashes` is scratch space.
+    pub fn prefetch(&self, executor: &mut Executor<'_>, client: &Client, hashes: &mut Vec<u64>) {
+        let registry = &executor.server.registry;
+        let commands = self.steps.iter().filter_map(|(step, args)| match step {
+            Step::Run(id) => Some((registry.row(*id), *args)),
+            _ => None,
+        });
+        executor.fetch_held(client.db, commands, hashes);
+    }
+
     /// Its commands, in order.
     pub fn commands(&self) -> impl Iterator<Item = Args<'a>> {
         self.steps.iter().map(|(_, args)| *args)
@@ -85,7 +128,7 @@ impl<'a> Operation<'a> {
     /// Takes the locks, with the client's attempt. Unless that returns `Yes` it is called again: at once, or after a wake if `Parked`.
     pub fn lock(&self, executor: &mut Executor<'_>, client: &mut Client) -> Taken {
         let server = executor.server;
-        let mut commands = SmallVec::<[(&Row, Args<'_>); 1]>::new();
+        let mut commands = SmallVec::<[(&Row, Args<'_>); 1]>::with_capacity(self.steps.len());
         let mut shards = Shards::new();
         for &(ref step, args) in &self.steps {
             let planned = match *step {
@@ -115,15 +158,36 @@ impl<'a> Operation<'a> {
         executor: &mut Executor<'_>,
         client: &mut Client,
         meanwhile: &mut dyn Meanwhile,
-        mut report: impl FnMut(&mut Executor<'_>, Event<'a>),
+        report: impl FnMut(&mut Executor<'_>, Event<'a>),
     ) {
-        let control = executor.control();
+        self.begin(executor);
+        self.run_part(0..self.steps.len(), executor, client, meanwhile, report);
+        if self.source == Source::File {
+            executor.op.purpose = Purpose::Client;
+        }
+    }
+
+    /// Starts the operation under its locks, for [`Operation::run_part`].
+    pub fn begin(&self, executor: &mut Executor<'_>) {
         executor.begin(match self.source {
             Source::Primary => Purpose::Stream,
             Source::File => Purpose::Replay,
             Source::Migration => Purpose::Migration,
         });
-        for &(ref step, args) in &self.steps {
+    }
+
+    /// Runs these of its commands.
+    #[inline]
+    pub fn run_part(
+        &self,
+        commands: Range<usize>,
+        executor: &mut Executor<'_>,
+        client: &mut Client,
+        meanwhile: &mut dyn Meanwhile,
+        mut report: impl FnMut(&mut Executor<'_>, Event<'a>),
+    ) {
+        let control = executor.control();
+        for &(ref step, args) in &self.steps[commands] {
             let refusal = match step {
                 Step::Run(id) => {
                     let refusal = perform(executor, client, &control, *id, args, meanwhile);
@@ -147,9 +211,6 @@ impl<'a> Operation<'a> {
             if let Some(refusal) = refusal {
                 report(executor, Event::Refused(args, refusal));
             }
-        }
-        if self.source == Source::File {
-            executor.op.purpose = Purpose::Client;
         }
     }
 

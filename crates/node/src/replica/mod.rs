@@ -21,8 +21,8 @@ use engine::lease::Taken;
 use journal::{History, ReplId, ReplOffset};
 use platform::process::Crash;
 use replication::LinkStage;
-use replication::follower::{Applied, Introduction, LinkError, Load, Local};
-use replication::stream::Unit;
+use replication::follower::{Introduction, LinkError, Load, Local};
+use replication::stream::Batch;
 use session::{Client, ClientCard, Flag};
 
 use self::load::Incoming;
@@ -63,6 +63,10 @@ pub struct Applier<'s> {
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     incoming: Option<Incoming>,
+    /// How many more units are applied one by one.
+    units_alone: usize,
+    /// Scratch space for prefetching.
+    hashes: Vec<u64>,
     /// When the primary announced the current full sync, in monotonic ns.
     sync_began: u64,
     /// When a disk error was last logged, in Unix ms.
@@ -84,6 +88,8 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             incoming: None,
+            units_alone: 0,
+            hashes: Vec::new(),
             sync_began: 0,
             complained: 0,
         }
@@ -294,8 +300,8 @@ impl Local for Applier<'_> {
         self.end_incoming()
     }
 
-    fn apply(&mut self, unit: &Unit) -> Result<Applied, LinkError> {
-        self.apply_unit(unit)
+    fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
+        self.apply_batch(batch)
     }
 
     fn rest(&mut self) {
@@ -378,8 +384,8 @@ mod tests {
             let mut applier = attached(&node);
             let mut cutter = Cutter::default();
             cutter.feed(b"*4\r\n$6\r\nCONFIG\r\n$3\r\nSET\r\n$4\r\nnone\r\n$1\r\n0\r\n");
-            let unit = cutter.next_unit().ok().flatten().expect("a unit");
-            let went = applier.apply(&unit);
+            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
+            let went = applier.apply(&mut unit);
             applier.rest();
             assert_eq!(matches!(went, Err(LinkError::Refused(_))), ends, "{config}: {went:?}");
             // Nobody may go on from data that were never the primary's.
@@ -387,8 +393,8 @@ mod tests {
             assert!(node.say(client, "INFO stats").contains("unexpected_error_replies:1\r\n"));
             assert_eq!(node.say(client, "INFO replication").contains("master_commands_missed:config=1"), !ends);
             cutter.feed(b"SELECT 16\r\n");
-            let unit = cutter.next_unit().ok().flatten().expect("a unit");
-            let went = applier.apply(&unit);
+            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
+            let went = applier.apply(&mut unit);
             assert!(matches!(went, Err(LinkError::Refused(_))), "what follows is not for the present database");
         }
     }
@@ -404,14 +410,66 @@ mod tests {
         assert_eq!(node.say(waiter, "BLPOP a b c d q 0"), "");
         let mut cutter = Cutter::default();
         cutter.feed(b"LPUSH q v\r\n");
-        let unit = cutter.next_unit().ok().flatten().expect("a unit");
+        let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
         node.say(client, "CLIENT PAUSE 1000 WRITE");
-        assert_eq!(applier.apply(&unit).ok(), Some(Applied::Paused));
+        assert!(applier.apply(&mut unit).is_ok() && unit.size() > 0);
         node.say(client, "CLIENT UNPAUSE");
-        assert_eq!(applier.apply(&unit).ok(), Some(Applied::Done { asks: false }));
+        assert!(applier.apply(&mut unit).is_ok() && unit.size() == 0);
         applier.rest();
         node.settle();
         assert_eq!(node.heard(waiter), "*2\r\n$1\r\nq\r\n$1\r\nv\r\n");
+    }
+
+    /// Applies a stream in batches of this size, and returns all that a client can tell of it.
+    fn observed(stream: &[&str], shards: usize, batch: usize, waiter: &str) -> Vec<String> {
+        let mut node = Node::with_threads("notify-keyspace-events KEA", 1, shards);
+        let [client, listener, blocked] = [node.connect(), node.connect(), node.connect()];
+        node.say(client, "REPLICAOF 127.0.0.1 7000");
+        node.server.journal.restart(History::new(ReplId::NONE), ReplOffset(0), Some(DbIndex(0)));
+        node.say(listener, "PSUBSCRIBE *");
+        node.say(blocked, waiter);
+        let (mut applier, mut cutter, mut bytes) = (attached(&node), Cutter::default(), Vec::new());
+        stream.iter().for_each(|line| resp::encode::command(&mut bytes, &line.split(' ').collect::<Vec<_>>()));
+        cutter.feed(&bytes);
+        let mut is_ok = true;
+        while is_ok && let Some(mut batch) = cutter.next_batch(batch).expect("a good stream") {
+            is_ok = applier.apply(&mut batch).is_ok();
+        }
+        applier.rest();
+        node.settle();
+        let journal = &node.server.journal;
+        let boundaries: Vec<_> =
+            (0..=journal.end().0).map(|at| journal.boundary_at_or_before(ReplOffset(at))).collect();
+        let told = [node.heard(listener), node.heard(blocked), format!("{is_ok} {boundaries:?}")];
+        told.into_iter().chain([node.say(client, "MGET a b c"), node.say(client, "DBSIZE")]).collect()
+    }
+
+    #[test]
+    fn a_run_cannot_be_told_from_units_one_by_one() {
+        let stream = [
+            "SET a 1",
+            "INCR a",
+            "MULTI",
+            "INCR a",
+            "SET b 2",
+            "EXEC",
+            "XADD s 1-1 f v",
+            "DEL s",
+            "PUBLISH c m",
+            "SELECT 1",
+            "SET a 9",
+            "SET b 9",
+            "SELECT 0",
+            "SET b 3",
+            "LPUSH b fails",
+            "SET c 4",
+        ];
+        for (shards, waiter) in [1, 8].into_iter().flat_map(|n| [(n, "PING"), (n, "XREAD BLOCK 0 STREAMS s 0")]) {
+            let in_runs = observed(&stream, shards, 32, waiter);
+            assert_eq!(in_runs, observed(&stream, shards, 1, waiter), "{shards} {waiter}");
+            assert_eq!(in_runs[3], "*3\r\n$1\r\n3\r\n$1\r\n3\r\n$-1\r\n", "it stops after the command that fails");
+            assert!(in_runs[0].contains("incrby") && (waiter == "PING" || in_runs[1].contains("1-1")));
+        }
     }
 
     #[test]
@@ -423,8 +481,8 @@ mod tests {
         let mut cutter = Cutter::default();
         for _ in 0..2 {
             cutter.feed(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n");
-            let unit = cutter.next_unit().ok().flatten().expect("a unit");
-            assert!(applier.apply(&unit).is_ok());
+            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
+            assert!(applier.apply(&mut unit).is_ok());
             applier.rest();
             node.pass(5000);
         }

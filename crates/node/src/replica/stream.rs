@@ -1,14 +1,25 @@
 //! Applies the primary's command stream, and decides what a failed command means (`propagation-error-behavior`).
+//!
+//! ```text
+//!   SET a │ MULTI INCR b INCR c EXEC │ HSET d │ PUBLISH … │ SET e │ SET f
+//!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
+//! ```
+//!
+//! A *run* of plain data commands takes its shards once, prefetches its keys, and has one journal append and one commit. Units are
+//! applied alone where a run could be noticed or would get in the way: while clients are blocked on keys of its shards, which must be
+//! served after each unit, and while its shards are contended.
 
 use ::cluster::Slot;
 use command::registry::RowId;
 use config::directives::replication::PropagationErrorBehavior as Behavior;
+use engine::lease::Taken;
 use journal::History;
 use platform::process::Crash;
 use platform::replication_id;
-use replication::follower::{Applied, LinkError};
-use replication::stream::Unit;
+use replication::follower::LinkError;
+use replication::stream::Batch;
 use resp::args::Args;
+use smallvec::SmallVec;
 
 use super::Applier;
 use crate::cluster::route;
@@ -20,34 +31,100 @@ use crate::run::busy::Nobody;
 use crate::server::LogLevel;
 use stats::add;
 
+/// After a run could not be used, this many units are applied alone.
+const UNITS_ALONE: usize = 256;
+
 impl Applier<'_> {
-    pub(super) fn apply_unit(&mut self, unit: &Unit) -> Result<Applied, LinkError> {
-        let server = self.server;
-        let operation = Operation::resolve(server, Source::Primary, &mut Renamed::default(), unit.commands());
+    /// Returns whether the primary asks for an acknowledgement.
+    pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
+        let mut asks = false;
+        while batch.size() > 0 {
+            let (operation, units) = match self.lock_run(batch) {
+                Some(run) => run,
+                None => (self.lock_first(batch)?, 1),
+            };
+            if !self.apply_locked(batch, &operation, units)? {
+                break;
+            }
+            asks |= units == 1 && operation.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
+            drop(operation);
+            batch.take(units);
+        }
+        Ok(asks)
+    }
+
+    /// Locks the run at the start of the batch, if there is one, and returns it with its number of units.
+    fn lock_run<'b>(&mut self, batch: &'b Batch) -> Option<(Operation<'b>, usize)> {
+        if self.units_alone > 0 || batch.units().len() < 2 {
+            self.units_alone = self.units_alone.saturating_sub(1);
+            return None;
+        }
+        let mut run = Operation::with_capacity(Source::Primary, batch.units().len());
+        let units = batch.units().take_while(|unit| run.join(self.server, unit.commands())).count();
+        if units < 2 {
+            return None;
+        }
+        match run.lock(&mut self.executor, &mut self.client) {
+            Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
+                self.client.attempt.reset();
+                run.prefetch(&mut self.executor, &self.client, &mut self.hashes);
+                return Some((run, units));
+            }
+            Taken::Parked => self.sleep(),
+            Taken::Yes | Taken::Again => {}
+        }
+        self.units_alone = UNITS_ALONE;
+        None
+    }
+
+    /// Locks the first unit of the batch.
+    fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Operation<'b>, LinkError> {
+        let commands = batch.units().take(1).flat_map(|unit| unit.commands());
+        let operation = Operation::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
         if let Some(why) = obstacle(self.executor.present(), &operation) {
             add(&self.executor.counters.unexpected_errors, 1);
             return Err(LinkError::Refused(why));
         }
         self.wait_for(|executor, client| operation.lock(executor, client));
+        Ok(operation)
+    }
+
+    /// Applies and journals the first `units` of the batch. Returns false if clients are paused.
+    fn apply_locked(&mut self, batch: &Batch, operation: &Operation<'_>, units: usize) -> Result<bool, LinkError> {
+        let server = self.server;
         self.check_current()?;
         let control = self.executor.control();
         if control.pauses[PauseReason::Client as usize].what != Pause::None {
             self.executor.lease.release();
-            return Ok(Applied::Paused);
+            return Ok(false);
         }
-        let (mut slot, mut refusal) = (None, None);
-        operation.run(&mut self.executor, &mut self.client, &mut Nobody, |executor, event| match event {
-            Event::Ran(id, args) if control.config.cluster.slot_stats_enabled => charge(executor, id, &args, &mut slot),
-            Event::Ran(..) => {}
-            Event::Refused(args, refused) => {
-                let why = note_failure(executor, &control, args.at(0), &refused);
-                refusal = refusal.take().or(why);
+        let (mut refusal, mut size, mut next) = (None, 0, 0);
+        let mut ends = SmallVec::<[_; 32]>::new();
+        operation.begin(&mut self.executor);
+        for unit in batch.units().take(units) {
+            let (commands, mut slot) = (next..next + unit.commands().len(), None);
+            (next, size) = (commands.end, size + unit.size());
+            operation.run_part(commands, &mut self.executor, &mut self.client, &mut Nobody, |executor, event| {
+                match event {
+                    Event::Ran(id, args) if control.config.cluster.slot_stats_enabled => {
+                        charge(executor, id, &args, &mut slot)
+                    }
+                    Event::Ran(..) => {}
+                    Event::Refused(args, refused) => {
+                        let why = note_failure(executor, &control, args.at(0), &refused);
+                        refusal = refusal.take().or(why);
+                    }
+                }
+            });
+            ends.push((size, Some(self.client.db)));
+            if refusal.is_some() {
+                break;
             }
-        });
-        let (_, end) = server.journal.append_verbatim(&unit.bytes, &[(unit.bytes.len(), Some(self.client.db))]);
+        }
+        let (_, end) = server.journal.append_verbatim(&batch.bytes(ends.len()), &ends);
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
         let is_keepalive = operation.commands().all(|args| is(&args, 0, b"ping") || is(&args, 0, b"replconf"));
-        let keepalive = if is_keepalive { server.replication.keepalive_bytes() + unit.bytes.len() as u64 } else { 0 };
+        let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
         server.replication.set_keepalive_bytes(keepalive);
         operation.commit(&mut self.executor, &mut self.client);
         if is_keepalive && let Some(roster) = operation.commands().find_map(|args| gate::announced(&args)) {
@@ -64,9 +141,7 @@ impl Applier<'_> {
             self.executor.lease.release();
             return Err(LinkError::Refused(why));
         }
-        Ok(Applied::Done {
-            asks: operation.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack")),
-        })
+        Ok(true)
     }
 }
 

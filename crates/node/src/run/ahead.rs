@@ -260,6 +260,31 @@ impl Executor<'_> {
         ahead.hashes.iter().for_each(|&hash| part.fetch_entry(hash));
         ahead.hashes.iter().for_each(|&hash| part.fetch_value(hash));
     }
+
+    /// Fetches the keys of commands whose shards are held.
+    pub(crate) fn fetch_held<'a>(
+        &mut self,
+        db: DbIndex,
+        commands: impl Iterator<Item = (&'a Row, Args<'a>)>,
+        hashes: &mut Vec<u64>,
+    ) {
+        let engine = &self.server.engine;
+        if engine.count_in(ShardId(0), db).keys * engine.map.shards() <= CACHED_KEYS && !engine.map.is_by_slot() {
+            return;
+        }
+        hashes.clear();
+        commands.for_each(|(row, args)| add_keys(engine.map, row, args, hashes));
+        for step in 0..3 {
+            for &hash in hashes.iter() {
+                let Some(shard) = self.lease.shard_mut(engine.map.of(hash)) else { continue };
+                match step {
+                    0 => shard.db(db).fetch_bucket(hash),
+                    1 => shard.db(db).fetch_entry(hash),
+                    _ => shard.db(db).fetch_value(hash),
+                }
+            }
+        }
+    }
 }
 
 /// Adds the hashes of a command's keys.

@@ -380,9 +380,9 @@ mod tests {
         let mut cutter = Cutter::default();
         chunk.pieces.iter().for_each(|piece| cutter.feed(piece));
         let mut replay = Replay::default();
-        while let Some(unit) = cutter.next_unit().expect("a good stream") {
+        while let Some(batch) = cutter.next_batch(1).expect("a good stream") {
             // There is no RESTORE among the stand-ins.
-            unit.commands().for_each(|args| drop(replay.execute(replica, args)));
+            batch.units().flat_map(|unit| unit.commands()).for_each(|args| drop(replay.execute(replica, args)));
         }
     }
 

@@ -8,7 +8,7 @@ use journal::{ReplId, ReplOffset};
 use session::ClientCard;
 
 use crate::LinkStage;
-use crate::stream::Unit;
+use crate::stream::Batch;
 
 /// Why a link has ended. It is displayed as the line to log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,18 +89,6 @@ pub struct Load {
     pub is_short: bool,
 }
 
-/// The result of [`Local::apply`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Applied {
-    /// The unit is applied and journaled.
-    Done {
-        /// It contained `REPLCONF GETACK`.
-        asks: bool,
-    },
-    /// Clients are paused. The unit is to be offered again.
-    Paused,
-}
-
 /// What the local server adds to the handshake.
 pub struct Introduction {
     /// Its cluster node ID.
@@ -153,8 +141,9 @@ pub trait Local {
     /// Ends the snapshot. If it was loaded, it replaces the data, and the stream continues at its position.
     fn end_snapshot(&mut self) -> Result<(), LinkError>;
 
-    /// Applies one unit of the stream. Locks may be kept for the next.
-    fn apply(&mut self, unit: &Unit) -> Result<Applied, LinkError>;
+    /// Applies and takes the units of the batch, but none while clients are paused. Locks may be kept for the next batch. Returns
+    /// whether the primary asks for an acknowledgement.
+    fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError>;
     /// Releases the locks, and writes what was applied to the AOF.
     fn rest(&mut self);
 }
