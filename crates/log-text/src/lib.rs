@@ -22,6 +22,7 @@ pub mod cluster;
 pub mod cluster_node;
 pub mod config;
 pub mod crash;
+pub mod dual_channel;
 pub mod failover;
 pub mod primary;
 pub mod process;

@@ -92,6 +92,12 @@ pub fn too_far_behind(replica: &str, bytes: u64) -> String {
     format!("Disconnecting replica {replica}: it is {bytes} bytes behind")
 }
 
+/// A diskless transfer was abandoned.
+pub const TRANSFER_ERROR: &str = "Background RDB transfer error";
+
+/// A replica has come too late for the diskless transfer in progress.
+pub const WAITS_FOR_NEXT: &str = "Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC";
+
 /// A replica holds up a copy that is sent while it is made.
 pub fn too_slow(replica: &str, window: u64) -> String {
     let what = timed_out("full sync", replica);

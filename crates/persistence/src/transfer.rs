@@ -194,15 +194,15 @@ impl Transfer {
     pub(crate) fn is_open(&self) -> bool {
         let progress = self.progress.lock();
         let is_whole = !self.streamed || progress.window.front().map_or(progress.len == 0, |(at, _)| *at == 0);
-        is_whole && progress.outcome.is_none() && !progress.readers.is_empty()
+        is_whole && self.tail.lock().is_some() && progress.outcome.is_none() && !progress.readers.is_empty()
     }
 
     pub(crate) fn set_keys(&self, keys: u64) {
         self.keys.store(keys, Ordering::Relaxed);
     }
 
-    /// No replica will need the journal from the snapshot's position on.
-    pub(crate) fn release_journal(&self) {
+    /// No replica will need the journal from the snapshot's position on. No further replica can join.
+    pub fn release_journal(&self) {
         *self.tail.lock() = None;
     }
 

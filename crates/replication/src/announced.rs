@@ -38,6 +38,12 @@ pub struct Announced {
     pub version: Option<Version>,
     /// It sent `capa rdb-channel-repl`, which identifies Redis 8 and later.
     pub rdb_channel: bool,
+    /// It can do a dual-channel sync, and this primary offers that.
+    pub dual_channel: bool,
+    /// This connection is the RDB channel of a dual-channel sync.
+    pub is_channel: bool,
+    /// This is the main connection of a dual-channel sync, whose RDB channel has this client ID.
+    pub channel_id: Option<u64>,
     /// The data types of Redis 8 that it supports. Only Rubellite declares them.
     pub knows: RdbFeatures,
 }
@@ -63,6 +69,11 @@ impl Announced {
         }
         let types = [(RdbFeatures::VECTOR_SETS, "vector sets"), (RdbFeatures::ARRAYS, "arrays")];
         types.into_iter().find(|(kind, _)| features.has(*kind) && !self.knows.has(*kind)).map(|(_, name)| name)
+    }
+
+    /// Whether it stores the snapshot as a file, and never asks for the stream.
+    pub fn is_backup(&self) -> bool {
+        self.rdb_only && !self.is_channel
     }
 
     /// Whether it takes over when a primary that shuts down names it.

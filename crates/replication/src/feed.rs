@@ -66,7 +66,7 @@ struct Feed {
     /// The replica as it was when it sent `PSYNC`.
     replica: Replica,
     at: At,
-    /// `None` until its snapshot has started, or if the journal has lost its position.
+    /// `None` until its snapshot has started, or if it wants no stream.
     tail: Option<Tail>,
     wakeup: Arc<dyn Reached>,
     /// The offset at which the AOF writer will wake the thread.
@@ -107,17 +107,24 @@ impl Feed {
             At::Waits => {
                 let Some(transfer) = source.persistence.transfers.of(id) else { return Some(false) };
                 let start = transfer.start();
-                self.tail = Tail::spillable(source.journal, start).ok();
+                let announced = self.replica.announced();
+                let (is_channel, has_header) = (announced.is_channel, !announced.old_sync);
+                if !announced.rdb_only {
+                    self.tail = Some(Tail::spillable(source.journal, start).ok()?);
+                }
                 if self.written(source, start.offset) < start.offset {
                     return Some(false);
                 }
-                if !self.replica.announced().old_sync {
+                if is_channel {
+                    let db = start.db.unwrap_or_default().0;
+                    client.out.raw(format!("$ENDOFF:{} {} {db} {id}\r\n", start.offset, start.id).as_bytes());
+                } else if has_header {
                     client.out.raw(format!("+FULLRESYNC {} {}\r\n", start.id, start.offset).as_bytes());
                 }
                 self.at = At::Announced(transfer);
             }
             At::Announced(transfer) if transfer.may_begin() => {
-                client.out.raw(&transfer.head().filter(|_| self.tail.is_some())?);
+                client.out.raw(&transfer.head()?);
                 progressed(false);
                 self.at = At::Snapshot(transfer.clone(), 0);
             }

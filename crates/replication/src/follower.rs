@@ -8,6 +8,7 @@
 //! to a [`Local`]. Every error ends the link. Durations use the monotonic clock, so a step of the wall clock ends no link.
 
 mod backoff;
+mod dual_channel;
 mod full_sync;
 mod ports;
 
@@ -19,6 +20,7 @@ use resp::encode;
 use session::ClientCard;
 
 use self::backoff::Backoff;
+use self::dual_channel::Channel;
 use self::full_sync::Destination;
 pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData};
 use crate::link::{Action, Link, Settings};
@@ -54,6 +56,8 @@ pub struct Follower<'s, L> {
 /// One connection.
 struct Session {
     link: Link,
+    /// The second connection, during a dual-channel sync.
+    channel: Option<Channel>,
     cutter: Cutter,
     /// The history that the primary was asked to continue.
     asked: Option<ReplId>,
@@ -142,12 +146,14 @@ impl<'s, L: Local> Follower<'s, L> {
             version: READS_VERSION.to_owned(),
             node_id,
             take_over,
+            dual_channel: options.dual_channel_replication_enabled && line.has_channel() && !take_over,
             resume,
             probes,
         };
         let mut actions = Vec::new();
         self.session = Some(Session {
             link: Link::connected(settings, &mut actions),
+            channel: None,
             cutter: Cutter::default(),
             asked: resume.map(|(id, _)| id),
             is_accepted: false,
@@ -171,6 +177,7 @@ impl<'s, L: Local> Follower<'s, L> {
             let mut actions = Vec::new();
             self.session()?.link.handle(bytes, &mut actions);
             self.act(actions, line)?;
+            self.catch_up_channel(line)?;
         }
         // The time that processing took, perhaps a whole load, was not the primary's silence.
         self.session()?.heard_ms = self.now_ms();
@@ -187,9 +194,10 @@ impl<'s, L: Local> Follower<'s, L> {
         if now.saturating_sub(session.heard_ms) > timeout_ms {
             return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
         }
-        if session.link.is_streaming() && now.saturating_sub(session.acked_ms) >= ACK_MS {
+        if session.link.is_streaming() && session.channel.is_none() && now.saturating_sub(session.acked_ms) >= ACK_MS {
             self.acknowledge(line)?;
         }
+        self.drain_main(line)?;
         if self.session()?.paused.is_some() { self.apply_buffered(line) } else { Ok(()) }
     }
 
@@ -207,6 +215,7 @@ impl<'s, L: Local> Follower<'s, L> {
             self.replication.with(|state| state.link_failed(self.generation, why, is_refusal));
         }
         self.local.detach(!is_refusal);
+        self.replication.with(|state| state.stream_buffered(0));
         if let Some(delay) = self.backoff.end(streamed_ms, is_refusal, now) {
             self.note(log_text::replica::rests(delay / 1000));
         }
@@ -245,6 +254,11 @@ impl<'s, L: Local> Follower<'s, L> {
                     self.session()?.link.proceed(&mut next);
                     self.act(next, line)?;
                 }
+                Action::OpenChannel => self.open_channel(line)?,
+                Action::Continue(id) if self.session()?.channel.is_some() => self.main_resumed(id)?,
+                Action::Stream(bytes) if self.session()?.channel.is_some() => self.buffer(bytes)?,
+                Action::Full(..) if self.session()?.channel.is_some() => return Err(LinkError::Lost),
+                Action::EndOffset(..) => return Err(LinkError::Lost),
                 Action::Full(id, offset) => {
                     self.local.verify_full_sync(id, offset)?;
                     self.replication.with(|state| state.link_reached(LinkStage::Sync));
@@ -329,9 +343,10 @@ impl<'s, L: Local> Follower<'s, L> {
         send(line, &args)
     }
 
-    /// Sends a newline once a second during a full sync. A failure is ignored: a snapshot that has arrived is loaded to its end,
+    /// Serves the main connection during a full sync, with a newline once a second. A failure is ignored: a snapshot that has arrived is loaded to its end,
     /// because it may be all that is left of the data.
     fn keep_alive(&mut self, line: &mut dyn Line) {
+        let _ = self.drain_main(line);
         let now = self.now_ms();
         if let Some(session) = self.session.as_mut().filter(|session| now.saturating_sub(session.acked_ms) >= ACK_MS) {
             session.acked_ms = now;

@@ -5,6 +5,9 @@
 //!               (only with a password)                         └─ +FULLRESYNC ─► $n or $EOF:… ─► payload ─► stream
 //! ```
 //!
+//! After `+DUALCHANNELSYNC` the link waits for [`Link::resume_at`]. The snapshot comes over [`Link::channel`], which ends its handshake
+//! with `SYNC`, and gets `$ENDOFF` in place of `+FULLRESYNC`.
+//!
 //! With [`Settings::probes`] the link sends those commands before PSYNC, reports their replies and waits for [`Link::proceed`].
 //! That is how a replica verifies which server it has reached before that server starts a snapshot.
 //!
@@ -38,6 +41,8 @@ pub struct Settings {
     pub node_id: Option<Vec<u8>>,
     /// The primary is a replica of ours so far, and is to take over.
     pub take_over: bool,
+    /// It offers a dual-channel sync.
+    pub dual_channel: bool,
     /// The history that is here already, and up to where.
     pub resume: Option<(ReplId, ReplOffset)>,
     /// Commands to send before PSYNC. Each must reply with a bulk string or a single line.
@@ -55,6 +60,10 @@ pub enum Action {
     Probed(Vec<Option<Vec<u8>>>),
     /// The data will be replaced by a snapshot of this position.
     Full(ReplId, ReplOffset),
+    /// The primary asks for a second connection.
+    OpenChannel,
+    /// On that connection: the position of the snapshot, and the connection's client ID at the primary.
+    EndOffset(ReplId, ReplOffset, u64),
     /// The snapshot comes now: so many bytes, or an unknown number.
     Head(Option<u64>),
     /// Bytes of the snapshot.
@@ -84,6 +93,9 @@ enum State {
     /// The driver has yet to call [`Link::proceed`].
     Probed,
     Psync,
+    /// The driver has yet to call [`Link::resume_at`].
+    Parked,
+    EndOffset,
     /// The head of the payload is awaited.
     Head,
     Sized(u64),
@@ -97,6 +109,7 @@ enum State {
 #[derive(Debug)]
 pub struct Link {
     settings: Settings,
+    is_channel: bool,
     state: State,
     line: Vec<u8>,
     replies: Vec<Option<Vec<u8>>>,
@@ -106,7 +119,20 @@ impl Link {
     /// The connection stands.
     pub fn connected(settings: Settings, out: &mut Vec<Action>) -> Self {
         send(out, &[b"PING"]);
-        Link { settings, state: State::Ping, line: Vec::new(), replies: Vec::new() }
+        Link { settings, is_channel: false, state: State::Ping, line: Vec::new(), replies: Vec::new() }
+    }
+
+    /// The second connection of this link stands.
+    pub fn channel(&self, out: &mut Vec<Action>) -> Self {
+        let settings = Settings { probes: Vec::new(), ..self.settings.clone() };
+        Link { is_channel: true, ..Link::connected(settings, out) }
+    }
+
+    /// Asks for the stream that follows the snapshot of [`Action::EndOffset`].
+    pub fn resume_at(&mut self, id: ReplId, offset: ReplOffset, client: u64, out: &mut Vec<Action>) {
+        send(out, &[b"REPLCONF", b"set-rdb-client-id", client.to_string().as_bytes()]);
+        self.settings = Settings { resume: Some((id, offset)), ..Settings::default() };
+        self.state = State::Conf(1);
     }
 
     /// Sends PSYNC after [`Action::Probed`].
@@ -230,7 +256,8 @@ impl Link {
                 }
             }
             State::Probe => self.probe_answered(line, &text, out),
-            State::Probed => self.fail(log_text::replica::unexpected_reply(&text), out),
+            State::EndOffset => self.end_offset(line, &text, out),
+            State::Probed | State::Parked => self.fail(log_text::replica::unexpected_reply(&text), out),
             State::Psync => self.answered(line, &text, out),
             State::Head => self.head(line, &text, out),
             State::ProbeBody(_) | State::Sized(_) | State::Marked(..) | State::Stream | State::Over => {}
@@ -246,7 +273,9 @@ impl Link {
             replies += 1;
         }
         let capabilities = [&b"eof"[..], b"psync2", b"vector-sets", b"arrays", b"verifies-primary"];
-        let words = capabilities.into_iter().flat_map(|name| [&b"capa"[..], name]);
+        let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);
+        let words = capabilities.into_iter().chain(dual).flat_map(|name| [&b"capa"[..], name]);
+        let words = words.chain([&b"rdb-only"[..], b"1", b"rdb-channel", b"1"].into_iter().filter(|_| self.is_channel));
         send(out, &[&b"REPLCONF"[..]].into_iter().chain(words).collect::<Vec<_>>());
         send(out, &[b"REPLCONF", b"version", self.settings.version.as_bytes()]);
         if let Some(id) = &self.settings.node_id {
@@ -289,7 +318,25 @@ impl Link {
         }
     }
 
+    fn end_offset(&mut self, line: &[u8], text: &str, out: &mut Vec<Action>) {
+        let number = |word: &[u8]| u64::try_from(resp::integer::parse(word)?).ok();
+        let words: Vec<_> = line.strip_prefix(b"$ENDOFF:").unwrap_or_default().split(|byte| *byte == b' ').collect();
+        let fields = match words[..] {
+            [offset, id, _database, client] => (number(offset), ReplId::parse(id), number(client)),
+            _ => Default::default(),
+        };
+        let (Some(offset), Some(id), Some(client)) = fields else {
+            return self.fail(log_text::replica::unexpected_reply(text), out);
+        };
+        out.push(Action::EndOffset(id, ReplOffset(offset), client));
+        self.state = State::Head;
+    }
+
     fn ask(&mut self, out: &mut Vec<Action>) {
+        if self.is_channel {
+            self.state = State::EndOffset;
+            return send(out, &[b"SYNC"]);
+        }
         let ask = |out: &mut Vec<Action>, id: &[u8], at: &str| match self.settings.take_over {
             true => send(out, &[b"PSYNC", id, at.as_bytes(), b"FAILOVER"]),
             false => send(out, &[b"PSYNC", id, at.as_bytes()]),
@@ -322,6 +369,10 @@ impl Link {
                     }
                     _ => self.fail(log_text::replica::unexpected_reply(text), out),
                 }
+            }
+            Some(b"+DUALCHANNELSYNC") if self.settings.dual_channel => {
+                out.extend([Action::Log(log_text::dual_channel::OPENING.to_owned()), Action::OpenChannel]);
+                self.state = State::Parked;
             }
             Some(b"+CONTINUE") if self.settings.resume.is_some() => {
                 let id = words.next().and_then(ReplId::parse);
@@ -465,6 +516,32 @@ mod tests {
         assert!(!out.iter().any(is_psync));
         link.proceed(&mut out);
         assert!(out.iter().any(is_psync));
+    }
+
+    #[test]
+    fn a_dual_channel_sync_asks_for_the_stream_after_the_snapshot() {
+        const HANDSHAKE: &str = "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n";
+        let (id, mut out) = (ReplId::parse(ID.as_bytes()).expect("an id"), Vec::new());
+        let sent = |out: &mut Vec<Action>| -> String {
+            let bytes = out.drain(..).filter_map(|it| if let Action::Send(bytes) = it { Some(bytes) } else { None });
+            let text = String::from_utf8_lossy(&bytes.collect::<Vec<_>>().concat()).into_owned();
+            text.split("\r\n").filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
+        };
+        let mut main = Link::connected(Settings { dual_channel: true, ..Settings::default() }, &mut out);
+        main.handle(format!("{HANDSHAKE}+DUALCHANNELSYNC\r\n").as_bytes(), &mut out);
+        assert_eq!(out.last(), Some(&Action::OpenChannel));
+        assert!(sent(&mut out).contains("capa dual-channel"));
+        for (line, is_good) in [(format!("7 {ID} -1 42"), true), (format!("-7 {ID} 0 42"), false), ("7".into(), false)]
+        {
+            main.channel(&mut out).handle(format!("{HANDSHAKE}\n$ENDOFF:{line}\r\n").as_bytes(), &mut out);
+            assert_eq!(out.last() == Some(&Action::EndOffset(id, ReplOffset(7), 42)), is_good, "{line}");
+            assert!(sent(&mut out).ends_with("rdb-only 1 rdb-channel 1 REPLCONF version  SYNC "));
+        }
+        main.resume_at(id, ReplOffset(7), 42, &mut out);
+        main.handle(b"+OK\r\n", &mut out);
+        assert_eq!(sent(&mut out), format!("REPLCONF set-rdb-client-id 42 PSYNC {ID} 8 "));
+        main.handle(b"+DUALCHANNELSYNC\r\n", &mut out);
+        assert!(matches!(out[..], [Action::Fail(_)]), "the primary has lost the position: {out:?}");
     }
 
     #[test]

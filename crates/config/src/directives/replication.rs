@@ -63,9 +63,9 @@ section! {
     repl_diskless_sync_max_replicas: u32 = 0 => "repl-diskless-sync-max-replicas", int(0, INT_MAX);
     /// Whether a replica loads a full sync directly from the socket, and what happens to its old data.
     repl_diskless_load: DisklessLoad = DisklessLoad::Disabled => "repl-diskless-load", choice(), [denied_while_loading];
-    /// Use separate connections for the snapshot and the replication stream.
-    dual_channel_replication_enabled: bool = false => "dual-channel-replication-enabled", YES_NO,
-        accepted "Dual-channel sync is not supported; the primary buffers the stream during a full sync.";
+    /// Send the snapshot of a diskless full sync over a second connection, so that the replica buffers the stream meanwhile. Both
+    /// sides must enable it.
+    dual_channel_replication_enabled: bool = false => "dual-channel-replication-enabled", YES_NO;
     /// Seconds between pings to replicas.
     repl_ping_replica_period: u32 = 10 => "repl-ping-replica-period" | "repl-ping-slave-period", int(1, INT_MAX);
     /// Seconds without traffic after which a replication link is closed.
@@ -84,9 +84,9 @@ section! {
     repl_backlog_ttl: u64 = 3600 => "repl-backlog-ttl", int(0, LONG_MAX);
     /// Maximum snapshot data buffered for the slowest replica during a diskless sync; at least 1 MB is used.
     repl_spool_limit: u64 = 16 * MB => "repl-spool-limit", memory(0, SIZE_MAX);
-    /// Maximum replication stream that a replica buffers during a full sync.
-    replica_full_sync_buffer_limit: u64 = 0 => "replica-full-sync-buffer-limit", memory(0, SIZE_MAX),
-        accepted "The primary, not the replica, buffers the stream during a full sync.";
+    /// Maximum replication stream that a replica buffers during a dual-channel sync; 0 uses the hard limit of
+    /// `client-output-buffer-limit replica`.
+    replica_full_sync_buffer_limit: u64 = 0 => "replica-full-sync-buffer-limit", memory(0, SIZE_MAX);
     /// Priority for promotion by Sentinel: the lowest value wins; 0 is never promoted.
     replica_priority: u32 = 100 => "replica-priority" | "slave-priority", int(0, INT_MAX);
     /// Let Sentinel report this replica to clients.

@@ -63,7 +63,7 @@ fn stats(call: &mut Call<'_, '_>) -> Done {
         ("total.allocated", facts.used),
         ("startup.allocated", figures.startup),
         ("replication.backlog", figures.backlog),
-        ("replicas.repl.buffer", 0),
+        ("replicas.repl.buffer", figures.buffered),
         ("clients.slaves", figures.replicas + figures.stream),
         ("clients.normal", figures.clients),
         ("cluster.links", links),

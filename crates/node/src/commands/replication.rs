@@ -15,6 +15,7 @@ use super::{Call, ControlBinding, Done, free, world};
 use crate::control::{Gate, Role};
 use crate::replication::role::change_role;
 use crate::replication::{failover, primary, wait, watched};
+use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use crate::takeover;
 use platform::replication_id;
@@ -61,6 +62,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 b"eof" => announced.eof = true,
                 b"psync2" => announced.psync2 = true,
                 b"rdb-channel-repl" => announced.rdb_channel = true,
+                b"dual-channel" => {
+                    let config = &call.executor.control().config.replication;
+                    announced.dual_channel = config.dual_channel_replication_enabled && config.repl_diskless_sync;
+                }
                 b"vector-sets" => announced.knows |= keyspace::RdbFeatures::VECTOR_SETS,
                 b"arrays" => announced.knows |= keyspace::RdbFeatures::ARRAYS,
                 b"verifies-primary" => announced.verifies_primary = true,
@@ -82,6 +87,16 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             }
             b"rdb-filter-only" => announced.wants = filter(value)?,
             b"rdb-only" => announced.rdb_only = number.ok_or(error::common::NOT_INTEGER)? == 1,
+            b"rdb-channel" => match number.ok_or(error::common::NOT_INTEGER)? {
+                flag @ 0..=1 => announced.is_channel = flag == 1,
+                _ => return Err(error::common::out_of_range_between(0, 1)),
+            },
+            b"set-rdb-client-id" => {
+                let id = number.ok_or(error::common::NOT_INTEGER)?;
+                let is_known = |id: &u64| server.replication.with(|state| state.has_channel(*id));
+                let channel = u64::try_from(id).ok().filter(is_known);
+                announced.channel_id = Some(channel.ok_or_else(|| error::replication::unknown_rdb_client(id))?);
+            }
             // An acknowledgement is not answered: its sender reads nothing but the stream.
             b"ack" => {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
@@ -265,6 +280,15 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
     let (resumes_at, mailbox) =
         (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.card.thread].clone());
+    if tail.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
+        let ip = client.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
+        let name = format!("{}:{}", announced.ip.unwrap_or(ip), announced.port);
+        server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
+        refuse_partial(call.executor, &name, wish);
+        server.host.log(LogLevel::Notice, &log_text::dual_channel::offered(&name));
+        client.out.raw(b"+DUALCHANNELSYNC\r\n");
+        return Ok(());
+    }
     client.card.set(Flag::Replica, true);
     let replica = server.replication.with(|it| it.add_replica(client.card.clone(), resumes_at, server.engine.now().0));
     let name = replica.name();
@@ -278,33 +302,23 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         server.journal.wake(id);
         notice(&log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()));
     }
-    if !announced.rdb_only {
+    if !announced.is_backup() {
         server.persistence.aof.record_position();
     }
-    let history = server.journal.history();
-    if let Some((id, from)) = wish {
-        if resumes_at.is_some() {
-            if announced.psync2 {
-                client.out.raw(format!("+CONTINUE {}\r\n", history.id).as_bytes());
-            } else {
-                client.out.raw(b"+CONTINUE\r\n");
-            }
-            let bytes = server.journal.end().0 - from.0;
-            notice(&log_text::primary::partial_accepted(&name, bytes, from.next_byte()));
-            add(&call.executor.counters.sync_partial_ok, 1);
-            call.executor.pending.feeds.add(replica, tail, mailbox);
-            server.host.wake_control();
-            return Ok(());
+    if let Some(from) = resumes_at.map(ReplOffset) {
+        match announced.psync2 {
+            true => client.out.raw(format!("+CONTINUE {}\r\n", server.journal.history().id).as_bytes()),
+            false => client.out.raw(b"+CONTINUE\r\n"),
         }
-        add(&call.executor.counters.sync_partial_err, 1);
-        if history.covers(&id, from) {
-            notice(&log_text::primary::unable_to_partial(&name, &id.to_string(), from.next_byte()));
-        } else {
-            let second = history.second.map_or(ReplId::NONE, |(id, _)| id).to_string();
-            notice(&log_text::primary::id_mismatch(&id.to_string(), &history.id.to_string(), &second));
-        }
-    } else {
-        notice(&log_text::primary::full_resync(&name));
+        notice(&log_text::primary::partial_accepted(&name, server.journal.end().0 - from.0, from.next_byte()));
+        add(&call.executor.counters.sync_partial_ok, 1);
+        call.executor.pending.feeds.add(replica, tail, mailbox);
+        server.host.wake_control();
+        return Ok(());
+    }
+    refuse_partial(call.executor, &name, wish);
+    if server.persistence.running_transfer().is_some_and(|(transfer, is_open)| transfer.is_streamed() && !is_open) {
+        notice(log_text::primary::WAITS_FOR_NEXT);
     }
     add(&call.executor.counters.sync_full, 1);
     if announced.wants != Wants::All {
@@ -313,6 +327,23 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     call.executor.pending.feeds.add(replica, None, mailbox);
     primary::begin_sync(call.executor);
     Ok(())
+}
+
+/// Logs why a replica needs a full sync.
+fn refuse_partial(executor: &Executor<'_>, name: &str, wish: Option<(ReplId, ReplOffset)>) {
+    let history = executor.server.journal.history();
+    let text = match wish {
+        None => log_text::primary::full_resync(name),
+        Some((id, from)) if history.covers(&id, from) => {
+            log_text::primary::unable_to_partial(name, &id.to_string(), from.next_byte())
+        }
+        Some((id, _)) => {
+            let second = history.second.map_or(ReplId::NONE, |(id, _)| id).to_string();
+            log_text::primary::id_mismatch(&id.to_string(), &history.id.to_string(), &second)
+        }
+    };
+    add(&executor.counters.sync_partial_err, u64::from(wish.is_some()));
+    executor.server.host.log(LogLevel::Notice, &text);
 }
 
 fn replicaof(call: &mut Call<'_, '_>) -> Done {

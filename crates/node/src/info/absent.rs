@@ -26,7 +26,6 @@ pub const ABSENT: &[(&str, &str, &str)] = &[
     ("mem_cluster_slot_export", "0", SLOTS),
     ("mem_cluster_slot_import", "0", SLOTS),
     ("mem_overhead_db_hashtable_rehashing", "0", "Hash tables grow in place, without a second table."),
-    ("mem_replicas_repl_buffer", "0", "Dual-channel sync is not supported."),
     ("module_fork_in_progress", "0", MODULES),
     ("module_fork_last_cow_size", "0", MODULES),
     ("redis_git_dirty", "0", "`redis_build_id` identifies the build."),

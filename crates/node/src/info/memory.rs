@@ -59,8 +59,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("mem_fragmentation_bytes", memory.rss as i64 - memory.used as i64);
     page.field("mem_not_counted_for_evict", not_counted);
     page.field("mem_replication_backlog", figures.backlog);
-    page.field("mem_total_replication_buffers", figures.backlog + figures.stream);
-    page.absent(&["mem_replicas_repl_buffer"]);
+    page.field("mem_total_replication_buffers", figures.backlog + figures.stream + figures.buffered);
+    page.field("mem_replicas_repl_buffer", figures.buffered);
     page.field("mem_clients_slaves", figures.replicas + figures.stream);
     page.field("mem_clients_normal", figures.clients);
     let links = server.cluster.as_ref().map_or(0, |node| node.ask(::cluster::Cluster::link_memory));

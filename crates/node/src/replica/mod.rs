@@ -219,6 +219,11 @@ impl Local for Applier<'_> {
     fn detach(&mut self, is_cut_off: bool) {
         self.server.clients.cards.remove(self.client.id());
         self.give_up_snapshot(is_cut_off);
+        // The buffer of a dual-channel sync has been freed on this thread, where no client waits for it.
+        add(
+            &self.executor.counters.lazy_freed,
+            u64::from(self.server.replication.with(|state| state.link().buffered > 0)),
+        );
         let now = self.server.engine.now().0;
         if self.server.replication.with(|state| state.link_closed(now)) {
             self.wait_for_global_lock();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use keyspace::RdbFeatures;
+use persistence::export::Tail;
 use persistence::transfer::Transfer;
 use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
@@ -27,7 +28,9 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     if waiting.is_empty() {
         return;
     }
-    let transfer = match server.persistence.running_transfer() {
+    let running = server.persistence.running_transfer();
+    let is_new = running.is_none();
+    let transfer = match running {
         Some((transfer, true)) => transfer,
         None if is_time(&control, &waiting, server.engine.now().0) => {
             let format = ReplicaFormat::new(&control.config, reads(&waiting[0]), features);
@@ -50,6 +53,10 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
         transfer.suits(reads(replica)) && replica.announced().lacks(transfer.format().features()).is_none()
     };
     waiting.iter().filter(suits).for_each(|replica| join(server, &transfer, replica));
+    // A backup needs no stream, and in a dual-channel sync the replica keeps it.
+    if is_new && waiting.iter().filter(suits).all(|replica| replica.announced().rdb_only) {
+        transfer.release_journal();
+    }
 }
 
 /// A replica that wants no keys gets its snapshot at once. The executor holds the global lock.
@@ -64,7 +71,7 @@ fn reads(replica: &Replica) -> ReplicaReads {
     ReplicaReads {
         is_valkey_9: announced.version.is_some_and(|version| version >= (9, 0, 0)),
         is_redis_8: announced.version.is_none() && announced.rdb_channel,
-        is_backup: announced.rdb_only,
+        is_backup: announced.is_backup(),
         eof_mark: announced.eof,
     }
 }
@@ -73,6 +80,11 @@ fn join(server: &Server, transfer: &Arc<Transfer>, replica: &Replica) {
     server.replication.with(|state| {
         if state.snapshot_assigned(replica.id(), transfer.start().offset.0, transfer.is_streamed()) {
             server.persistence.transfers.join(transfer, replica.id(), replica.name());
+            if replica.announced().is_channel
+                && let Ok(tail) = Tail::spillable(&server.journal, transfer.start())
+            {
+                state.keep_for_channel(replica, tail);
+            }
         }
     });
 }

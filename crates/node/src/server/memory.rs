@@ -28,6 +28,8 @@ pub struct Figures {
     pub backlog: u64,
     /// What is kept of the stream beyond it, for replicas that are behind.
     pub stream: u64,
+    /// The stream that this replica buffers during a dual-channel sync.
+    pub buffered: u64,
     /// The same log, where only the append-only file reads it.
     pub aof: u64,
     /// Tables of keys, where they were looked at.
@@ -57,6 +59,7 @@ impl Figures {
             replicas,
             backlog,
             stream,
+            buffered: server.replication.with(|state| state.link().buffered),
             aof,
             tables: 0,
         }
@@ -64,7 +67,14 @@ impl Figures {
 
     /// What is not data.
     pub fn overhead(&self) -> u64 {
-        (self.startup + self.clients + self.replicas + self.backlog + self.stream + self.aof + self.tables)
+        (self.startup
+            + self.clients
+            + self.replicas
+            + self.backlog
+            + self.stream
+            + self.buffered
+            + self.aof
+            + self.tables)
             .min(self.facts.used)
     }
 

@@ -352,7 +352,10 @@ impl Persistence {
                 let connected = served.into_iter().filter(|client| is_connected(*client)).count();
                 self.platform.notice(log_text::primary::streamed(connected));
             }
-            (true, false) => self.platform.notice(log_text::primary::LAST_LEFT),
+            (true, false) => {
+                self.platform.notice(log_text::primary::LAST_LEFT);
+                self.platform.warning(log_text::primary::TRANSFER_ERROR);
+            }
             (false, _) => {}
         }
         // With save points, the file is useful without replicas.

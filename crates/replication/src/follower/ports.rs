@@ -49,6 +49,24 @@ impl fmt::Display for LinkError {
 pub trait Line {
     /// Sends bytes to the primary.
     fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
+    /// Whether it can open a second connection. Without that, the four methods for it are never called.
+    fn has_channel(&self) -> bool {
+        false
+    }
+    /// Opens a second connection to the primary, for a dual-channel sync.
+    fn open_channel(&mut self) -> Result<(), LinkError> {
+        Err(LinkError::Lost)
+    }
+    /// Sends bytes over it.
+    fn send_on_channel(&mut self, _bytes: &[u8]) -> Result<(), LinkError> {
+        Err(LinkError::Lost)
+    }
+    /// Closes it.
+    fn close_channel(&mut self) {}
+    /// Reads about `max` bytes or fewer from the first connection, if it has any ready.
+    fn receive_ready(&mut self, _max: usize) -> Result<Option<Vec<u8>>, LinkError> {
+        Ok(None)
+    }
     /// Creates a temporary file that will replace the snapshot file `name`.
     fn create_file(&mut self, name: &[u8]) -> Result<(), LinkError>;
     /// Appends to it.

@@ -4,7 +4,7 @@ use config::Config;
 use journal::{Journal, ReplId};
 use persistence::backlog::SpillStatus;
 
-use super::{LinkStage, Role, Stage, State};
+use super::{LinkStage, Role, State};
 
 /// Receives the name and value of a field.
 type Put<'a> = &'a mut dyn FnMut(&str, String);
@@ -28,14 +28,14 @@ impl State {
         }
         let replicas = || self.replicas.iter().filter(|replica| !replica.is_closing());
         put("connected_slaves", replicas().count().to_string());
-        put("replicas_waiting_psync", replicas().filter(|replica| replica.stage() == Stage::Waits).count().to_string());
+        put("replicas_waiting_psync", self.channels_waiting().to_string());
         if let Some(good) = self.good_replicas(config, now) {
             put("min_slaves_good_slaves", good.to_string());
         }
         for (i, replica) in replicas().enumerate() {
             let (ip, port, state) = (replica.ip(), replica.announced().port, replica.stage_name());
             let (offset, lag) = (replica.acked(), if replica.is_online() { replica.lag(now).max(0) } else { 0 });
-            let text = format!("ip={ip},port={port},state={state},offset={offset},lag={lag},type=replica");
+            let text = format!("ip={ip},port={port},state={state},offset={offset},lag={lag},type={}", replica.kind());
             put(&format!("slave{i}"), text);
         }
         put("master_failover_state", self.failover_name().to_owned());
@@ -52,6 +52,8 @@ impl State {
         put("master_sync_in_progress", u8::from(link.stage == LinkStage::Sync).to_string());
         put("slave_read_repl_offset", (end + link.held).to_string());
         put("slave_repl_offset", end.to_string());
+        put("replicas_repl_buffer_size", link.buffered.to_string());
+        put("replicas_repl_buffer_peak", self.upstream.buffer_peak.to_string());
         if link.stage == LinkStage::Sync {
             let percent = link.sync_read as f64 * 100.0 / link.sync_total.max(1) as f64;
             put("master_sync_total_bytes", link.sync_total.to_string());

@@ -17,7 +17,7 @@ use config::Config;
 use persistence::backlog::{SLACK, SpillStatus};
 use persistence::export::Tail;
 
-use super::{Action, Replica, State, Tick};
+use super::{Action, Replica, Stage, State, Tick};
 
 /// A replica counts as stalled after this long without progress. A slow socket accepts data in bursts.
 const STALL_MS: u64 = 2_000;
@@ -29,8 +29,12 @@ const REPAYMENT: u64 = 8;
 const IN_FLIGHT: u64 = 10 << 20;
 /// A smaller `repl-backlog-size` says that partial resynchronizations are not wanted, so nothing is kept for them on disk.
 const LEAST_BACKLOG: u64 = 1 << 20;
+/// How far the disk may lag before the stream is given up for a replica that is not connected.
+const UNWRITTEN: u64 = 256 << 20;
 /// The stream is kept for at most this many disconnected replicas.
 const MOST_DEPARTED: usize = 16;
+/// How long after its snapshot the main connection of a dual-channel sync may take to send `PSYNC`.
+const CHANNEL_GRACE_MS: i64 = 60_000;
 /// Throttling is logged as over after this long without a delayed write.
 const CALM_MS: u64 = 10_000;
 
@@ -90,6 +94,15 @@ struct Departed {
     since: i64,
 }
 
+/// The stream after the snapshot of an RDB channel, kept until the replica's main connection asks for it.
+struct Channel {
+    client: u64,
+    name: String,
+    tail: Tail,
+    /// When the channel was closed after its snapshot, in Unix ms.
+    closed_at: Option<i64>,
+}
+
 /// The lag accounting of a server.
 #[derive(Default)]
 pub(super) struct Pacing {
@@ -97,6 +110,7 @@ pub(super) struct Pacing {
     throttles: bool,
     ticked_ms: u64,
     departed: Vec<Departed>,
+    channels: Vec<Channel>,
     /// A write has been delayed since the last tick.
     has_delayed: bool,
     /// When a write was last delayed, while the log says that writes are throttled.
@@ -148,7 +162,11 @@ impl State {
     pub(super) fn keep_for(&mut self, replica: &Replica, mut tail: Tail, config: &Config, now: i64) {
         let name = replica.name();
         let is_back = self.replicas.iter().any(|other| other.name() == name);
-        if replica.is_online() && replica.announced().port != 0 && !is_back && keeps_for_departed(config) {
+        if matches!(replica.stage(), Stage::Online | Stage::Buffers)
+            && replica.announced().port != 0
+            && !is_back
+            && keeps_for_departed(config)
+        {
             tail.keep_from(journal::ReplOffset(replica.may_resume_from(config)));
             self.forget_departed(Some(&name));
             let departed = &mut self.pacing.departed;
@@ -160,6 +178,34 @@ impl State {
     /// Stops keeping the stream for the replica of this name, or for all.
     pub(super) fn forget_departed(&mut self, name: Option<&str>) {
         self.pacing.departed.retain(|departed| name.is_some_and(|name| departed.name != name));
+    }
+
+    /// Keeps the stream after the snapshot that this RDB channel gets.
+    pub fn keep_for_channel(&mut self, channel: &Replica, tail: Tail) {
+        self.pacing.channels.push(Channel { client: channel.id(), name: channel.name(), tail, closed_at: None });
+    }
+
+    /// Whether the stream is kept for the RDB channel with this client ID.
+    pub fn has_channel(&self, client: u64) -> bool {
+        self.pacing.channels.iter().any(|channel| channel.client == client)
+    }
+
+    pub(super) fn channels_waiting(&self) -> usize {
+        self.pacing.channels.len()
+    }
+
+    /// Stops keeping it, and returns whether it was kept.
+    pub(super) fn forget_channel(&mut self, client: u64) -> bool {
+        let was_kept = self.has_channel(client);
+        self.pacing.channels.retain(|channel| channel.client != client);
+        was_kept
+    }
+
+    pub(super) fn channel_closed(&mut self, replica: &Replica, now: i64) {
+        match self.pacing.channels.iter_mut().find(|channel| channel.client == replica.id()) {
+            Some(channel) if replica.has_snapshot => channel.closed_at = Some(now),
+            _ => drop(self.forget_channel(replica.id())),
+        }
     }
 
     /// Moves the ceilings, and gives up on replicas that fit in neither disk nor memory.
@@ -186,23 +232,34 @@ impl State {
                 actions.push(Action::Disconnect(replica.card().clone(), why));
             }
         }
-        self.expire_departed(tick, &room);
+        self.expire_kept(tick, &room, actions);
         self.log_throttling(now_ms, end, actions);
     }
 
-    fn expire_departed(&mut self, tick: &Tick<'_>, room: &Room) {
+    /// Gives up streams that are kept for no connection, when they grow too long or too old.
+    fn expire_kept(&mut self, tick: &Tick<'_>, room: &Room, actions: &mut Vec<Action>) {
         let (options, limits) = (&tick.config.replication, &tick.config.clients.client_output_buffer_limit);
         let mut most = room.spills_at.saturating_add(room.disk.capacity);
         if limits.replica_given && limits.replica.hard_bytes > 0 {
             most = most.min(limits.replica.hard_bytes.max(options.repl_backlog_size));
         }
+        let memory = room.spills_at.saturating_add(UNWRITTEN);
+        let fits = |tail: &Tail| {
+            tail.kept_from()
+                .is_some_and(|at| tick.end.saturating_sub(at.0) <= most && tick.end <= room.memory_end(at.0, memory))
+        };
+        let ttl = options.repl_backlog_ttl as i64;
         self.pacing.departed.retain(|departed| {
-            let is_old =
-                options.repl_backlog_ttl > 0 && (tick.now - departed.since) / 1000 > options.repl_backlog_ttl as i64;
-            let Some(at) = departed.tail.kept_from().map(|at| at.0) else { return false };
-            let fits = tick.end.saturating_sub(at) <= most
-                && tick.end <= room.memory_end(at, room.spills_at.saturating_add(8 * SLACK));
-            fits && !is_old && keeps_for_departed(tick.config)
+            keeps_for_departed(tick.config)
+                && (ttl == 0 || (tick.now - departed.since) / 1000 <= ttl)
+                && fits(&departed.tail)
+        });
+        self.pacing.channels.retain(|channel| {
+            let stays = channel.closed_at.is_none_or(|at| tick.now - at < CHANNEL_GRACE_MS) && fits(&channel.tail);
+            if !stays {
+                actions.push(Action::Log(platform::LogLevel::Warning, log_text::dual_channel::no_psync(&channel.name)));
+            }
+            stays
         });
     }
 

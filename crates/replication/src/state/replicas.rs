@@ -19,6 +19,8 @@ pub enum Stage {
     Waits,
     /// Its snapshot is being sent.
     Sends,
+    /// The stream is being sent, and buffered while the snapshot comes over an RDB channel.
+    Buffers,
     /// The command stream is being sent.
     Online,
 }
@@ -41,6 +43,8 @@ pub struct Replica {
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
     has_acked: bool,
+    /// It has been sent all of its snapshot.
+    pub(super) has_snapshot: bool,
     /// It has been sent all of its snapshot that exists so far.
     is_starved: bool,
     pub(super) lag: Lag,
@@ -104,7 +108,17 @@ impl Replica {
             // As in Redis, for the whole of a diskless transfer.
             Stage::Sends if self.is_diskless => "wait_bgsave",
             Stage::Sends => "send_bulk",
+            Stage::Buffers => "bg_transfer",
             Stage::Online => "online",
+        }
+    }
+
+    /// The type of its connection, as `INFO` names it.
+    pub(super) fn kind(&self) -> &'static str {
+        match self.stage {
+            _ if self.announced.is_channel => "rdb-channel",
+            Stage::Buffers => "main-channel",
+            _ => "replica",
         }
     }
 
@@ -140,7 +154,7 @@ impl Replica {
 
     /// Bytes of the journal that are kept for it.
     pub(super) fn behind(&self, end: u64) -> u64 {
-        self.sent.map_or(0, |sent| end.saturating_sub(sent))
+        self.sent.filter(|_| !self.announced.rdb_only).map_or(0, |sent| end.saturating_sub(sent))
     }
 
     fn has_timed_out(&self, config: &Config, now: i64) -> bool {
@@ -152,7 +166,7 @@ impl Replica {
     /// full sync only an explicit limit counts, so that the default cannot cause a loop of full syncs.
     fn exceeds_limit(&mut self, config: &Config, end: u64, now: i64) -> bool {
         let limits = &config.clients.client_output_buffer_limit;
-        if goes_by_disk(config) || !self.is_online() && !limits.replica_given {
+        if goes_by_disk(config) || matches!(self.stage, Stage::Waits | Stage::Sends) && !limits.replica_given {
             return false;
         }
         let behind = self.behind(end);
@@ -208,10 +222,16 @@ impl State {
 
     /// Makes a client a replica. `resumes_at` is the offset of a partial resynchronization; without it the replica needs a snapshot.
     pub fn add_replica(&mut self, card: Arc<ClientCard>, resumes_at: Option<u64>, now: i64) -> Replica {
+        let announced = self.announced.remove(&card.id).unwrap_or_default();
+        let stage = match resumes_at {
+            None => Stage::Waits,
+            Some(_) if announced.channel_id.is_some_and(|channel| self.forget_channel(channel)) => Stage::Buffers,
+            Some(_) => Stage::Online,
+        };
         let replica = Replica {
-            announced: self.announced.remove(&card.id).unwrap_or_default(),
+            announced,
             card,
-            stage: if resumes_at.is_some() { Stage::Online } else { Stage::Waits },
+            stage,
             is_diskless: false,
             sent: resumes_at,
             until: u64::MAX,
@@ -219,6 +239,7 @@ impl State {
             fsynced: 0,
             heard_at: now,
             has_acked: false,
+            has_snapshot: false,
             is_starved: false,
             lag: Lag::default(),
             over_soft_limit_since: None,
@@ -243,6 +264,7 @@ impl State {
         if self.replicas.is_empty() {
             self.alone_since = Some(now);
         }
+        self.channel_closed(&replica, now);
         if let Some(tail) = tail {
             self.keep_for(&replica, tail, config, now);
         }
@@ -278,7 +300,7 @@ impl State {
     /// The replica has been sent all of its snapshot.
     pub(crate) fn snapshot_sent(&mut self, client: u64) {
         self.change(client, |replica| {
-            (replica.has_acked, replica.is_diskless) = (false, false);
+            (replica.has_acked, replica.has_snapshot) = (false, true);
             if !replica.announced.rdb_only {
                 replica.stage = Stage::Online;
             }
@@ -306,6 +328,9 @@ impl State {
             let news = (!replica.has_acked, offset > replica.acked || fsynced > replica.fsynced);
             (replica.acked, replica.fsynced) = (replica.acked.max(offset), replica.fsynced.max(fsynced));
             (replica.heard_at, replica.has_acked) = (now, true);
+            if replica.stage == Stage::Buffers {
+                replica.stage = Stage::Online;
+            }
             news
         };
         self.change(client, record).unwrap_or_default()
@@ -371,7 +396,12 @@ impl State {
         }
         // After a stall of this process, the replicas' messages are still unread.
         let has_stalled = elapsed > 2;
+        let channels: Vec<u64> = self.replicas.iter().filter(|it| it.announced.is_channel).map(Replica::id).collect();
         for replica in &mut self.replicas {
+            // The main connection of a dual-channel sync is silent while its RDB channel is open.
+            if replica.announced.channel_id.is_some_and(|channel| channels.contains(&channel)) {
+                replica.heard_at = now;
+            }
             if !has_stalled && replica.has_timed_out(config, now) {
                 let what = if replica.is_online() { "streaming sync" } else { "full sync" };
                 let why = log_text::primary::timed_out(what, &replica.name());

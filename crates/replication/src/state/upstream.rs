@@ -53,6 +53,8 @@ pub struct LinkStatus {
     pub sync_total: u64,
     /// Bytes of the stream that are received and not yet applied.
     pub held: u64,
+    /// Bytes of the stream that wait for the snapshot of a dual-channel sync.
+    pub buffered: u64,
 }
 
 #[derive(Default)]
@@ -63,6 +65,8 @@ pub(super) struct Upstream {
     /// The primary's data could not be accepted, and no link has been up since.
     pub has_refused: bool,
     pub missed: Missed,
+    /// The most that was buffered in a dual-channel sync.
+    pub buffer_peak: u64,
     is_hollow: bool,
     retry_now: bool,
     /// The current replication ID came from a primary, so other servers know it.
@@ -126,6 +130,11 @@ impl State {
 
     pub(crate) fn stream_held(&mut self, bytes: usize) {
         self.upstream.status.held = bytes as u64;
+    }
+
+    pub(crate) fn stream_buffered(&mut self, bytes: u64) {
+        self.upstream.status.buffered = bytes;
+        self.upstream.buffer_peak = self.upstream.buffer_peak.max(bytes);
     }
 
     /// The primary's snapshot has replaced the data.

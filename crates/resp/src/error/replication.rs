@@ -107,3 +107,8 @@ pub const DURABILITY_STAYS: Error = Error::fixed(
 pub const NOT_WHILE_DURABLE: Error = Error::fixed(
     "ERR This would change data outside the replication stream, which durability replicated does not allow",
 );
+
+/// `REPLCONF set-rdb-client-id` names no RDB channel.
+pub fn unknown_rdb_client(id: i64) -> Error {
+    formatted(format_args!("ERR Unrecognized RDB client id {id}"))
+}

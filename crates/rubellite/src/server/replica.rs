@@ -19,6 +19,7 @@ use replication::follower::{Line, LinkError, PATIENCE_MS};
 use runtime::dial::Dial;
 use runtime::files::Replacement;
 use runtime::{Stream, clock, errno, files, stream};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use session::ClientCard;
 
 use super::tls::keys;
@@ -28,8 +29,12 @@ const PATIENCE: Duration = Duration::from_millis(PATIENCE_MS);
 const READ: usize = 256 * 1024;
 
 /// A connection to a primary, and the file of the snapshot that it sends.
-struct Wire {
+struct Wire<'s> {
+    server: &'s Server,
+    target: &'s Target,
     stream: Stream,
+    /// The second connection, during a dual-channel sync.
+    channel: Option<Stream>,
     /// The name that the file gets.
     name: PathBuf,
     /// On its way to the disk.
@@ -56,17 +61,32 @@ pub fn run(server: &Server, me: usize) {
     }
 }
 
-fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) -> Result<(), LinkError> {
+/// Connects to the primary; `None` if it is no longer the primary.
+fn connect(server: &Server, target: &Target) -> Result<Option<Stream>, LinkError> {
     let config = server.control.load().config.clone();
-    follower.connecting(target);
     let limit = Duration::from_secs(u64::from(config.replication.repl_timeout));
-    follower.note(log_text::replica::STARTED);
-    let source = config.network.bind_source_addr.as_deref();
-    let caller = keys().for_links();
-    let dial =
-        Dial { source, secure: caller.as_deref(), limit, every: PATIENCE, is_wanted: &|| follower.wants(target) };
-    let Some(stream) = dial.call(&target.host, target.port).map_err(socket_error)? else { return Ok(()) };
+    let (source, caller) = (config.network.bind_source_addr.as_deref(), keys().for_links());
+    let is_wanted = &|| !server.is_over() && server.replication.generation() == target.generation;
+    let dial = Dial { source, secure: caller.as_deref(), limit, every: PATIENCE, is_wanted };
+    let Some(stream) = dial.call(&target.host, target.port).map_err(socket_error)? else { return Ok(None) };
     stream.set_timeouts(Some(PATIENCE), Some(limit)).map_err(socket_error)?;
+    Ok(Some(stream))
+}
+
+/// Reads once, and returns false if nothing came in time.
+fn receive(stream: &mut Stream, buffer: &mut Vec<u8>, max: usize) -> Result<bool, LinkError> {
+    match stream.receive(buffer, max) {
+        Ok(0) => Err(LinkError::Lost),
+        Ok(_) => Ok(true),
+        Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => Ok(false),
+        Err(e) => Err(socket_error(e)),
+    }
+}
+
+fn follow(server: &Server, follower: &mut Follower<'_>, target: &Target) -> Result<(), LinkError> {
+    follower.connecting(target);
+    follower.note(log_text::replica::STARTED);
+    let Some(stream) = connect(server, target)? else { return Ok(()) };
     follower.note(log_text::replica::CONNECTED);
     let second = stream.as_fd().try_clone_to_owned().map_err(socket_error)?;
     server.replication.set_link_closer(Some(Box::new(move || {
@@ -76,19 +96,18 @@ fn follow<'s>(server: &'s Server, follower: &mut Follower<'s>, target: &Target) 
     let mut card = ClientCard::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
     card.addr = stream.peer_addr().ok().flatten();
     card.laddr = stream.local_addr().ok().flatten();
-    let mut wire = Wire { stream, name: PathBuf::new(), file: None, opened: None };
+    let mut wire = Wire { server, target, stream, channel: None, name: PathBuf::new(), file: None, opened: None };
     follower.connected(target, card, &mut wire)?;
     let mut buffer = Vec::with_capacity(READ);
     loop {
         server.life.sleep.wait();
         buffer.clear();
-        match wire.stream.receive(&mut buffer, READ) {
-            Ok(0) => return Err(LinkError::Lost),
-            Ok(_) => follower.received(&buffer, &mut wire)?,
-            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {
-                follower.poll(&mut wire)?;
-            }
-            Err(e) => return Err(socket_error(e)),
+        let channel = wire.channel.as_mut().filter(|_| follower.reads_channel());
+        let is_channel = channel.is_some();
+        match receive(channel.unwrap_or(&mut wire.stream), &mut buffer, READ)? {
+            true if is_channel => follower.received_on_channel(&buffer, &mut wire)?,
+            true => follower.received(&buffer, &mut wire)?,
+            false => follower.poll(&mut wire)?,
         }
     }
 }
@@ -101,7 +120,35 @@ fn file_error(error: io::Error) -> LinkError {
     LinkError::Io(errno::text(&error))
 }
 
-impl Line for Wire {
+impl Line for Wire<'_> {
+    fn has_channel(&self) -> bool {
+        true
+    }
+
+    fn open_channel(&mut self) -> Result<(), LinkError> {
+        self.channel = Some(connect(self.server, self.target)?.ok_or(LinkError::Lost)?);
+        Ok(())
+    }
+
+    fn send_on_channel(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
+        self.channel.as_mut().ok_or(LinkError::Lost)?.write_all(bytes).map_err(socket_error)
+    }
+
+    fn close_channel(&mut self) {
+        self.channel = None;
+    }
+
+    fn receive_ready(&mut self, max: usize) -> Result<Option<Vec<u8>>, LinkError> {
+        let is_readable = || poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&Timespec::default())) == Ok(1);
+        if !self.stream.holds_input() && !is_readable() {
+            return Ok(None);
+        }
+        let mut bytes = Vec::with_capacity(max.min(READ));
+        let has_read = receive(&mut self.stream, &mut bytes, max.min(READ))?;
+        bytes.shrink_to_fit();
+        Ok(has_read.then_some(bytes))
+    }
+
     fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
         self.stream.write_all(bytes).map_err(socket_error)
     }

@@ -1,5 +1,6 @@
 //! Replication between Rubellite, Redis and Valkey.
 
+mod dual_channel;
 mod failover;
 mod field_expiry;
 mod newer;

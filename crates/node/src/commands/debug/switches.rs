@@ -75,6 +75,15 @@ pub(super) const SUBS: &[Sub] = &[
         false,
         accept,
     ),
+    sub("pause-after-fork", "<0|1>", "No effect: the server does not fork.", (3, 3), false, accept),
+    sub(
+        "delay-rdb-client-free-seconds",
+        "<seconds>",
+        "No effect: an RDB channel is closed at once.",
+        (3, 3),
+        false,
+        accept,
+    ),
     sub("replybuffer", "<option> <value>", "No effect: output buffers have no fixed part.", (4, 4), false, accept),
     sub("stringmatch-len", "<length> <pattern>", "Test glob matching on a long string.", (4, 4), true, stringmatch),
 ];
