@@ -110,7 +110,8 @@ impl Spill {
         if has_files || limit > 0 && self.journal.spill_work(SLACK, 1).write.is_some() {
             self.schedule();
         } else {
-            *self.shared.lock() = Shared { limit, ..Shared::default() };
+            let mut shared = self.shared.lock();
+            (shared.allowance, shared.failed_at_ms) = (None, None);
         }
         self.status()
     }

@@ -230,7 +230,17 @@ mod tests {
 
     fn figures(used: u64, peak: u64, rss: u64) -> Figures {
         let facts = MemoryFacts { used, peak, rss, allocated: used, active: used, resident: used };
-        Figures { facts, startup: 1 << 20, clients: 0, replicas: 0, backlog: 0, stream: 0, aof: 0, tables: 0 }
+        Figures {
+            facts,
+            startup: 1 << 20,
+            clients: 0,
+            replicas: 0,
+            backlog: 0,
+            stream: 0,
+            buffered: 0,
+            aof: 0,
+            tables: 0,
+        }
     }
 
     #[test]

@@ -33,8 +33,8 @@ pub use self::resolve::Renamed;
 use self::resolve::Step;
 pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
+use crate::handlers::Bound;
 use crate::run::busy::Meanwhile;
-use crate::run::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 use crate::server::Server;
 

@@ -26,7 +26,12 @@ impl Primary {
     }
 
     fn tick(&self) {
-        ReplicationCron::default().tick(&mut Executor::with_wake(self.node.server, 1, Sleeper::new()));
+        ReplicationCron::default().tick(&mut Executor::with_wake(
+            self.node.server,
+            crate::commands::table(),
+            1,
+            Sleeper::new(),
+        ));
     }
 
     /// Connects a replica, and returns the reply to its `PSYNC`.

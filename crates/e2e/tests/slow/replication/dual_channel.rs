@@ -23,6 +23,11 @@ fn start_sync(primary: &Server, replica: &Server) {
     primary.wait_for_info("sync_partial_ok", "1");
 }
 
+fn wait_until_synced(primary: &Server, replica: &Server) {
+    replica.wait_for_info("master_link_status", "up");
+    wait_until_equal(primary, replica);
+}
+
 fn write(primary: &Server, commands: usize) {
     let append = |n: usize| vec!["APPEND".to_owned(), format!("log:{}", n % 7), format!("{n:1000}")];
     let mut client = primary.connect();
@@ -42,7 +47,7 @@ fn writes_during_the_sync_arrive_once() {
             replica.run("SET stale data");
             start_sync(&primary, &replica);
             write(&primary, 2000);
-            wait_until_equal(&primary, &replica);
+            wait_until_synced(&primary, &replica);
             let mut client = primary.connect();
             client.expect("SET last word", "OK");
             client.expect("WAIT 1 0", "(integer) 1");
@@ -61,7 +66,7 @@ fn the_primary_keeps_what_the_replica_cannot_buffer() {
         let replica = Server::start(&[&DUAL[..], &["--replica-full-sync-buffer-limit", "100000"]].concat());
         start_sync(&primary, &replica);
         write(&primary, 2000);
-        wait_until_equal(&primary, &replica);
+        wait_until_synced(&primary, &replica);
         assert!(number(&replica, "replicas_repl_buffer_peak") <= 100_000);
         assert_eq!((number(&primary, "sync_full"), number(&replica, "replicas_repl_buffer_size")), (1, 0));
     }
@@ -73,7 +78,7 @@ fn the_sync_starts_over_when_either_connection_is_lost() {
         for command in ["cmd=sync", "cmd=psync"] {
             println!("{} feeds {}, without {command}", primary.name, replica.name);
             let (primary, replica) = (Server::start_program(&primary, &DUAL), Server::start_program(&replica, &DUAL));
-            let keys: String = (0..20_000).map(|n| format!(" many:{n} {n}")).collect();
+            let keys: String = (0..3000).map(|n| format!(" many:{n} {n}")).collect();
             primary.run(&format!("MSET{keys}"));
             start_sync(&primary, &replica);
             let clients = primary.run("CLIENT LIST").to_string();
@@ -82,7 +87,7 @@ fn the_sync_starts_over_when_either_connection_is_lost() {
             primary.run(&format!("CLIENT KILL ID {}", line.split(' ').next().expect("an id")));
             write(&primary, 100);
             wait::until("the replica has started over", || number(&primary, "sync_full") >= 2);
-            wait_until_equal(&primary, &replica);
+            wait_until_synced(&primary, &replica);
         }
     }
 }

@@ -41,6 +41,9 @@ fn outrun_the_link(settings: &[&str], megabytes: u64) -> (Server, u64) {
     follow(&replica, &link);
     primary.wait_for_info("sync_full", "1");
     let (memory, disk) = write(&primary, megabytes, 60);
+    e2e::wait::until("the replica has caught up", || {
+        replica.info("master_repl_offset") == primary.info("master_repl_offset")
+    });
     wait_until_equal(&primary, &replica);
     println!("at most {} MB of memory and {} MB on disk", memory / MB, disk / MB);
     assert_eq!((number(&primary, "sync_full"), number(&primary, "sync_partial_ok")), (1, 0));
@@ -68,6 +71,7 @@ fn a_replica_resumes_from_disk_after_a_long_outage() {
         let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
         let (replica, mut link) = (Server::start_program(program, &[]), Proxy::to(primary.port()));
         follow(&replica, &link);
+        replica.wait_for_info("master_link_status", "up");
         write(&primary, 1, 1000);
         wait_until_equal(&primary, &replica);
         link.cut();
