@@ -343,8 +343,8 @@ impl<'s, L: Local> Follower<'s, L> {
         send(line, &args)
     }
 
-    /// Serves the main connection during a full sync, with a newline once a second. A failure is ignored: a snapshot that has arrived is loaded to its end,
-    /// because it may be all that is left of the data.
+    /// Serves the main connection during a full sync, with a newline once a second. A failure is ignored: a snapshot that has
+    /// arrived is loaded to its end, because it may be all that is left of the data.
     fn keep_alive(&mut self, line: &mut dyn Line) {
         let _ = self.drain_main(line);
         let now = self.now_ms();

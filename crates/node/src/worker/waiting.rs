@@ -218,6 +218,9 @@ pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
     executor.end_debugging(client);
     executor.server.tracker(executor.counters).end(client);
     executor.server.clients.memory.forget(executor.counters, client);
+    if executor.server.durability.is_on() {
+        executor.server.durability.with(|state, _| state.detach(client.id()));
+    }
     executor.pending.feeds.remove(&executor.server.feed_source(&executor.seen.latest().config), client.id());
     executor.server.clients.cards.remove(client.id());
 }
