@@ -162,12 +162,13 @@ impl Holds {
         }
     }
 
-    /// The work without its write, and the offsets to write. The newest `keep` bytes are never written, and writing starts only when
-    /// a spillable hold is `slack` bytes before them.
+    /// The work without its write, and the offsets to write. The newest `keep` bytes are never written. Writing starts when a
+    /// spillable hold is `slack` bytes before them, and stops at half of that, so that a reader can leave the disk behind.
     pub fn work(&self, memory: Range<u64>, keep: u64, slack: u64) -> (SpillWork, Range<u64>) {
         let until = memory.end.saturating_sub(keep);
         let unwritten = match self.oldest(true) {
-            _ if !self.on_disk.is_empty() => self.on_disk.end..until,
+            Some(at) if !self.on_disk.is_empty() && at + slack / 2 < until => self.on_disk.end..until,
+            _ if !self.on_disk.is_empty() => 0..0,
             Some(at) if at + slack < until => memory.start..until,
             _ => 0..0,
         };
