@@ -35,7 +35,7 @@
 //! | [`expiry`] | Active expiry |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`migrate`] | `MIGRATE` |
-//! | [`persistence`](crate::persistence) | Starting saves, and loading at startup |
+//! | [`persistence`](crate::persistence) | Starting saves, and moving the files |
 //! | [`replication`](crate::replication) | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
 //! | [`cluster_bus`] | The links of the cluster bus, and the actions of its state machine |
 //! | [`replica`] | Applies what the primary sends |
@@ -46,7 +46,7 @@
 //! | [`worker`] | The clients of one I/O thread: pipelines, waits, held replies |
 //! | [`info`] | `INFO` and the metrics |
 //! | [`commands`](crate::commands) | The control commands |
-//! | [`drive`] | Assembles a server, and the work of its background threads |
+//! | [`drive`] | Assembles a server, loads its data, and runs its background work |
 //! | [`testing`] | A server with a fake platform, for tests |
 //!
 //! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through [`platform::Platform`].

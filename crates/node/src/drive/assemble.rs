@@ -7,10 +7,10 @@ use command::registry::{Mode, Registry};
 use config::Config;
 use persistence::load::LoadError;
 
+use super::recover;
 use crate::cluster::ClusterNode;
 use crate::commands;
 use crate::control::{Control, Role};
-use crate::persistence::recover;
 use crate::server::Server;
 use crate::users;
 use platform::Platform;

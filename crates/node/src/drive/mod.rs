@@ -6,4 +6,5 @@ pub mod control;
 pub mod cron;
 pub mod flush;
 mod pause;
+mod recover;
 pub mod snapshot;

@@ -4,10 +4,9 @@
 //! |---|---|
 //! | Starting saves | `saving.rs` |
 //! | The snapshot thread | `../drive/snapshot.rs` |
-//! | Loading at startup | `recover.rs` |
+//! | Loading at startup | `../drive/recover.rs` |
 //! | `CONFIG SET dir` and `appendonly` | `moves.rs` |
 
 pub(crate) mod config_file;
 pub mod moves;
-pub mod recover;
 pub mod saving;
