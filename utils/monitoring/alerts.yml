@@ -57,6 +57,35 @@ groups:
           summary: "A replica of {{ $labels.instance }} has sent no ACK for {{ $value }} s"
           description: A failover would lose the writes since then. Check the replica and the network.
 
+      - alert: RubelliteWritesStalled
+        expr: >-
+          redis_durability_stalled{job="rubellite"} == 1
+          or (redis_durability_outside{job="rubellite"} == 1 and on (instance) redis_instance_info{job="rubellite", role="master"}
+          unless on (instance) redis_loading_dump_file{job="rubellite"} == 1)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot commit writes"
+          description: Clients get NOREPLICAS or MASTERDOWN. See durability_reason in INFO durability; rubellite doctor gives the remedy.
+
+      - alert: RubelliteTooFewCopies
+        expr: redis_durability_copies{job="rubellite"} < 2 and redis_durability_leading{job="rubellite"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} commits writes without an in-sync replica"
+          description: If it fails, no replica can take over. Restore a replica. With durability-min-copies 2, writes are refused in this state.
+
+      - alert: RubelliteTooFewWitnesses
+        expr: >-
+          redis_durability_witnesses_up{job="rubellite"} <= floor(redis_durability_witnesses{job="rubellite"} / 2) + 1
+          and redis_durability_leading{job="rubellite"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches {{ $value }} witnesses and has none to spare"
+          description: Without a majority there is no automatic failover, and a failed replica stalls writes. DURABILITY STATUS lists the witnesses.
+
       - alert: RubelliteSaveFailed
         expr: >-
           redis_rdb_last_bgsave_status{job="rubellite"} == 0

@@ -6,9 +6,9 @@
 use discovery::Fields;
 
 use crate::board::Board;
-use crate::growth;
 use crate::node::{Node, Role, State};
 use crate::timeline::{self, Weight};
+use crate::{growth, roster};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -42,6 +42,7 @@ pub fn findings(board: &Board) -> Vec<Finding> {
             continue;
         }
         durability(node, &mut add);
+        roster::findings(node).into_iter().for_each(|(weight, text, help)| add(weight, text, help));
         replication(board, node, &mut add);
         memory(node, &mut add);
         time(node, &mut add);

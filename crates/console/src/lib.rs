@@ -43,6 +43,7 @@ mod node;
 mod pages;
 mod permit;
 mod plans;
+mod roster;
 mod slots;
 mod syntax;
 mod timeline;

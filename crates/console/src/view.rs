@@ -10,6 +10,7 @@ use crate::board::{Board, MOST};
 use crate::explain;
 use crate::json;
 use crate::node::{Node, Role, Sample, State, memory, rank};
+use crate::roster;
 use crate::timeline::{Event, Step, Witness};
 
 /// Slots on their way that are told one by one.
@@ -84,6 +85,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "link": (role == "replica").then(|| info.text("master_link_status") == "up"),
         "behind": lag.map(|(bytes, _)| bytes),
         "lag": lag.map(|(_, seconds)| seconds),
+        "durability": roster::view(board, node),
         "ops": now.ops,
         "memory": now.memory,
         "maxmemory": info.number("maxmemory"),

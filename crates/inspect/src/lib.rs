@@ -20,6 +20,7 @@
 pub mod access;
 mod doctor;
 pub mod draft;
+pub mod durability;
 pub mod facts;
 mod hello;
 pub mod machine;

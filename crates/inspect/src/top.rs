@@ -10,6 +10,7 @@
 //! the board, the size and what was chosen by keys, so that `--once` and the tests print the same picture as text.
 
 mod board;
+mod durability;
 mod figures;
 mod screen;
 mod table;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use client::{Address, Caller, Client, Options};
 use discovery::{Fields, sentinel};
 
+use crate::durable::Standing;
 use crate::node::{Files, Node};
 
 /// How long one question may take.
@@ -63,6 +64,8 @@ pub struct Facts {
     pub cluster_is_ok: Option<bool>,
     /// It reads its data and takes no commands yet; how far it is, in percent.
     pub loading: Option<u8>,
+    /// With `durability replicated`.
+    pub durability: Option<Standing>,
 }
 
 /// What each node said; `None` is one that did not answer.
@@ -76,6 +79,7 @@ impl Default for Facts {
             role: Role::Primary { online: 0 },
             cluster_is_ok: None,
             loading: None,
+            durability: None,
         }
     }
 }
@@ -100,7 +104,7 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
 pub fn ask(node: &Node, files: &Files) -> Option<Facts> {
     let mut client = connect(node, files)?;
     let mut text = Vec::new();
-    for section in ["server", "persistence", "replication", "cluster", "sentinel", "proxy"] {
+    for section in ["server", "persistence", "replication", "durability", "cluster", "sentinel", "proxy"] {
         text.extend(client.call(&["INFO", section]).ok()?.as_bytes()?);
     }
     let info = Fields::of_lines(&String::from_utf8_lossy(&text));
@@ -137,6 +141,7 @@ fn understand(info: &Fields) -> Option<Facts> {
         role,
         cluster_is_ok: None,
         loading: (info.number("loading") != 0).then(|| info.real("loading_loaded_perc") as u8),
+        durability: Standing::of(info),
     })
 }
 
@@ -165,6 +170,7 @@ mod tests {
             role: Role::Primary { online: 1 },
             cluster_is_ok: None,
             loading: None,
+            durability: None,
         };
         assert_eq!(understand(&Fields::of_lines(text)), Some(expect));
     }

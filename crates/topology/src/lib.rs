@@ -20,6 +20,8 @@
 //! `--tls` creates a private CA and TLS-only nodes (`certificates.rs`). `--metrics-port` writes files for Prometheus and
 //! Grafana (`monitoring.rs`). `--proxy` adds a proxy in front of the nodes (`proxy.rs`).
 //!
+//! `--durable` sets `durability replicated` and waits for a complete roster (`durable.rs`).
+//!
 //! A shape (`shape.rs`) defines the nodes, how they are joined, the health check and the suggested next commands.
 //!
 //! The exit code is 0 when the deployment is healthy or was stopped; otherwise it is 1, with the reason on standard error.
@@ -28,6 +30,7 @@
 
 mod certificates;
 mod down;
+mod durable;
 mod facts;
 mod folder;
 pub mod group;

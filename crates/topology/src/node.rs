@@ -131,6 +131,11 @@ impl Files {
         self.number("metrics-port").filter(|port| *port != 0)
     }
 
+    /// Whether the configuration sets `durability replicated`.
+    pub fn is_durable(&self) -> bool {
+        self.directive("durability").is_some_and(|mode| mode.eq_ignore_ascii_case(b"replicated"))
+    }
+
     fn number(&self, name: &str) -> Option<u16> {
         String::from_utf8(self.directive(name)?).ok()?.parse().ok()
     }

@@ -6,7 +6,7 @@ use crate::facts::{self, Answers};
 use crate::folder::Folder;
 use crate::node::{Files, Node};
 use crate::screen::{self, Row};
-use crate::{process, proxy};
+use crate::{durable, process, proxy};
 
 /// Prints the table. The error is a line for people, and says what is wrong.
 pub fn run(path: &Path) -> Result<(), String> {
@@ -23,7 +23,7 @@ pub fn run(path: &Path) -> Result<(), String> {
     let lacks = |at: usize| match &answers[at] {
         None => Some("is not running".to_owned()),
         Some(facts) if at >= own => proxy::lacks(facts),
-        Some(_) => (recipe.lacks)(at, &nodes[..own], &answers[..own]),
+        Some(_) => (recipe.lacks)(at, &nodes[..own], &answers[..own]).or_else(|| durable::lacks(at, &nodes, &answers)),
     };
     let wrong = (0..nodes.len()).filter_map(|at| Some(format!("{} {}", nodes[at].name, lacks(at)?)));
     let wrong: Vec<String> = wrong.collect();

@@ -20,7 +20,7 @@ use crate::node::{Files, Node, Program};
 use crate::screen::{self, Progress};
 use crate::shape::{Recipe, Shape, Sizes};
 use crate::words::Up;
-use crate::{INTERVAL, PATIENCE, certificates, grow, monitoring, process, proxy, status};
+use crate::{INTERVAL, PATIENCE, certificates, durable, grow, monitoring, process, proxy, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -59,6 +59,7 @@ pub fn run(up: &Up) -> Result<(), String> {
     };
     let mut nodes = (recipe.nodes)(&folder.sizes)?;
     monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
+    durable::assign(&mut nodes, &folder.path, up.is_durable)?;
     if up.is_secure {
         let is_plain =
             |node: &Node| node.files(&folder.path).config.exists() && node.files(&folder.path).tls().is_none();
@@ -116,6 +117,7 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
     let is_whole = folder.is_formed && folder.members.is_none_or(|members| members >= before);
     if is_more && folder.shape == Shape::Cluster && is_whole {
         monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
+        durable::assign(&mut nodes, &folder.path, up.is_durable)?;
         nodes[before..].iter().try_for_each(process::check_port)?;
         folder.grow(wished, before)?;
         return Ok(folder);
@@ -158,9 +160,11 @@ impl Topology {
             None => Some("is not responding yet".to_owned()),
             Some(Facts { loading: Some(percent), .. }) => Some(format!("is loading its data, {percent} %")),
             Some(facts) if at >= self.own => proxy::lacks(facts),
+            Some(_) if durable::needs_sentinels_first(&self.nodes, facts) => None,
             Some(_) => {
                 let count = facts.len().min(self.own);
                 (self.recipe.lacks)(at, &self.nodes[..count], &facts[..count])
+                    .or_else(|| durable::lacks(at, &self.nodes, facts))
             }
         }
     }

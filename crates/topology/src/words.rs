@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use crate::durable;
 use crate::shape::{Shape, Wish};
 
 /// Where a topology lives when no folder is named.
@@ -19,6 +20,8 @@ to a cluster if --primaries or --replicas is higher than before.
   --base-port <port>   port of the first node; the others use consecutive ports (default 7000)
   --primaries <count>  number of cluster primaries (default 3)
   --replicas <count>   replicas per primary (default 2; in a cluster 1)
+  --durable            set `durability replicated`, so that a failover loses no acknowledged write
+                       (sentinel and cluster only)
   --tls                accept only TLS connections, with generated certificates (needs openssl)
   --proxy              start a proxy in front of a cluster or a Sentinel group, on the port below the first node
   --metrics-port <p>   metrics port of the first node; the others use consecutive ports. Files for
@@ -58,6 +61,7 @@ pub struct Up {
     pub shape: Shape,
     pub folder: PathBuf,
     pub wish: Wish,
+    pub is_durable: bool,
     /// Nodes speak TLS.
     pub is_secure: bool,
     pub has_proxy: bool,
@@ -79,6 +83,7 @@ impl Up {
             shape: Shape::PrimaryReplica,
             folder: PathBuf::from(FOLDER),
             wish: Wish::default(),
+            is_durable: false,
             is_secure: false,
             has_proxy: false,
             metrics_port: None,
@@ -88,6 +93,7 @@ impl Up {
             let mut value = || words.next().ok_or(format!("{} needs a value", word.display()));
             match word.to_str() {
                 Some("-h" | "--help") => return Ok(Request::Help),
+                Some("--durable") => up.is_durable = true,
                 Some("--dir") => up.folder = folder(words.next())?,
                 Some("--tls") => up.is_secure = true,
                 Some("--proxy") => up.has_proxy = true,
@@ -102,6 +108,9 @@ impl Up {
         up.shape = shape.ok_or_else(|| format!("specify a topology: {}", Shape::names()))?;
         if up.has_proxy && up.shape == Shape::PrimaryReplica {
             return Err("--proxy needs the topology sentinel or cluster".to_owned());
+        }
+        if up.is_durable {
+            durable::check(up.shape, up.wish.replicas)?;
         }
         Ok(Request::Run(up))
     }
@@ -163,6 +172,11 @@ mod tests {
             ("", "specify a topology: primary-replica, sentinel, cluster"),
             ("ring", "unknown topology \"ring\"; choose one of: primary-replica, sentinel, cluster"),
             ("cluster x", "unknown argument \"x\"; try rubellite up --help"),
+            (
+                "primary-replica --durable",
+                "--durable needs the topology sentinel or cluster, whose nodes are the witnesses",
+            ),
+            ("cluster --durable --replicas 0", "--durable needs at least one replica per primary"),
             ("cluster --dir", "--dir needs a value"),
             ("cluster --replicas many", "--replicas needs a number up to 65535, not \"many\""),
         ] {

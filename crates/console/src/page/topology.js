@@ -34,12 +34,21 @@ function figures(node) {
   return facts([['ops/s', count(node.ops)], ['memory', memory], ['keys', count(node.keys)], ['clients', count(node.clients)]])
 }
 
-/** The state of a replica's link as `[text, isHealthy]`; null for other nodes. */
+/** The in-sync set of a primary with `durability replicated`. */
+function roster(node) {
+  if (node.role !== 'primary' || node.state !== 'up' || !node.durability) return null
+  const { copies, witnesses, witnessesUp } = node.durability
+  return h('p', { class: 'facts' }, `${several(copies, 'in-sync copy', 'in-sync copies')}, ${witnessesUp} of ${witnesses} witnesses up`)
+}
+
+/** The state of a replica's link, or of a stalled primary, as `[text, isHealthy]`; null for other nodes. */
 function replication(node, state) {
+  if (node.state === 'up' && node.durability?.stalled) return ['writes stalled', false]
   if (node.role !== 'replica' || node.state !== 'up') return null
   if (!node.link) return ['link down', false]
   // A replica reports its link as up until repl-timeout if the primary hangs.
   if (state.nodes.some(one => one.place === node.of && one.state === 'down')) return ['primary unreachable', false]
+  if (node.durability) return node.durability.member ? ['in sync', true] : ['outside the in-sync set', false]
   if (node.behind === null) return ['link up', true]
   // A replica acknowledges once a second, so a small lag is normal.
   return [node.lag <= 1 && node.behind < 100_000 ? 'in sync' : `lag ${size(node.behind)}`, node.lag <= 5]
@@ -58,7 +67,9 @@ function failoverButton(node, state) {
   }
   const hasSentinel = state.nodes.some(one => one.role === 'sentinel' && one.state === 'up')
   return hasSentinel && node.role === 'primary' && state.nodes.some(one => one.of === node.place && one.link)
-    ? button('Fail over', `Fail over ${node.place}?`, 'SENTINEL FAILOVER promotes one of its replicas. Writes that have not reached that replica can be lost.')
+    ? button('Fail over', `Fail over ${node.place}?`, node.durability
+      ? 'SENTINEL FAILOVER promotes an in-sync replica. No acknowledged write is lost.'
+      : 'SENTINEL FAILOVER promotes one of its replicas. Writes that have not reached that replica can be lost.')
     : null
 }
 
@@ -94,6 +105,7 @@ function server(node, state) {
     node.state === 'up' && node.role !== 'sentinel' && node.role !== 'proxy'
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
+    roster(node),
     node.refused.length > 0 ? h('p', { class: 'refused' }, 'The ACL user lacks permissions. ', node.refused.join('; '), '.') : null)
 }
 

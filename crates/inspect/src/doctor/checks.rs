@@ -3,6 +3,7 @@
 mod access;
 mod clients;
 mod cluster;
+mod durability;
 mod failover;
 mod machine;
 mod memory;
@@ -102,6 +103,7 @@ impl Case {
 const CHECKS: &[&[Check]] = &[
     persistence::CHECKS,
     memory::CHECKS,
+    durability::CHECKS,
     replication::CHECKS,
     cluster::CHECKS,
     sentinel::CHECKS,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::board::Seat;
+use super::durability;
 use super::figures::{Command, Span};
 use super::table::{Cell, Column, Line, Row, Style, Table, width};
 use crate::picture::order;
@@ -44,6 +45,7 @@ const HELP: &str = "
   ops/s   commands per second        hits   keyspace hit rate
   full    used memory as a share of maxmemory
   lag     seconds since the replica's last ACK
+  copies  size of the in-sync set, including the primary
   p50 p99 latency percentiles since startup";
 
 impl View {
@@ -67,6 +69,9 @@ pub fn draw(seats: &[Seat], choice: &Choice, (columns, lines): (usize, usize)) -
     let seats = without_twins(seats);
     let spans: Vec<Span<'_>> = seats.iter().filter_map(|seat| Span::of(seat)).collect();
     let mut drawn = head(&named, &seats, &spans, columns);
+    if !choice.help {
+        drawn.extend(durability::lines(spans.iter().map(|span| span.server), (lines / 6).max(2)));
+    }
     let room = |drawn: &Vec<Line>| lines.saturating_sub(drawn.len());
     if choice.help {
         drawn.extend(HELP.lines().map(|line| Line::new(Style::Plain, line)));

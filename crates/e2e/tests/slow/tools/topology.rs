@@ -79,6 +79,29 @@ fn a_cluster_comes_takes_keys_goes_and_comes_back() {
 }
 
 #[test]
+fn a_durable_topology_has_a_complete_roster_when_up_returns() {
+    for (shape, servers, copies) in [("sentinel", 3, 3), ("cluster", 6, 2)] {
+        let Some(mut topology) = Topology::new() else { return };
+        topology.base_port = ports::claim_row(6);
+        let base_port = topology.base_port.to_string();
+        // The second start has no flag: the directory records the mode.
+        for words in [&["up", shape, "--durable", "--base-port", &base_port][..], &["up", shape]] {
+            let output = topology.run(words);
+            assert!(output.status.success(), "{output:?}");
+            for node in 0..servers {
+                let info = topology.connect(node).run("INFO replication durability").text();
+                assert!(info.contains("durability_member:1\r"), "{info}");
+                let is_complete = info.contains("durability_state:leading\r")
+                    && info.contains(&format!("durability_copies:{copies}\r"));
+                assert!(is_complete || info.contains("role:slave\r"), "{info}");
+            }
+            let output = topology.run(&["down"]);
+            assert!(output.status.success(), "{output:?}");
+        }
+    }
+}
+
+#[test]
 fn a_folder_that_is_broken_is_told_of() {
     let Some(mut topology) = Topology::new() else { return };
     topology.base_port = ports::claim_row(4);

@@ -3,8 +3,9 @@
 use client::Address;
 use discovery::Fields;
 
-use crate::hello;
+use super::durability::group;
 use crate::picture::{Picture, Server};
+use crate::{durability, hello};
 
 const PENDING: &str = "Primary down, failover pending. Run doctor again in a few seconds.";
 const IN_PROGRESS: &str = "Failover in progress. Run doctor again in a few seconds.";
@@ -15,10 +16,17 @@ const NO_MAJORITY: &str = "Primary down, and no majority of primaries is reachab
 const NO_CANDIDATE: &str = "Primary down, and no reachable replica is eligible for promotion. Restart the primary.";
 const MANUAL: &str =
     "Primary down, and there is no automatic failover. Restart it, or promote a replica with REPLICAOF NO ONE.";
+const NO_MEMBER: &str = "Primary down, and no reachable replica is in the in-sync set. Restart the primary. DURABILITY \
+                         FORCE on a replica would lose the writes that it lacks.";
+const NO_WITNESSES: &str = "Primary down, and the group has no witnesses. Restart it, or make sure that it stays down \
+                            and run DURABILITY FORCE on a replica with durability_member:1.";
 
 /// The outlook for a replica whose link is down; `None` if its primary appears to be up.
 pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
     let primary = primary_of(replica)?;
+    if let Some(outlook) = blocked_by_roster(picture, &primary) {
+        return Some(outlook);
+    }
     if replica.is_in_cluster() {
         return is_unreachable(picture, &primary).then(|| in_cluster(picture, &primary));
     }
@@ -39,6 +47,9 @@ pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
 pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
     let primary = entry.address("ip", "port")?;
     let has_flag = |entry: &Fields, flags: &[&str]| entry.text("flags").split(',').any(|flag| flags.contains(&flag));
+    if let Some(outlook) = blocked_by_roster(picture, &primary) {
+        return Some(outlook);
+    }
     // Only the elected leader reports the failover.
     let all = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
     let mut views = all.filter(|other| other.text("name") == entry.text("name"));
@@ -55,6 +66,18 @@ pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
     } else {
         PENDING
     })
+}
+
+/// Why `durability replicated` lets no replica replace a primary that is down.
+fn blocked_by_roster(picture: &Picture, primary: &Address) -> Option<&'static str> {
+    let replica = replicas(picture, primary).find(|replica| durability::is_on(&replica.info))?;
+    if !is_unreachable(picture, primary) || group(picture, replica).any(|server| !server.is_replica()) {
+        return None;
+    }
+    match group(picture, replica).find(|server| server.info.is("durability_member", "1")) {
+        Some(member) => member.info.is("durability_witnesses", "0").then_some(NO_WITNESSES),
+        None => Some(NO_MEMBER),
+    }
 }
 
 /// The outlook for a cluster primary that is down.

@@ -23,6 +23,7 @@ use crate::facts::Slow;
 const EXAMPLES: &[&[(&str, &str)]] = &[
     persistence::EXAMPLES,
     memory::EXAMPLES,
+    durability::EXAMPLES,
     replication::EXAMPLES,
     cluster::EXAMPLES,
     sentinel::EXAMPLES,
@@ -117,6 +118,14 @@ fn nothing_is_wrong_with_the_healthy() {
 }
 
 #[test]
+fn a_healthy_durable_group_has_no_durability_findings() {
+    for example in durability::HEALTHY {
+        let found = found(example);
+        assert!(durability::CHECKS.iter().all(|check| !found.contains(&check.name)), "{example}: {found:?}");
+    }
+}
+
+#[test]
 fn every_check_has_an_example_in_which_it_finds_something() {
     let mut shown = BTreeSet::new();
     for (name, example) in EXAMPLES.iter().flat_map(|subject| subject.iter()) {
@@ -158,6 +167,9 @@ fn a_lost_link_is_explained_by_the_state_of_the_failover() {
     const DOWN: &str = "away Connection refused";
     let sentinel = "another; sentinel; watched name=m ip=10.0.0.1 port=7000";
     let cluster = "cluster_enabled:1; node b 10.0.0.3:1@2 master - 0 0 2 connected 1";
+    let durable = |member: u8, witnesses: u8| {
+        format!("durability_reason:none; durability_member:{member}; durability_witnesses:{witnesses}")
+    };
     let (owner, third) =
         ("node a 10.0.0.1:7000@2 master,fail - 0 0 1 disconnected", "node c 10.0.0.4:1@2 master - 0 0 3 connected 2");
     for (primary, rest, expected) in [
@@ -174,6 +186,9 @@ fn a_lost_link_is_explained_by_the_state_of_the_failover() {
         (DOWN, format!("{cluster}; {owner} 0; {third}"), "failover pending"),
         (DOWN, format!("{cluster}; {owner}; {third}"), "in progress"),
         (DOWN, format!("{cluster}; {owner} 0"), "no majority"),
+        (DOWN, format!("{}; {sentinel} flags=master", durable(1, 3)), "failover pending"),
+        (DOWN, format!("{}; {sentinel} flags=master", durable(0, 3)), "in the in-sync set"),
+        (DOWN, durable(1, 0), "no witnesses"),
     ] {
         let text = remedies("link-down", primary, &rest);
         assert!(text.contains(expected), "{primary}; {rest}: {text}");
