@@ -57,9 +57,11 @@ groups:
           summary: "A replica of {{ $labels.instance }} has sent no ACK for {{ $value }} s"
           description: A failover would lose the writes since then. Check the replica and the network.
 
+      # Skips a new cluster node that has not joined yet, and a server that is loading.
       - alert: RubelliteWritesStalled
         expr: >-
           redis_durability_stalled{job="rubellite"} == 1
+          unless on (instance) (redis_cluster_known_nodes{job="rubellite"} == 1 and redis_cluster_slots_owned{job="rubellite"} == 0)
           or (redis_durability_outside{job="rubellite"} == 1 and on (instance) redis_instance_info{job="rubellite", role="master"}
           unless on (instance) redis_loading_dump_file{job="rubellite"} == 1)
         for: 30s

@@ -21,7 +21,7 @@ pub struct Replica {
 }
 
 const RESTORE_WITNESSES: &str = "Restore the Sentinels or cluster nodes, or the network to them. \
-                                 A Sentinel's ACL user needs +durability.";
+                                 A Sentinel's ACL user needs +durability|witness.";
 
 /// Whether the server is in the mode. One that is still loading its data does not count.
 pub fn is_on(info: &Fields) -> bool {
@@ -76,6 +76,10 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         "replaced" => (
             "another server has become the primary".to_owned(),
             "The Sentinels or the cluster will make it a replica. Without them, use REPLICAOF.",
+        ),
+        "handed-over" => (
+            "a FAILOVER did not complete".to_owned(),
+            "Run REPLICAOF NO ONE on its target, or DURABILITY FORCE on this server if the target is down.",
         ),
         "other-group" => (
             "the witnesses know another group of this name".to_owned(),

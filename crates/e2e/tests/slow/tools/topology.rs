@@ -102,6 +102,21 @@ fn a_durable_topology_has_a_complete_roster_when_up_returns() {
 }
 
 #[test]
+fn a_durable_cluster_stays_durable_as_it_grows() {
+    let Some(mut topology) = Topology::new() else { return };
+    topology.base_port = ports::claim_row(8);
+    let base_port = topology.base_port.to_string();
+    for words in
+        [&["up", "cluster", "--durable", "--base-port", &base_port][..], &["up", "cluster", "--primaries", "4"]]
+    {
+        let output = topology.run(words);
+        assert!(output.status.success(), "{output:?}");
+    }
+    let info = topology.connect(6).run("INFO durability").text();
+    assert!(info.contains("durability_state:leading\r") && info.contains("durability_copies:2\r"), "{info}");
+}
+
+#[test]
 fn a_folder_that_is_broken_is_told_of() {
     let Some(mut topology) = Topology::new() else { return };
     topology.base_port = ports::claim_row(4);

@@ -12,7 +12,7 @@ pub const CHECKS: &[Check] = &[
         gravity: Danger,
         title: "A primary cannot commit writes",
         why: "Its clients wait, and then get NOREPLICAS or MASTERDOWN.",
-        look: Look::Data(|server| Some(case(durability::stall(&server.info)?).tell(server, "DURABILITY STATUS"))),
+        look: Look::Data(stalled),
     },
     Check {
         name: "unsafe-failover-candidate",
@@ -54,6 +54,13 @@ pub const CHECKS: &[Check] = &[
 
 fn case(problem: Problem) -> Case {
     Case::new(problem.cause).say(problem.remedy)
+}
+
+fn stalled(server: &Server) -> Option<Case> {
+    // A new cluster node has no witnesses until it joins, and nothing to commit.
+    let is_new = matches!(&server.nodes[..], [alone] if alone.slots.is_empty());
+    let stall = durability::stall(&server.info).filter(|_| !is_new)?;
+    Some(case(stall).tell(server, "DURABILITY STATUS"))
 }
 
 /// The servers that share a replication history or a primary with this one, including itself.
@@ -180,6 +187,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 pub const HEALTHY: &[&str] = &[
     durable!("slave0:ip=h,port=1,state=online; durability_replica0:ip=h,port=1,member=1"),
     durable!("another; role:slave; master_replid:5a; durability_mode:replicated; durability-timeout=1000"),
+    durable!(
+        "durability_state:stalled; durability_reason:too-few-witnesses; cluster_enabled:1",
+        "node a 10.0.0.1:7000@2 myself,master - 0 0 0 connected"
+    ),
     // A Valkey replica that cannot be promoted, and one of another primary.
     durable!("slave0:ip=10.0.0.2,port=7001,state=online; another; role:slave; master_replid:5a; slave_priority:0"),
     durable!("master_replid2:00; another; role:slave; master_replid:6b; master_replid2:00; slave_priority:100"),

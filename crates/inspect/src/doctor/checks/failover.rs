@@ -20,12 +20,17 @@ const NO_MEMBER: &str = "Primary down, and no reachable replica is in the in-syn
                          FORCE on a replica would lose the writes that it lacks.";
 const NO_WITNESSES: &str = "Primary down, and the group has no witnesses. Restart it, or make sure that it stays down \
                             and run DURABILITY FORCE on a replica with durability_member:1.";
+const NO_LEADER: &str = "Its primary does not lead the group, so it refuses to sync and keeps its data. If that lasts, \
+                         promote a replica with durability_member:1.";
 
 /// The outlook for a replica whose link is down; `None` if its primary appears to be up.
 pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
     let primary = primary_of(replica)?;
     if let Some(outlook) = blocked_by_roster(picture, &primary) {
         return Some(outlook);
+    }
+    if replica.info.is("durability_reason", "no-leader") && !is_unreachable(picture, &primary) {
+        return Some(NO_LEADER);
     }
     if replica.is_in_cluster() {
         return is_unreachable(picture, &primary).then(|| in_cluster(picture, &primary));
