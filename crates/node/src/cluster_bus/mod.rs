@@ -248,7 +248,7 @@ impl Bus {
 
     fn settle(&mut self, executor: &mut Executor<'_>, node: &ClusterNode, attempt: &mut Attempt, wire: &mut dyn Wire) {
         loop {
-            self.witness.exchange(server, node);
+            self.witness.exchange(executor.server, node);
             // A place in the queue is to be redeemed even when others have done what it was for: nobody passes it.
             if attempt.is_queued()
                 || node.data_arrived()
