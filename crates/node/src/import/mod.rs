@@ -112,7 +112,7 @@ impl<'a> Operation<'a> {
             Step::Run(id) => Some((registry.row(*id), *args)),
             _ => None,
         });
-        executor.fetch_held(client.db, commands, hashes);
+        executor.fetch_batch(client.db, commands, hashes);
     }
 
     /// Its commands, in order.

@@ -262,7 +262,7 @@ impl Executor<'_> {
     }
 
     /// Fetches the keys of commands whose shards are held.
-    pub(crate) fn fetch_held<'a>(
+    pub(crate) fn fetch_batch<'a>(
         &mut self,
         db: DbIndex,
         commands: impl Iterator<Item = (&'a Row, Args<'a>)>,
