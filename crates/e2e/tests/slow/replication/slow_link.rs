@@ -33,36 +33,47 @@ fn write(primary: &Server, megabytes: u64, rate: u64) -> (u64, u64) {
     most
 }
 
-/// The writes start with the full sync.
-fn outrun_the_link(settings: &[&str], megabytes: u64) -> (Server, u64) {
+/// Starts a full sync over a link of 20 MB/s.
+fn sync_over_a_slow_link(settings: &[&str]) -> (Server, Server, Proxy) {
     let primary = Server::start(&[&["--repl-diskless-sync-delay", "0"], settings].concat());
     write(&primary, 4, 1000);
     let (replica, link) = (Server::start(&[]), Proxy::limited(primary.port(), 20 * MB));
     follow(&replica, &link);
     primary.wait_for_info("sync_full", "1");
-    let (memory, disk) = write(&primary, megabytes, 60);
-    e2e::wait::until("the replica has caught up", || {
-        replica.info("master_repl_offset") == primary.info("master_repl_offset")
-    });
-    wait_until_equal(&primary, &replica);
-    println!("at most {} MB of memory and {} MB on disk", memory / MB, disk / MB);
-    assert_eq!((number(&primary, "sync_full"), number(&primary, "sync_partial_ok")), (1, 0));
-    assert!(memory < 320 * MB, "{memory} bytes of memory");
-    (primary, disk)
+    (primary, replica, link)
 }
 
-#[test]
-fn sixty_megabytes_a_second_over_a_link_of_twenty_need_one_full_sync() {
-    let (primary, _) = outrun_the_link(&[], 30 * 60);
+fn assert_converges(primary: &Server, replica: &Server, (memory, disk): (u64, u64)) {
+    let offset = |server: &Server| server.info("master_repl_offset");
+    e2e::wait::until("the replica has caught up", || offset(replica) == offset(primary));
+    wait_until_equal(primary, replica);
+    println!("at most {} MB of memory and {} MB on disk", memory / MB, disk / MB);
+    assert_eq!((number(primary, "sync_full"), number(primary, "sync_partial_ok")), (1, 0));
+    assert!(memory < 320 * MB, "{memory} bytes of memory");
     primary.wait_for_info("repl_backlog_disk_bytes", "0");
 }
 
 #[test]
+fn sixty_megabytes_a_second_over_a_link_of_twenty_need_one_full_sync() {
+    let (primary, replica, _link) = sync_over_a_slow_link(&[]);
+    assert_converges(&primary, &replica, write(&primary, 30 * 60, 60));
+}
+
+#[test]
 fn writers_are_throttled_before_the_disk_limit_is_reached() {
-    let (primary, disk) = outrun_the_link(&["--repl-backlog-disk-size", "32mb"], 200);
+    let (primary, replica, _link) = sync_over_a_slow_link(&["--repl-backlog-disk-size", "32mb"]);
+    replica.wait_for_info("master_link_status", "up");
+    // However slow the writer is, it outruns a replica that is stopped.
+    replica.signal("STOP");
+    let (memory, disk) = std::thread::scope(|scope| {
+        let writer = scope.spawn(|| write(&primary, 160, 60));
+        primary.wait_for_log("Throttling writes");
+        replica.signal("CONT");
+        writer.join().expect("the writes succeed")
+    });
+    assert_converges(&primary, &replica, (memory, disk));
     assert!((1..=32 * MB).contains(&disk), "{disk} bytes on disk");
     assert!(number(&primary, "repl_throttled_ms") > 0);
-    primary.wait_for_log("Throttling writes");
 }
 
 #[test]
