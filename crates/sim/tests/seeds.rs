@@ -83,10 +83,10 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The checks have teeth. Rules that few universes depend on need a campaign: `sim --weaken N`.
+/// Too few universes depend on the read lease; the model in `roster` covers that rule.
 #[test]
 fn a_weakened_durability_rule_is_caught() {
-    for rule in [Rule::Commit, Rule::Add, Rule::TakeOver, Rule::Restart] {
+    for rule in [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart] {
         let scenario = Scenario { weakened: Some(rule), ..scenario("replicated-sentinel.txt") };
         let template = Template::new(&scenario.server);
         let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
