@@ -138,6 +138,8 @@ impl<'s, L: Local> Follower<'s, L> {
             (state.is_handing_over(), state.resume_point(history, end))
         });
         let resume = (self.journal.is_awake() && !is_stuck && !needs_full_sync).then_some(position);
+        // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
+        let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let settings = Settings {
             user: options.primaryuser.clone(),
             password: options.primaryauth.clone(),
@@ -146,7 +148,7 @@ impl<'s, L: Local> Follower<'s, L> {
             version: READS_VERSION.to_owned(),
             node_id,
             take_over,
-            dual_channel: options.dual_channel_replication_enabled && line.has_channel() && !take_over,
+            dual_channel: options.dual_channel_replication_enabled && may_use_channel,
             resume,
             probes,
         };
