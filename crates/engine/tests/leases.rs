@@ -99,6 +99,16 @@ impl Engine {
         })
     }
 
+    /// The engine is its own clock.
+    pub fn clock(&self) -> &Self {
+        self
+    }
+
+    /// The monotonic time stands still too.
+    pub fn nanos(&self) -> u64 {
+        0
+    }
+
     /// Time stands still.
     pub fn now(&self) -> UnixMillis {
         UnixMillis(0)

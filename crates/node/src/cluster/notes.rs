@@ -76,8 +76,8 @@ mod tests {
         let slot = Slot::new(1994).expect("a slot");
         let owner = NodeId::parse(b"07c37dfeb235213a872192d90877d0cd55635b91");
         for note in [Note::SetAside(slot, owner), Note::SetAside(slot, None), Note::PutBack(slot)] {
-            let text = note.text();
-            let ping = OwnedArgs::from_slices(&[b"PING", &text[..]]);
+            let words = note.command();
+            let ping = OwnedArgs::from_slices(&words.iter().map(String::as_bytes).collect::<Vec<_>>());
             assert_eq!(Note::of(&ping.as_args()), Some(note));
         }
         for text in ["", "hello", "cluster-set-aside 16384", "cluster-put-back x"] {

@@ -341,7 +341,7 @@ mod tests {
     struct Forbids(usize);
 
     impl Wire for Forbids {
-        fn connect(&mut self, _: IpAddr, _: u16) -> Option<usize> {
+        fn connect(&mut self, _: LinkId, _: IpAddr, _: u16) -> Option<usize> {
             self.0 += 1;
             None
         }
@@ -357,7 +357,7 @@ mod tests {
     struct Counts(usize);
 
     impl Wire for Counts {
-        fn connect(&mut self, _: IpAddr, _: u16) -> Option<usize> {
+        fn connect(&mut self, _: LinkId, _: IpAddr, _: u16) -> Option<usize> {
             Some(0)
         }
 
@@ -394,7 +394,7 @@ mod tests {
     struct Dials(Vec<IpAddr>);
 
     impl Wire for Dials {
-        fn connect(&mut self, ip: IpAddr, _: u16) -> Option<usize> {
+        fn connect(&mut self, _: LinkId, ip: IpAddr, _: u16) -> Option<usize> {
             self.0.push(ip);
             ip.is_ipv4().then_some(self.0.len())
         }
