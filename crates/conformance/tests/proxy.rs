@@ -52,7 +52,8 @@ fn run(mut runner: Runner, refusals: &[&str], differences: &BTreeSet<&str>) {
 }
 
 /// `QUEUED` stands where a server would have rejected the command at once.
-const REFUSALS: [&str; 3] = ["QUEUED", "The proxy does not support", "through the proxy needs RESP3"];
+const REFUSALS: [&str; 4] =
+    ["QUEUED", "cluster support disabled", "The proxy does not support", "through the proxy needs RESP3"];
 
 #[test]
 #[ignore = "slow tier: runs every spec again"]

@@ -22,6 +22,8 @@ const LARGEST_WINDOW: usize = 256;
 pub enum Access {
     /// It is not known yet whether the default user needs a password.
     Unchecked,
+    /// No server answered at once. Any request but a diagnostic `INFO` repeats the check, and waits for it.
+    DiagnosisOnly,
     /// The check failed. This error answers the requests that have been received.
     Unavailable(Error),
     NeedsAuth,
@@ -123,6 +125,8 @@ pub struct Client {
 
     pub transaction: Option<Transaction>,
     pub watch: Option<Watch>,
+    /// Why the servers could not be asked about the current request's command.
+    pub lookup_error: Option<Error>,
     pub subscriptions: Subscriptions,
     /// The subscriber link whose ordinary messages it receives.
     pub home: Option<Key>,
@@ -174,6 +178,7 @@ impl Client {
             has_lost_writes: false,
             transaction: None,
             watch: None,
+            lookup_error: None,
             subscriptions: Subscriptions::default(),
             home: None,
             tracking: None,

@@ -18,11 +18,11 @@ mod transaction;
 mod wait;
 
 use command::traits::Traits;
-use command::{Flags, Lookup, Row};
+use command::{Flags, Group, Lookup, Row};
 use resp::Args;
-use resp::error::{common, multi, proxy as errors};
+use resp::error::{cluster, common, multi, proxy as errors};
 
-use self::task::{Flow, answer, reject};
+use self::task::{Flow, Task, answer, reject};
 use crate::class::{Class, Handling, Merge};
 use crate::client::{Access, Client};
 use crate::part::{Form, Via};
@@ -31,6 +31,13 @@ use crate::scripts;
 
 #[inline]
 pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flow {
+    if client.access == Access::DiagnosisOnly {
+        return if args[0].eq_ignore_ascii_case(b"info") && info::is_diagnosis(args) {
+            info::without_servers(router, client)
+        } else {
+            Flow::After(Task::new(|router, client, _| session::check_access(router, client)))
+        };
+    }
     let id = match router.shared.registry.lookup(&args) {
         Lookup::Found(id) => id,
         Lookup::UnknownCommand => return foreign::dispatch(router, client, args),
@@ -68,7 +75,6 @@ fn dispatch_slowly(
     match class {
         Class::Eval => remember_script(router, &args[1]),
         Class::ScriptLoad => remember_script(router, &args[2]),
-        Class::ScriptFlush => *router.shared.scripts.lock() = Default::default(),
         _ => {}
     }
     if client.transaction.is_some() && !matches!(class, Class::Exec | Class::Discard | Class::Reset | Class::Quit) {
@@ -79,27 +85,24 @@ fn dispatch_slowly(
     }
     let is_cluster = router.topology.is_cluster();
     match class {
+        // Tools and libraries recognise a standalone server by this error.
+        Class::Refused if row.group == Group::Cluster => reject(client, &cluster::DISABLED),
         Class::Refused => reject(client, &errors::unsupported(row.fullname)),
         Class::PerNode if is_cluster => reject(client, &errors::unsupported(row.fullname)),
         Class::Split(merge) if is_cluster => split::command(router, client, row, args, merge, writes),
         Class::Scan if is_cluster => scan::scan(client, args),
         Class::Primaries(merge) if is_cluster => fan_out::primaries(args, merge, writes, client.via()),
-        Class::ScriptLoad | Class::ScriptFlush if is_cluster => {
-            fan_out::primaries(args, Merge::First, false, client.via())
-        }
+        Class::ScriptFlush => fan_out::flush_scripts(args),
+        Class::ScriptLoad if is_cluster => fan_out::primaries(args, Merge::First, false, client.via()),
         Class::Nodes(merge) => fan_out::nodes(args, merge, writes),
         Class::Kill => fan_out::primaries(args, Merge::Any, false, Via::Private),
         Class::Stateful => {
             client.is_dedicated = true;
             fan_out::primaries(args, Merge::First, false, Via::Private)
         }
-        Class::Forward
-        | Class::PerNode
-        | Class::Split(_)
-        | Class::Scan
-        | Class::Primaries(_)
-        | Class::ScriptLoad
-        | Class::ScriptFlush => forward::command(router, client, row, args, writes, Form::Command),
+        Class::Forward | Class::PerNode | Class::Split(_) | Class::Scan | Class::Primaries(_) | Class::ScriptLoad => {
+            forward::command(router, client, row, args, writes, Form::Command)
+        }
         Class::Eval | Class::EvalSha | Class::Fcall => {
             forward::command(router, client, row, args, writes, Form::Script)
         }

@@ -73,6 +73,8 @@ pub enum Form {
     Transaction(u32),
     Watch,
     Blocking(Timeout),
+    /// One attempt of a blocking pop that is split by slot.
+    Pop,
 }
 
 /// The timeout of a blocking command.
@@ -105,6 +107,7 @@ pub struct Part {
     /// No later request had been received when it was queued.
     pub ends_batch: bool,
     pub retries: u32,
+    pub sent_at: u64,
     /// The link of the latest attempt.
     pub link: Option<Key>,
 }
@@ -126,6 +129,7 @@ impl Part {
             caching: None,
             ends_batch: false,
             retries: 0,
+            sent_at: 0,
             link: None,
         }
     }

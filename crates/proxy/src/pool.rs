@@ -72,6 +72,10 @@ impl Pools {
         self.0.entry(profile).or_insert_with_key(new).clone()
     }
 
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
     pub fn forget_links(&mut self) {
         self.0.values().for_each(|pool| pool.links.borrow_mut().clear());
     }

@@ -121,17 +121,10 @@ fn bad_requests_affect_only_their_client() {
     );
     assert_eq!(exchange(proxy.address(), b"POST / HTTP/1.1\r\nHost: x\r\n\r\nDEL k\r\n"), "");
     let mut client = proxy.connect();
-    for line in [
-        "MONITOR",
-        "SHUTDOWN",
-        "CONFIG SET maxmemory 1",
-        "CLUSTER NODES",
-        "DEBUG SLEEP 0",
-        "PSYNC ? -1",
-        "REPLICAOF no one",
-    ] {
+    for line in ["MONITOR", "SHUTDOWN", "CONFIG SET maxmemory 1", "DEBUG SLEEP 0", "PSYNC ? -1", "REPLICAOF no one"] {
         assert!(client.run(line).to_string().contains("does not support"), "{line}");
     }
+    client.expect("READONLY", "(error) ERR This instance has cluster support disabled");
     assert!(client.run("NOSUCH a").to_string().contains("unknown command 'NOSUCH'"));
     assert!(client.call(&["SET", "k", &"x".repeat(2 << 20)]).unwrap().is_error());
     client.expect("GET k", "\"v\"");

@@ -6,6 +6,7 @@ use super::merge::merge;
 use super::task::{Flow, Task, encoded, start};
 use crate::class::Merge;
 use crate::client::Client;
+use crate::frame;
 use crate::part::{Part, Target, Via};
 use crate::router::Router;
 
@@ -27,6 +28,21 @@ pub fn primaries(args: Args<'_>, how: Merge, writes: bool, via: Via) -> Flow {
             targets.rotate_left(turn as usize % len);
         }
         send(router, client, &request, targets, how, writes, via)
+    })
+}
+
+/// `SCRIPT FLUSH`. The proxy forgets its own copies once a server has allowed it.
+pub fn flush_scripts(args: Args<'_>) -> Flow {
+    let request = encoded(args);
+    start(move |router, client| {
+        let (targets, via) = (shards(router), client.via());
+        let task = send(router, client, &request, targets, Merge::First, false, via)?;
+        Some(Task::new(|router, client, parts| {
+            if parts.iter().any(|part| frame::error(part.reply()).is_none()) {
+                *router.shared.scripts.lock() = Default::default();
+            }
+            (task.step)(router, client, parts)
+        }))
     })
 }
 

@@ -1,7 +1,7 @@
 //! Commands that are not in the command table, such as those of modules. `COMMAND INFO` says where their keys are.
 
 use resp::error::{common, proxy as errors};
-use resp::{Args, Value};
+use resp::{Args, Error, Value};
 
 use super::forward::{self, Place};
 use super::task::{Flow, Task, call, encoded, reject};
@@ -24,6 +24,9 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
         // A web page has made a browser send an HTTP request, whose body would be read as commands.
         client.is_closing = true;
         return Flow::Done;
+    }
+    if let Some(error) = client.lookup_error.take() {
+        return reject(client, &error);
     }
     let known =
         router.foreign.get(&name).filter(|(command, at)| command.is_some() || router.now < at + UNKNOWN_VALID_MS);
@@ -50,7 +53,12 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
 }
 
 fn look_up(router: &mut Router, client: &mut Client, name: Vec<u8>) -> Option<Task> {
-    call(router, client, Part::ask(&[b"COMMAND", &b"INFO"[..], &name], Target::Any), |router, _, part| {
+    call(router, client, Part::ask(&[b"COMMAND", &b"INFO"[..], &name], Target::Any), |router, client, part| {
+        // An error concerns this client alone, so it is not cached.
+        if let Some(error) = frame::error(part.reply()) {
+            client.lookup_error = Some(Error::foreign(error));
+            return None;
+        }
         if router.foreign.len() >= MOST_NAMES {
             router.foreign.clear();
         }

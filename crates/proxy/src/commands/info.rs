@@ -9,7 +9,7 @@ use resp::Args;
 
 use super::fan_out;
 use super::task::{Flow, Task, call, finish, start, words};
-use crate::client::Client;
+use crate::client::{Access, Client};
 use crate::frame;
 use crate::part::{Part, State, Target};
 use crate::router::Router;
@@ -31,10 +31,21 @@ const SUMMED: &[&str] = &[
     "keyspace_misses",
 ];
 
+/// Whether it asks for the `Proxy` section so explicitly that it is answered even if no server is.
+pub fn is_diagnosis(args: Args<'_>) -> bool {
+    args.from(1).iter().any(|word| matches!(&word.to_ascii_lowercase()[..], b"proxy" | b"all" | b"everything"))
+}
+
+pub fn without_servers(router: &Router, client: &mut Client) -> Flow {
+    client.access = Access::Unchecked;
+    answer(router, client, &[], true);
+    Flow::Done
+}
+
 pub fn info(args: Args<'_>) -> Flow {
     let words = words(args, 0);
     let names = |name: &str| words[1..].iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let is_diagnosis = ["proxy", "all", "everything"].into_iter().any(names);
+    let is_diagnosis = is_diagnosis(args);
     let has_own_section = is_diagnosis || words.len() == 1 || names("default");
     start(move |router, client| {
         // It is needed most during an outage, so it waits for no single shard.

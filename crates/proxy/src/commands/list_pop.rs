@@ -11,7 +11,7 @@ use super::task::{Flow, Task, call, deadline, finish, start, words};
 use crate::client::Client;
 use crate::frame;
 use crate::link::{self, Purpose, Recipient};
-use crate::part::{Part, Target};
+use crate::part::{Form, Part, Target};
 use crate::router::Router;
 
 /// Further keys are polled.
@@ -48,7 +48,8 @@ impl Pop {
         let Some(key) = self.keys.get(index) else { return self.wait(router, client) };
         let head = self.head.iter().map(|word| word.as_bytes());
         let words: Vec<&[u8]> = head.chain([&key[..]]).chain(self.tail.iter().map(Vec::as_slice)).collect();
-        let part = Part::new(link::request(&words), Target::Slot(router.slot(key)), true).via(client.via());
+        let part =
+            Part::new(link::request(&words), Target::Slot(router.slot(key)), true).via(client.via()).form(Form::Pop);
         let task = call(router, client, part, move |router, client, part| {
             if frame::is_null(part.reply()) {
                 return self.attempt(router, client, index + 1);

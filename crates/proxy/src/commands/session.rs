@@ -4,6 +4,7 @@
 
 use std::rc::Rc;
 
+use discovery::Refusal;
 use resp::error::{acl, client as client_errors, common, proxy as errors};
 use resp::{Args, Error, Proto, Reply, integer};
 
@@ -25,19 +26,23 @@ const LONGEST_CREDENTIAL: usize = 16 * 1024;
 /// Decides whether a new client must authenticate. An established link cannot tell, because a server leaves it
 /// authenticated when a password is set later.
 pub fn check_access(router: &mut Router, client: &mut Client) -> Option<Task> {
-    let is_reachable =
-        !router.topology.is_held && router.topology.shards.iter().any(|shard| router.is_up(shard.primary));
     if let Some((needs_password, at)) = router.needs_password
-        && (router.now < at + PROBE_VALID_MS || !is_reachable)
+        && router.now < at + PROBE_VALID_MS
     {
         return admit(router, client, needs_password);
     }
+    // The first attempt waits for no failover, so that a local client can ask `INFO` what is wrong.
+    let is_first = client.access == Access::Unchecked && client.is_local;
+    let probe = |word: &str| {
+        let part = Part::ask(&[word], Target::Any).via(Via::Trial);
+        if is_first { part.once() } else { part }
+    };
     client.trial = Some(router.pools.get(Profile { login: Login::Probe, ..Profile::default() }));
-    router.submit(client, Part::ask(&["RESET"], Target::Any).via(Via::Trial));
-    call(router, client, Part::ask(&["PING"], Target::Any).via(Via::Trial), |router, client, part| {
-        let error = frame::error(part.reply()).unwrap_or_default();
+    router.submit(client, probe("RESET"));
+    call(router, client, probe("PING"), move |router, client, part| {
         if part.state == State::Failed || is_turned_away(part.reply()) {
-            client.access = Access::Unavailable(Error::foreign(error));
+            let error = Error::foreign(frame::error(part.reply()).unwrap_or_default());
+            client.access = if is_first { Access::DiagnosisOnly } else { Access::Unavailable(error) };
             return None;
         }
         let needs_password = frame::error_code(part.reply()) == Some(b"NOAUTH");
@@ -104,6 +109,9 @@ fn try_out(
     client.trial = Some(router.pools.get(profile));
     call(router, client, Part::ask(command, Target::Any).via(Via::Trial), |router, client, part| {
         client.trial = None;
+        // No server has judged the command. Pipelined requests must not run as the wrong user or in the wrong database.
+        client.is_closing |=
+            is_turned_away(part.reply()) || frame::error(part.reply()).and_then(Refusal::parse).is_some();
         if frame::error(part.reply()).is_some() {
             finish(client, part.reply())
         } else {

@@ -20,6 +20,8 @@ use crate::topology::Kind;
 
 /// Above this backlog the reply to a read is dropped, and the read is repeated when the client has caught up.
 const MOST_BACKLOG: usize = 4 * WINDOW_BYTES;
+/// A blocking command that a server has kept for this long was accepted.
+const SERVED_MS: u64 = 500;
 
 impl Router {
     /// The server has answered the part at `index`. `queue_error` is the first error before the `EXEC` of a transaction.
@@ -102,7 +104,18 @@ impl Router {
             (Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)), Form::Script) => {
                 self.topology.is_cluster() && part.target == Target::Slot(redirect.slot.number())
             }
-            (Some(_), Form::Script) => errors::is_refusal_before_script(error),
+            (Some(refusal), Form::Script) => {
+                // A script can return the same text after it has written, so the topology must make the refusal plausible.
+                let is_plausible = match refusal {
+                    Refusal::ReadOnly | Refusal::MasterDown if self.topology.kind == Kind::Standalone => false,
+                    Refusal::ReadOnly | Refusal::MasterDown => {
+                        part.link.and_then(|key| self.links.get(key)).is_some_and(|link| link.node.is_none())
+                    }
+                    Refusal::Loading => true,
+                    _ => self.topology.is_cluster(),
+                };
+                is_plausible && errors::is_refusal_before_script(error)
+            }
             (None, Form::Script) if errors::is_noscript(error) => {
                 // A script that was loaded and is still missing cannot be repaired.
                 let mut is_cached = false;
@@ -145,7 +158,13 @@ impl Router {
         if part.is_once {
             return client.update(index, State::Failed, explain);
         }
-        let (retries, was_sent) = (part.retries, part.state == State::Sent);
+        let (mut retries, was_sent) = (part.retries, part.state == State::Sent);
+        if was_sent && matches!(part.form, Form::Blocking(_)) && self.now > part.sent_at + SERVED_MS {
+            // It has been blocked on a working server, so this is a new outage.
+            retries = retries.min(1);
+            client.queue[index].retries = retries;
+            (client.recovery.since, client.recovery.gave_up_at) = (self.now, None);
+        }
         if retries == 0 && client.waiting == usize::from(!was_sent) {
             self.begin_recovery(client);
         }
@@ -180,7 +199,7 @@ impl Router {
             self.stats.add(Stat::Unknown, 1);
             client.has_lost_writes = true;
             let error = match part.form {
-                Form::Blocking(_) => errors::pop_outcome_unknown(&link.address, reason),
+                Form::Blocking(_) | Form::Pop => errors::pop_outcome_unknown(&link.address, reason),
                 _ => errors::outcome_unknown(&link.address, reason),
             };
             return client.update(index, State::Answered, |part| part.set_error(&error));

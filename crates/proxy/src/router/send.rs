@@ -97,7 +97,7 @@ impl Router {
         if !std::mem::replace(&mut link.is_touched, true) {
             self.to_write.push(key);
         }
-        client.update(index, State::Sent, |part| part.link = Some(key));
+        client.update(index, State::Sent, |part| (part.link, part.sent_at) = (Some(key), self.now));
     }
 
     #[inline]

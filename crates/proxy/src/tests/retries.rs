@@ -158,6 +158,7 @@ fn errors_that_a_script_raises_are_final() {
     let client = rig.client();
     for error in [
         "-TRYAGAIN busy",
+        "-READONLY You can't write against a read only replica.",
         "-MOVED 1 host:4",
         "-READONLY You can't write against a read only replica. script: 1a, on @user_script:1.",
     ] {
@@ -207,4 +208,60 @@ fn a_reply_for_a_client_that_has_left_reaches_nobody_else() {
     rig.send(second, &["GET {b}2"]);
     rig.answer(link, "+first|+second");
     assert_eq!(rig.replies(second), "+second");
+}
+
+#[test]
+fn a_blocked_client_follows_any_number_of_moves() {
+    let mut rig = Rig::cluster(&[("failover-wait", "2")]);
+    let client = rig.client();
+    rig.send(client, &["BLPOP b 0"]);
+    for (from, to) in [(1, 4), (4, 1)].into_iter().cycle().take(6) {
+        rig.pass(3000);
+        rig.serve(from, &["BLPOP b 0"], &format!("-MOVED 3300 host:{to}"));
+    }
+    rig.serve(1, &["BLPOP b 0"], ":1");
+    assert_eq!(rig.replies(client), ":1");
+}
+
+#[test]
+fn requests_behind_a_select_that_no_server_has_judged_do_not_run() {
+    let mut rig = Rig::cluster(&[("failover-wait", "0")]);
+    let client = rig.client();
+    rig.send(client, &["GET b"]);
+    rig.serve(1, &["GET b"], "$-1");
+    rig.down = vec![1, 2, 3];
+    rig.send(client, &["SELECT 5", "SET b 1"]);
+    rig.pass(100);
+    rig.expect(1, &[]);
+    assert!(!rig.is_open(client));
+}
+
+#[test]
+fn an_old_answer_about_the_password_admits_no_client() {
+    let mut rig = Rig::cluster(&[]);
+    let early = rig.client();
+    rig.send(early, &["GET b"]);
+    rig.serve(1, &["GET b"], "$-1");
+    // The shared link stays, but the probe's link ends and no new connection succeeds.
+    rig.down = vec![1, 2, 3];
+    rig.close(early + 1);
+    for key in ["a", "b", "c"] {
+        let blocked = rig.client();
+        rig.send(blocked, &[&format!("BLPOP {key} 0")]);
+        rig.close(blocked);
+    }
+    rig.pass(2000);
+    let late = rig.connect();
+    rig.send(late, &["INFO proxy", "GET b"]);
+    rig.pass(1000);
+    assert!(rig.replies(late).contains("proxy_status"));
+    rig.expect(1, &[]);
+}
+
+#[test]
+fn a_blocked_client_is_read_however_much_it_has_sent() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["BLPOP b 0", &format!("SET b {}", "x".repeat(2 << 20))]);
+    assert!(rig.worker.wants_input(client));
 }

@@ -101,12 +101,17 @@ impl Rig {
         self.turn();
     }
 
-    /// A client that has been admitted, and whose window is still small.
-    pub fn client(&mut self) -> usize {
+    pub fn connect(&mut self) -> usize {
         self.last_token += 1;
         let token = self.last_token;
         self.sockets.insert(token, Socket::default());
         self.worker.accepted(token, Peer { is_local: true, ..Peer::default() });
+        token
+    }
+
+    /// A client that has been admitted, and whose window is still small.
+    pub fn client(&mut self) -> usize {
+        let token = self.connect();
         self.send(token, &["PING"]);
         assert_eq!(self.replies(token), "+PONG");
         token

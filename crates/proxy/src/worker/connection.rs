@@ -12,7 +12,8 @@ use crate::part::{Delivery, Part};
 use crate::router::Router;
 use crate::stats::Stat;
 
-/// More input than this is read only from a client that may be unable to read before it has written everything.
+/// More input than this is read only from a client that may be unable to read before it has written everything, and
+/// from a blocked one, whose disconnection must be noticed.
 pub const READ_AHEAD: usize = 1 << 20;
 /// The pause between attempts to restore subscriptions.
 const RESTORE_MS: u64 = 50;
@@ -63,7 +64,8 @@ impl Connection {
 
     #[inline]
     pub fn wants_input(&self) -> bool {
-        !self.client.is_closing && (self.input.len() < READ_AHEAD || self.input.is_starved() || self.is_backed_up)
+        !self.client.is_closing
+            && (self.input.len() < READ_AHEAD || self.input.is_starved() || self.is_backed_up || self.is_blocked())
     }
 
     /// Whether every request that it has sent is answered.

@@ -25,6 +25,9 @@ impl Worker {
         link.active_at = self.router.now;
         let (mut input, mut framer) = (std::mem::take(&mut link.input), std::mem::take(&mut link.framer));
         let is_busy = input.len() >= BUSY && link.purpose == Purpose::Shared;
+        if let Some(node) = link.node.filter(|_| link.is_ready) {
+            self.router.mark_up(node);
+        }
         let mut at = 0;
         loop {
             let end = match framer.next(&input[at..]) {

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use super::Worker;
@@ -11,6 +12,8 @@ use crate::slab::Key;
 const UPKEEP_MS: u64 = 250;
 /// A link that nobody needs is closed after this time.
 const IDLE_LINK_MS: u64 = 60_000;
+/// With more pools than this, the links of a pool without clients are closed at once.
+const KEPT_POOLS: usize = 16;
 
 impl Worker {
     /// Looks at what other threads have changed: the topology, killed clients, and a shutdown.
@@ -111,6 +114,8 @@ impl Worker {
 
     fn close_idle_links(&mut self) {
         let router = &self.router;
+        let in_use: Option<BTreeSet<_>> = (router.pools.count() > KEPT_POOLS)
+            .then(|| self.connections.values().map(|connection| Rc::as_ptr(&connection.client.pool)).collect());
         let idle = router.links.values().filter(|link| {
             let holds_state = link.owner.and_then(|owner| self.connections.get(owner)).is_some_and(|connection| {
                 let client = &connection.client;
@@ -119,8 +124,10 @@ impl Worker {
                     || client.is_dedicated
                     || !client.subscriptions.is_empty()
             });
+            let is_abandoned =
+                in_use.as_ref().is_some_and(|pools| !pools.contains(&Rc::as_ptr(&link.pool)) && link.owner.is_none());
             link.pending.is_empty()
-                && (link.node.is_none() || (!holds_state && router.now > link.active_at + IDLE_LINK_MS))
+                && (link.node.is_none() || is_abandoned || (!holds_state && router.now > link.active_at + IDLE_LINK_MS))
         });
         let mut idle: BTreeSet<Key> = idle.map(|link| link.key).collect();
         if idle.is_empty() {
