@@ -222,7 +222,7 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
     engine.alone.store(false, Ordering::SeqCst);
     engine.running.fetch_sub(1, Ordering::SeqCst);
     lease.end_unit();
-    assert!(lease.world().is_none(), "the world is given back at once");
+    assert!(lease.world().is_none() || lease.has_open_batch(), "only a batch keeps the global lock");
     client.attempt.reset();
     After::Done
 }
@@ -253,6 +253,7 @@ fn worker(engine: &Engine, me: u16, work: &[Work], ends_early: bool) {
             }
         }
         lease.end_run();
+        assert!(lease.world().is_none(), "a batch ends with its pipeline");
         lease.release();
         ready.extend(paused);
         if ready.is_empty() {

@@ -354,6 +354,7 @@ mod tests {
         let mut config = Config::default();
         (config.replication.repl_timeout, config.replication.repl_spool_limit) = (2, 1 << 20);
         let journal = Arc::new(Journal::new(History::new(ReplId::NONE), ReplOffset(0), 1 << 20));
+        journal.wake(ReplId::NONE);
         let (transfers, quick, slow) = (Transfers::default(), 1, 2);
         let transfer = Transfer::new(&journal, ReplId::NONE, ReplicaFormat::FOR_ALL, true);
         [quick, slow].into_iter().for_each(|client| transfers.join(&transfer, client, String::new()));

@@ -67,7 +67,7 @@ mod tests {
     /// Searches the source, because many fields appear only in states that are expensive to reach.
     #[test]
     fn every_described_field_exists() {
-        let files = ["node", "sentinel"]
+        let files = ["node", "replication", "sentinel"]
             .iter()
             .flat_map(|name| crate::tidy::files_under(&crate::root().join("crates").join(name).join("src"), "rs"));
         let source: String = files
