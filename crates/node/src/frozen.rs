@@ -34,6 +34,10 @@ impl Frozen {
         self.count.store(keys.len(), Ordering::Release);
     }
 
+    pub(crate) fn has_any(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
+        self.keys.lock().iter().any(|(_, key)| is_wanted(key))
+    }
+
     pub(crate) fn holds(&self, db: DbIndex, name: &[u8]) -> bool {
         self.keys.lock().iter().any(|(of, key)| *of == db && **key == *name)
     }

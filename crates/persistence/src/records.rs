@@ -287,7 +287,13 @@ fn commands(
             }
         }
         Payload::Value(Value::Stream(stream)) => {
-            if !stream::commands(out, key, stream, pieces) {
+            let mut payload = Vec::new();
+            if stream::has_pending_without_entry(stream)
+                && dump::write(Form::COMMON, &mut payload, content).is_ok()
+                && payload.len() <= stream::LARGEST_PAYLOAD
+            {
+                encode::command(out, &[&b"RESTORE"[..], key, b"0", &payload]);
+            } else if !stream::commands(out, key, stream, pieces) {
                 return false;
             }
         }

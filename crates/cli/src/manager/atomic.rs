@@ -20,6 +20,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const POLL: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 /// How long the other nodes may take to hear of a move.
 const PROPAGATION: Duration = Duration::from_secs(5);
+/// How long a job may wait for the target to claim its slots.
+const CLAIM: Duration = Duration::from_secs(60);
 
 /// Parts of the messages of jobs that can succeed when they are tried again.
 const PASSING: [&str; 6] = [
@@ -86,7 +88,7 @@ impl Cluster<'_> {
             if mentions(&PASSING) && attempt < ATTEMPTS {
                 thread::sleep(RETRY_DELAY * attempt);
                 attempt += 1;
-            } else if mentions(&UNAVAILABLE) {
+            } else if mentions(&UNAVAILABLE) || mentions(&["(OOM)"]) && self.evicts(to) {
                 return Ok(Batch::Unavailable(why));
             } else {
                 return self.migration_failed(&why);
@@ -109,6 +111,12 @@ impl Cluster<'_> {
         while !self.is_consistent() && began.elapsed() < PROPAGATION {
             thread::sleep(POLL.0 * 5);
         }
+    }
+
+    /// Such a node can take more keys one by one than in an import, whose keys it may not evict.
+    fn evicts(&mut self, id: &NodeId) -> bool {
+        let info = self.ask(id, &["INFO", "memory"]).unwrap_or(Value::Null);
+        info.as_str().is_some_and(|text| !text.contains("maxmemory_policy:noeviction"))
     }
 
     fn migration_failed<T>(&self, why: &str) -> Result<T, Failure> {
@@ -137,6 +145,7 @@ impl Cluster<'_> {
             return Ok(Err(refusal.text().to_owned()));
         }
         let began = Instant::now();
+        let mut granted = None;
         let (name, why) = loop {
             let jobs = match self.ask(from, &["CLUSTER", "GETSLOTMIGRATIONS"]) {
                 Ok(jobs) => jobs,
@@ -151,6 +160,15 @@ impl Cluster<'_> {
                 "success" => return Ok(Ok(())),
                 "cancelled" => return Ok(Err("Slot migration was cancelled".to_owned())),
                 "failed" => break (field(job, "name").to_owned(), field(job, "message").to_owned()),
+                "failover-granted" if granted.get_or_insert_with(Instant::now).elapsed() > CLAIM => {
+                    let (source, target) = (self.address(from), self.address(to));
+                    return self.migration_failed(&format!(
+                        "{target} has not claimed slots {ranges}, which are unavailable until its shard answers. If that \
+                         shard is gone for good, send CLUSTER SETSLOT {} NODE {} to {source}.",
+                        slots[0],
+                        from.as_str()
+                    ));
+                }
                 _ => {}
             }
             let pause = (began.elapsed() / 10).clamp(POLL.0, POLL.1);

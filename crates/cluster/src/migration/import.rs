@@ -108,6 +108,8 @@ impl Cluster {
                 true => import.send(t, "REQUEST-PAUSE"),
                 false => {}
             },
+            // An AOF that is being replayed flushes what earlier migrations have left.
+            Report::Flushed { .. } if self.recovery.is_loading() => {}
             Report::Flushed { slots } if slots.is_none_or(|slots| overlap(slots, job.ranges.slots())) => {
                 if self.nodes.myself().is_primary() && job.state != JobState::CleaningUp {
                     import.fail(t, job, FLUSHED);

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use ::cluster::{LinkId, Report, SlotSet};
+use ::cluster::{LinkId, Report, Slot, SlotSet};
 use command::row::{Group, Row};
 use config::Config;
 use engine::background::Background;
@@ -37,6 +37,7 @@ enum Phase {
 
 pub(super) struct Outgoing {
     link: LinkId,
+    slots: SlotSet,
     export: Export,
     phase: Phase,
     /// Shows the connection in `CLIENT LIST`, where `CLIENT KILL` finds it.
@@ -79,7 +80,7 @@ impl Outgoing {
         card: ClientCard,
     ) -> Result<Outgoing, String> {
         let server = executor.server;
-        let mut filter = SlotFilter::new(slots);
+        let mut filter = SlotFilter::new(slots.clone());
         if to_valkey {
             filter.refused_types = RdbFeatures::VECTOR_SETS | RdbFeatures::ARRAYS;
             filter.accepts = Arc::new(valkey_accepts);
@@ -94,6 +95,7 @@ impl Outgoing {
         server.clients.cards.add(card.clone());
         Ok(Outgoing {
             link,
+            slots,
             export,
             phase: Phase::Snapshot,
             card,
@@ -170,6 +172,9 @@ impl Outgoing {
             self.export.cancel(shards);
             return Ok(());
         }
+        // A `MIGRATE` that began before the pause has yet to delete its keys. It journals that before it thaws them.
+        let may_end =
+            self.phase == Phase::Draining && !server.frozen.has_any(|name| self.slots.contains(Slot::of(name)));
         let mut keys = 0;
         let last = loop {
             match self.export.step(shards, batch)? {
@@ -182,7 +187,7 @@ impl Outgoing {
         self.behind = if matches!(last, Step::CaughtUp(_)) { 0 } else { self.export.backlog() };
         match last {
             Step::SnapshotDone => (self.phase, self.due) = (Phase::SnapshotEnd, now),
-            Step::CaughtUp(_) if self.phase == Phase::Draining => {
+            Step::CaughtUp(_) if may_end => {
                 self.phase = Phase::Drained;
                 server.report_migration(Report::Drained { link });
             }

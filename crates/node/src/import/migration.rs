@@ -82,7 +82,7 @@ fn admit(
     show_command(client, id, &args);
     let slot = route::slot_of(row, &args).ok().flatten().and_then(Slot::new);
     let is_inside = slot.is_some_and(|slot| job.slots.contains(slot));
-    if !is_inside || server.handlers.bound[id.index()].class() != Class::Keys {
+    if !is_inside || !matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns) {
         return Err(failed(args, b"it is not limited to the imported slots"));
     }
     if !control.users.is_free(client.user)

@@ -9,13 +9,21 @@
 //!     XGROUP CREATECONSUMER key group consumer                          if there is none
 //! ```
 //!
-//! An XCLAIM makes nothing pending whose entry is gone, as with the peers.
+//! An XCLAIM makes nothing pending whose entry is gone, as with the peers. A stream with such deliveries is written as one `RESTORE`.
 
 use rdb::encode::Pieces;
 use resp::encode;
 use structures::number;
 use value::stream::{Consumer, Group, Told};
 use value::{Stream, StreamId};
+
+/// Half of the default `proto-max-bulk-len`.
+pub(super) const LARGEST_PAYLOAD: usize = 256 << 20;
+
+pub(super) fn has_pending_without_entry(stream: &Stream) -> bool {
+    let mut pending = stream.groups.values().flat_map(|group| group.pending_from(StreamId::MIN));
+    pending.any(|pending| stream.log.get(pending.id).is_none())
+}
 
 /// Appends them, in pieces. False if that was given up.
 pub(super) fn commands(out: &mut Vec<u8>, key: &[u8], stream: &Stream, pieces: Pieces<'_>) -> bool {

@@ -104,3 +104,28 @@ fn the_manager_migrates_atomically_where_it_can_and_key_by_key_otherwise() {
         assert_eq!(source.run("CLUSTER GETSLOTMIGRATIONS").items().len(), jobs);
     }
 }
+
+#[test]
+fn sort_with_patterns_in_a_moving_slot_reaches_the_target() {
+    let [source, target] = pair(&Program::ours(), &Program::ours(), &[]);
+    begin_and_hold(&source, &target);
+    for line in ["RPUSH {a}l x y", "MSET {a}wx 2 {a}wy 1", "SORT {a}l BY {a}w* STORE {a}s"] {
+        assert!(!source.run(line).is_error(), "{line}");
+    }
+    source.run("DEBUG SLOTMIGRATION PREVENT-PAUSE 0");
+    assert_eq!(outcome(&source), Ok(()));
+    assert_eq!(target.run("LINDEX {a}s 0").text(), "y");
+}
+
+#[test]
+fn a_pending_entry_whose_message_was_deleted_arrives() {
+    for target in [Program::ours(), Program::valkey()] {
+        let [source, target] = pair(&Program::ours(), &target, &[]);
+        for line in ["XADD a 1-1 f v", "XGROUP CREATE a g 0", "XREADGROUP GROUP g c STREAMS a >", "XDEL a 1-1"] {
+            assert!(!source.run(line).is_error(), "{line}");
+        }
+        begin(&source, &target);
+        assert_eq!(outcome(&source), Ok(()));
+        assert_eq!(target.run("XPENDING a g").items()[0].integer(), 1);
+    }
+}
