@@ -1,6 +1,6 @@
 //! What the guide promises for particular failures.
 
-use roster::{Promotion, Reason, Settings, Standing, Witnesses};
+use roster::{Found, GroupId, Member, Moment, Promotion, Reason, Refusal, Settings, Standing, Upstream, Witnesses};
 
 use crate::model::{Model, TIMEOUT, Verdict};
 
@@ -117,5 +117,20 @@ fn the_mode_is_switched_off_and_on_by_the_leader() -> Verdict {
     model.call(0, |member, at| member.configure(at, on))?;
     model.run(3 * TIMEOUT)?;
     assert_eq!((model.standing(0), copies(&model, 0)), (Standing::Leading, 2));
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverified() -> Verdict {
+    let model = settled(1, 3, 1)?;
+    let greeting = model.servers[0].member.greeting();
+    let group = greeting.roster.as_ref().expect("it leads").group;
+    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let mut replica = Member::new(None, &Found { boot: "boot", aof: false, snapshot: None }, settings, false, 7, 0);
+    let at = Moment { now: 0, end: 0 };
+    replica.set_cluster(0, GroupId::named(b"its own"), Vec::new());
+    assert!(matches!(replica.judge(at, Some(&greeting), false), Err(Refusal::OtherGroup)));
+    replica.set_cluster(0, group, Vec::new());
+    assert!(matches!(replica.judge(at, Some(&greeting), false), Ok(Upstream::Leader)));
     Ok(())
 }

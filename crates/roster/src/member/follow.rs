@@ -106,6 +106,11 @@ impl Member {
         self.link.reign = None;
         let role = greeting.map(|greeting| greeting.role);
         let theirs = greeting.and_then(|greeting| greeting.roster.as_ref());
+        // Right after CLUSTER REPLICATE the primary's shard ID may be unknown. A link made now would never acknowledge.
+        let is_of_other_shard = theirs.zip(self.shard).is_some_and(|(it, shard)| it.is_active && it.group != shard);
+        if role == Some(Role::Leader) && is_of_other_shard {
+            return Err(Refusal::OtherGroup);
+        }
         if let (Some(theirs), Some(own)) = (theirs, &self.stored.roster)
             && theirs.group != own.group
         {
