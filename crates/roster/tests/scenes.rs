@@ -124,7 +124,7 @@ fn the_mode_is_switched_off_and_on_by_the_leader() -> Verdict {
 fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverified() -> Verdict {
     let model = settled(1, 3, 1)?;
     let greeting = model.servers[0].member.greeting();
-    let group = greeting.roster.as_ref().expect("it leads").group;
+    let group = model.servers[0].member.shard().expect("the model is a cluster");
     let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
     let mut replica = Member::new(None, &Found { boot: "boot", aof: false, snapshot: None }, settings, false, 7, 0);
     let at = Moment { now: 0, end: 0 };
