@@ -94,8 +94,8 @@ impl World<'_> {
         if has_restarted && before.is_some_and(|(_, old, _)| old != copy) && self.members(group).is_empty() {
             self.durable.iter_mut().for_each(|watch| _ = watch.doomed.insert(group));
         }
-        // While slots move, a key may be in either shard.
-        if has_changed && self.scenario.chores.reshard == 0 {
+        // While slots move, a key may be in either shard, and a restarted source may still list a slot that it has handed over.
+        if has_changed && self.scenario.chores.reshard == 0 && self.scenario.chores.migrate == 0 {
             for member in self.members(group) {
                 if let Some(key) = self.lacks(member) {
                     return Err(format!("a member lacks acknowledged writes: server {}, {key}", member.0));
