@@ -128,7 +128,7 @@ impl Cluster {
     /// Hands a promotion over to the witnesses. False if the shard has no roster.
     pub(crate) fn asks_witnesses(&mut self, elected_in: Option<Epoch>) -> bool {
         let it = &mut self.durability;
-        // One attempt per election: a second one could depose whoever has won against the first.
+        // One attempt per election: a second one could depose the winner of that election.
         if it.own.is_active && (elected_in.is_none() || it.elected_in != elected_in) {
             (it.candidacy, it.elected_in) =
                 (Some(Candidacy { is_planned: self.manual.has_paused_primary() }), elected_in);

@@ -327,7 +327,7 @@ impl Journal {
         state.select = true;
     }
 
-    /// Whether somebody who has history `id` up to `from` can be sent the rest, from memory or from disk.
+    /// Whether a reader that has history `id` up to `from` can be sent the rest, from memory or from disk.
     pub fn can_continue(&self, id: &ReplId, from: ReplOffset) -> bool {
         let state = self.state.lock();
         let first = state.holds.first(state.tail.start());

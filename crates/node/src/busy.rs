@@ -34,7 +34,7 @@ pub struct About {
     pub is_obeyed: bool,
     /// It stands in an append-only file that is being loaded.
     pub is_loaded: bool,
-    /// It has changed data, and that cannot be taken back.
+    /// It has changed data, and that cannot be rolled back.
     pub is_final: bool,
 }
 
@@ -126,7 +126,7 @@ impl Busy {
         if any { Ok(()) } else { Err(error::script::UNKILLABLE_WROTE) }
     }
 
-    /// What everybody else is told meanwhile.
+    /// The reply that other clients get meanwhile.
     pub fn refusal(&self) -> Error {
         self.first().map_or_else(|| error::common::busy_script(PRODUCT), |unit| unit.refusal())
     }
@@ -147,7 +147,7 @@ impl LongUnit {
 pub struct Keepers {
     count: AtomicUsize,
     clients: Mutex<Vec<u64>>,
-    /// Somebody waits for the end of one.
+    /// A client waits for one to end.
     awaited: AtomicBool,
 }
 

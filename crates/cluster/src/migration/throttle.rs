@@ -31,7 +31,7 @@ impl Throttle {
         (self.backlog, self.sent) = (backlog, sent);
     }
 
-    /// Decides anew. `wants_pause`: only the backlog keeps the job from pausing.
+    /// Updates the decision. `wants_pause`: only the backlog keeps the job from pausing.
     pub fn update(&mut self, now: i64, wants_pause: bool) {
         if !wants_pause {
             (self.goal, self.last_halving) = (FIRST_GOAL, now);

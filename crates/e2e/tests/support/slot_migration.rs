@@ -66,7 +66,7 @@ pub fn move_under_load(nodes: [&Server; 2], keys: usize, moves: usize) {
             .map(|writer| (writer, connect()))
             .map(|(writer, lines)| scope.spawn(move || write(lines, writer, is_over, batches)))
             .collect();
-        // Also if a migration fails: the scope would otherwise wait for the writers for ever.
+        // Also if a migration fails: the scope would otherwise wait for the writers forever.
         let _stop = Stop(is_over);
         let let_them_write = || {
             let before = batches.load(Ordering::Relaxed);

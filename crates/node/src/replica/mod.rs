@@ -227,9 +227,8 @@ impl Local for Applier<'_> {
         let now = self.server.engine.now().0;
         // The cluster looks at the link only once per tick. A replica whose whole link fell between two could not be elected.
         let was_up = self.server.replication.with(|state| state.link().stage == replication::LinkStage::Connected);
-        if let Some(node) = self.server.cluster.as_ref().filter(|_| was_up && self.follows()) {
-            let standing = crate::cluster_bus::standing(self.server);
-            node.tell(self.server.engine.now(), ::cluster::Event::Replication(standing));
+        if was_up && self.server.cluster.is_some() && self.follows() {
+            crate::cluster_bus::note_standing(self.server);
             self.server.host.wake_control();
         }
         if self.server.replication.with(|state| state.link_closed(now)) {
