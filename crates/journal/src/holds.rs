@@ -10,8 +10,9 @@
 //! spiller asks it for [`SpillWork`], and reports what it has written and read.
 //!
 //! Invariants
-//! 1. The range on disk is empty, or it contains the start of memory. So the readable part of the stream has no gap.
-//! 2. The range is empty unless a spillable hold is before its end.
+//! 1. The range on disk is empty, or it ends in memory. So the readable part of the stream has no gap. It may also start in
+//!    memory, which is freed in whole blocks and may be pinned by an ordinary hold.
+//! 2. The range is empty unless it contains the oldest spillable hold.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -62,7 +63,6 @@ struct Fetch {
     /// The offset after `pieces`, while the reader is before the start of memory.
     next: Option<u64>,
     pieces: VecDeque<Bytes>,
-    has_failed: bool,
     waiter: Option<Arc<dyn Reached>>,
 }
 
@@ -88,7 +88,7 @@ impl Holds {
 
     /// The first offset that can be read, given the start of memory.
     pub fn first(&self, memory: ReplOffset) -> ReplOffset {
-        if self.on_disk.is_empty() { memory } else { ReplOffset(self.on_disk.start) }
+        if self.on_disk.is_empty() { memory } else { memory.min(ReplOffset(self.on_disk.start)) }
     }
 
     pub fn add(&mut self, at: ReplOffset, is_spillable: bool, memory: ReplOffset) -> u64 {
@@ -122,7 +122,7 @@ impl Holds {
         let spillable = self.oldest(true);
         match spillable {
             _ if self.on_disk.is_empty() => {}
-            Some(at) if at < self.on_disk.end => self.on_disk.start = self.on_disk.start.max(at.min(memory.0)),
+            Some(at) if self.on_disk.contains(&at) => self.on_disk.start = self.on_disk.start.max(at.min(memory.0)),
             _ => (self.on_disk, self.generation) = (0..0, self.generation + 1),
         }
         self.floor = spillable.map(|at| at.max(self.on_disk.end)).into_iter().chain(self.oldest(false)).min();
@@ -137,7 +137,7 @@ impl Holds {
         waiter: &Arc<dyn Reached>,
     ) -> Option<Result<Chunk, ReadError>> {
         let fetch = self.by_id.get_mut(&id)?.fetch.as_mut()?;
-        if fetch.has_failed || !self.on_disk.contains(&from) {
+        if !self.on_disk.contains(&from) {
             return None;
         }
         if fetch.start() != Some(from) {
@@ -164,16 +164,16 @@ impl Holds {
 
     /// The work without its write, and the offsets to write. The newest `keep` bytes are never written. Writing starts when a
     /// spillable hold is `slack` bytes before them, and stops at half of that, so that a reader can leave the disk behind.
-    pub fn work(&self, memory: Range<u64>, keep: u64, slack: u64) -> (SpillWork, Range<u64>) {
-        let until = memory.end.saturating_sub(keep);
+    pub fn work(&self, end: u64, keep: u64, slack: u64) -> (SpillWork, Range<u64>) {
+        let until = end.saturating_sub(keep);
         let unwritten = match self.oldest(true) {
             Some(at) if !self.on_disk.is_empty() && at + slack / 2 < until => self.on_disk.end..until,
             _ if !self.on_disk.is_empty() => 0..0,
-            Some(at) if at + slack < until => memory.start..until,
+            Some(at) if at + slack < until => at..until,
             _ => 0..0,
         };
         let wanted = |(id, held): (&u64, &Held)| {
-            let next = held.fetch.as_ref().filter(|it| it.pieces.len() < PIECES_AHEAD && !it.has_failed)?.next?;
+            let next = held.fetch.as_ref().filter(|it| it.pieces.len() < PIECES_AHEAD)?.next?;
             self.on_disk.contains(&next).then(|| (*id, next..self.on_disk.end.min(next + FETCH)))
         };
         let reads = self.by_id.iter().filter_map(wanted).collect();
@@ -193,11 +193,60 @@ impl Holds {
     }
 
     /// Returns the waiter to call.
-    pub fn deliver(&mut self, id: u64, from: u64, bytes: Option<Bytes>) -> Option<Arc<dyn Reached>> {
+    pub fn deliver(&mut self, id: u64, from: u64, bytes: Bytes) -> Option<Arc<dyn Reached>> {
         let fetch = self.by_id.get_mut(&id)?.fetch.as_mut().filter(|fetch| fetch.next == Some(from))?;
-        fetch.has_failed = bytes.is_none();
-        fetch.next = Some(from + bytes.as_ref().map_or(0, |bytes| bytes.len() as u64));
-        fetch.pieces.extend(bytes);
+        fetch.next = Some(from + bytes.len() as u64);
+        fetch.pieces.push_back(bytes);
         fetch.waiter.take()
+    }
+
+    /// Gives up the range on disk, and voids the holds that depend on it. Returns the waiters to call.
+    pub fn lose_disk(&mut self, memory: ReplOffset) -> Vec<Arc<dyn Reached>> {
+        let waiters = self.by_id.values_mut().filter_map(|held| held.fetch.as_mut()?.waiter.take()).collect();
+        self.by_id.retain(|_, held| held.at >= memory.0);
+        (self.on_disk, self.generation) = (0..0, self.generation + 1);
+        self.refresh(memory);
+        waiters
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Memory starts before every hold, as it does inside a large value or behind an ordinary hold.
+    const MEMORY: ReplOffset = ReplOffset(0);
+
+    /// Writes ten bytes, and calls `meanwhile` before that is reported.
+    fn spill(holds: &mut Holds, meanwhile: impl FnOnce(&mut Holds)) {
+        let (work, unwritten) = holds.work(1000, 100, 100);
+        meanwhile(holds);
+        holds.written(work.generation, unwritten.start..unwritten.start + 10, MEMORY);
+    }
+
+    #[test]
+    fn spilling_starts_at_the_oldest_spillable_hold() {
+        let mut holds = Holds::default();
+        holds.add(ReplOffset(50), true, MEMORY);
+        (0..2).for_each(|_| spill(&mut holds, |_| ()));
+        assert_eq!((holds.on_disk(), holds.floor(), holds.first(MEMORY)), (50..70, ReplOffset(70), MEMORY));
+    }
+
+    #[test]
+    fn a_hold_before_the_range_on_disk_restarts_spilling() {
+        for is_during_write in [true, false] {
+            let mut holds = Holds::default();
+            let add = |holds: &mut Holds| _ = holds.add(ReplOffset(20), true, MEMORY);
+            holds.add(ReplOffset(50), true, MEMORY);
+            if is_during_write {
+                spill(&mut holds, add);
+            } else {
+                spill(&mut holds, |_| ());
+                add(&mut holds);
+            }
+            assert_eq!((holds.on_disk(), holds.floor()), (0..0, ReplOffset(20)));
+            spill(&mut holds, |_| ());
+            assert_eq!(holds.on_disk(), 20..30);
+        }
     }
 }

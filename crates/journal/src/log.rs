@@ -239,7 +239,7 @@ impl Journal {
     /// backlog.
     pub fn spill_work(&self, slack: u64, max: u64) -> SpillWork {
         let mut state = self.state.lock();
-        let (work, unwritten) = state.holds.work(state.tail.start().0..state.tail.end().0, state.backlog_size, slack);
+        let (work, unwritten) = state.holds.work(state.tail.end().0, state.backlog_size, slack);
         let len = unwritten.end.saturating_sub(unwritten.start).min(max) as usize;
         let write = (len > 0).then(|| state.tail.read(ReplOffset(unwritten.start), len).ok()).flatten();
         SpillWork { write, ..work }
@@ -253,10 +253,19 @@ impl Journal {
         self.trim(state);
     }
 
-    /// The spiller has done one of [`SpillWork::reads`]; `None` if it failed.
-    pub fn spill_read(&self, reader: u64, from: u64, bytes: Option<Bytes>) {
+    /// The spiller has done one of [`SpillWork::reads`].
+    pub fn spill_read(&self, reader: u64, from: u64, bytes: Bytes) {
         let waiter = self.state.lock().holds.deliver(reader, from, bytes);
         waiter.inspect(|waiter| waiter.reached(0));
+    }
+
+    /// The spiller cannot read what it has written. The holds that are before the start of memory become void.
+    pub fn spill_lost(&self) {
+        let mut state = self.state.lock();
+        let memory = state.tail.start();
+        let waiters = state.holds.lose_disk(memory);
+        self.trim(state);
+        waiters.iter().for_each(|waiter| waiter.reached(0));
     }
 
     /// The offsets that are on disk.
@@ -409,7 +418,8 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Lets go of what is before `offset`; a hold moves only forwards. False if a restart of the journal has voided it.
+    /// Lets go of what is before `offset`; a hold moves only forwards. False if it is void: the journal has restarted, or
+    /// its part on disk is lost.
     pub fn advance(&self, offset: ReplOffset) -> bool {
         let mut state = self.journal.state.lock();
         let memory = state.tail.start();

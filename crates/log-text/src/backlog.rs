@@ -19,7 +19,7 @@ pub fn short_of_space(bytes: u64, limit: u64) -> String {
 
 /// A segment file cannot be read.
 pub fn read_failed(error: &str) -> String {
-    format!("Can't read the replication backlog from disk: {error}")
+    format!("Can't read the replication backlog from disk: {error}. Replicas that need that part get a full sync")
 }
 
 /// Writers have been delayed for a replica.

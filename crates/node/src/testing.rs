@@ -72,6 +72,8 @@ pub struct Notes {
     pub data_memory: Mutex<Option<Box<dyn Fn() -> usize + Send>>>,
     /// What `pending_garbage` returns.
     pub garbage: AtomicUsize,
+    /// How many unread bytes each socket reports.
+    pub unread: AtomicUsize,
     /// Whether the control thread was woken.
     pub control_woken: AtomicBool,
     /// The directive of which `config_changed` is to say that it fails.
@@ -169,6 +171,10 @@ impl Sockets for TestHost {
         let to = sent.as_mut()?.entry(socket).or_default();
         pieces.iter().for_each(|piece| to.extend_from_slice(piece));
         Some(pieces.iter().map(|piece| piece.len()).sum())
+    }
+
+    fn unread(&self, _: i32) -> usize {
+        self.notes.unread.load(Ordering::Relaxed)
     }
 
     fn hang_up(&self, socket: i32) {

@@ -28,17 +28,19 @@ const WRITE: u64 = 4 << 20;
 const SEGMENTS: u64 = 16;
 /// How long after a failed write the next is tried, in ms.
 const RETRY_MS: u64 = 5_000;
+/// How long the disk is not used after a failed read, in ms. Spilling to it again could cost another full sync.
+const UNREADABLE_MS: u64 = 300_000;
 
 /// How much the disk holds, and can hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SpillStatus {
     /// The size of the files.
     pub bytes: u64,
-    /// The most that they may hold: `repl-backlog-disk-size`, or less if free space is short or a write has failed.
+    /// The most that they may hold: `repl-backlog-disk-size`, or less if free space is short or the disk has failed.
     pub capacity: u64,
     /// The journal offset up to which they reach; 0 if there are none.
     pub end: u64,
-    /// The last write failed.
+    /// The files cannot grow: a write or read has failed, or free space is short.
     pub has_failed: bool,
 }
 
@@ -59,7 +61,8 @@ struct Shared {
     bytes: u64,
     /// Half of the space that the files could take, when it was last measured.
     allowance: Option<u64>,
-    failed_at_ms: Option<u64>,
+    /// After a failure, when the disk is tried again.
+    retry_at_ms: Option<u64>,
 }
 
 impl Shared {
@@ -110,8 +113,9 @@ impl Spill {
         if has_files || limit > 0 && self.journal.spill_work(SLACK, 1).write.is_some() {
             self.schedule();
         } else {
+            let now_ms = self.now_ms();
             let mut shared = self.shared.lock();
-            (shared.allowance, shared.failed_at_ms) = (None, None);
+            (shared.allowance, shared.retry_at_ms) = (None, shared.retry_at_ms.filter(|at| now_ms < *at));
         }
         self.status()
     }
@@ -119,9 +123,13 @@ impl Spill {
     /// Reports without waiting for the disk.
     pub fn status(&self) -> SpillStatus {
         let shared = *self.shared.lock();
-        let has_failed = shared.failed_at_ms.is_some();
-        let capacity = if has_failed { shared.bytes } else { shared.capacity() };
+        let capacity = if shared.retry_at_ms.is_some() { shared.bytes } else { shared.capacity() };
+        let has_failed = shared.retry_at_ms.is_some() || capacity < shared.limit && shared.bytes >= capacity;
         SpillStatus { bytes: shared.bytes, capacity, end: self.journal.spilled().end, has_failed }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.platform.micros() / 1000
     }
 
     fn schedule(self: &Arc<Self>) {
@@ -142,9 +150,15 @@ impl Spill {
         files.segments.retain(|segment| is_current && segment.offsets.end > work.on_disk.start);
         self.shared.lock().bytes = files.bytes();
         for (reader, offsets) in &work.reads {
-            let bytes = files.read(offsets.clone());
-            let bytes = bytes.inspect_err(|e| self.platform.warning(log_text::backlog::read_failed(&e.text)));
-            self.journal.spill_read(*reader, offsets.start, bytes.ok());
+            match files.read(offsets.clone()) {
+                Ok(bytes) => self.journal.spill_read(*reader, offsets.start, bytes),
+                Err(error) => {
+                    self.platform.warning(log_text::backlog::read_failed(&error.text));
+                    self.shared.lock().retry_at_ms = Some(self.now_ms() + UNREADABLE_MS);
+                    self.journal.spill_lost();
+                    return true;
+                }
+            }
         }
         let has_written = work.write.is_some_and(|chunk| self.write(files, &chunk));
         has_written || !work.reads.is_empty()
@@ -152,9 +166,9 @@ impl Spill {
 
     /// Writes as much of the chunk as there is room for. Returns whether it wrote all of a full chunk.
     fn write(&self, files: &mut Files, chunk: &Chunk) -> bool {
-        let (now_ms, held) = (self.platform.micros() / 1000, files.bytes());
+        let (now_ms, held) = (self.now_ms(), files.bytes());
         let mut shared = *self.shared.lock();
-        if shared.failed_at_ms.is_some_and(|failed| now_ms - failed < RETRY_MS) {
+        if shared.retry_at_ms.is_some_and(|at| now_ms < at) {
             return false;
         }
         shared.allowance = self.platform.disk.free_space().map(|free| (free + held) / 2);
@@ -168,7 +182,7 @@ impl Spill {
         }
         let result = files.append(&self.platform, chunk, len, (shared.capacity() / SEGMENTS).max(1));
         let mut shared = self.shared.lock();
-        (shared.bytes, shared.failed_at_ms) = (files.bytes(), result.is_err().then_some(now_ms));
+        (shared.bytes, shared.retry_at_ms) = (files.bytes(), result.is_err().then_some(now_ms + RETRY_MS));
         drop(shared);
         if let Err(error) = result {
             if self.complaint.is_due(now_ms as i64) {

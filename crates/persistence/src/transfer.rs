@@ -41,7 +41,7 @@ pub struct Transfer {
     format: ReplicaFormat,
     keys: AtomicU64,
     mark: [u8; MARK],
-    /// Keeps the journal from `start` on, for replicas that join later.
+    /// Keeps the journal from `start` on, until no reader that wants the stream is left.
     tail: Mutex<Option<Tail>>,
     progress: Mutex<Progress>,
     /// A replica has read something, or left.
@@ -70,6 +70,7 @@ struct Reader {
     client: u64,
     name: String,
     at: u64,
+    wants_stream: bool,
 }
 
 /// What a replica finds at its offset.
@@ -194,7 +195,8 @@ impl Transfer {
     pub(crate) fn is_open(&self) -> bool {
         let progress = self.progress.lock();
         let is_whole = !self.streamed || progress.window.front().map_or(progress.len == 0, |(at, _)| *at == 0);
-        is_whole && self.tail.lock().is_some() && progress.outcome.is_none() && !progress.readers.is_empty()
+        let has_stream = self.tail.lock().as_ref().and_then(Tail::kept_from).is_some();
+        is_whole && has_stream && progress.outcome.is_none() && !progress.readers.is_empty()
     }
 
     pub(crate) fn set_keys(&self, keys: u64) {
@@ -295,9 +297,9 @@ impl Transfers {
         self.by_client.lock().get(&client).cloned()
     }
 
-    /// Adds a replica to a transfer. `name` is for the log.
-    pub fn join(&self, transfer: &Arc<Transfer>, client: u64, name: String) {
-        transfer.progress.lock().readers.push(Reader { client, name, at: 0 });
+    /// Adds a replica to a transfer. `name` is for the log. It `wants_stream` unless it asked for `rdb-only`.
+    pub fn join(&self, transfer: &Arc<Transfer>, client: u64, name: String, wants_stream: bool) {
+        transfer.progress.lock().readers.push(Reader { client, name, at: 0, wants_stream });
         self.by_client.lock().insert(client, transfer.clone());
     }
 
@@ -320,6 +322,10 @@ impl Transfers {
         let mut progress = transfer.progress.lock();
         progress.readers.retain(|reader| reader.client != client);
         progress.served.extend(was_served.then_some(client));
+        // Nothing limits the lag of the other readers.
+        if !progress.readers.iter().any(|reader| reader.wants_stream) {
+            transfer.release_journal();
+        }
         if !progress.readers.is_empty() {
             transfer.taken.notify_one();
             return None;
@@ -357,7 +363,7 @@ mod tests {
         journal.wake(ReplId::NONE);
         let (transfers, quick, slow) = (Transfers::default(), 1, 2);
         let transfer = Transfer::new(&journal, ReplId::NONE, ReplicaFormat::FOR_ALL, true);
-        [quick, slow].into_iter().for_each(|client| transfers.join(&transfer, client, String::new()));
+        [quick, slow].into_iter().for_each(|client| transfers.join(&transfer, client, String::new(), true));
         let room = |ms| {
             let room = transfer.wait_for_room(&At(ms), &config, Duration::ZERO);
             room.map_err(|slow| slow.into_iter().map(|(client, _)| client).collect::<Vec<_>>())

@@ -14,6 +14,10 @@ pub trait Sockets: Send + Sync {
     }
     /// Ends the connection of a client that another thread has: the peer sees it at once, the thread soon.
     fn hang_up(&self, _socket: i32) {}
+    /// How many bytes wait to be read from a socket of this thread.
+    fn unread(&self, _socket: i32) -> usize {
+        0
+    }
     /// Lets the system gather small packets of a TCP connection, which this thread has (`repl-disable-tcp-nodelay`).
     fn gather_packets(&self, _fd: i32) {}
     /// The certificates of TLS, each with its serial number and its end in seconds since 1970: ours, the one that is shown where

@@ -40,6 +40,8 @@ pub struct Announced {
     pub rdb_channel: bool,
     /// It can do a dual-channel sync, and this primary offers that.
     pub dual_channel: bool,
+    /// It has been answered `+DUALCHANNELSYNC`, and is silent until its RDB channel has a snapshot.
+    pub awaits_channel: bool,
     /// This connection is the RDB channel of a dual-channel sync.
     pub is_channel: bool,
     /// This is the main connection of a dual-channel sync, whose RDB channel has this client ID.

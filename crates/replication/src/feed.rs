@@ -11,6 +11,9 @@
 //!
 //! After a diskless snapshot the stream starts with the first acknowledgement, because Redis and Valkey look for the end mark at the
 //! end of what they have read.
+//!
+//! A replica that [is ending](Replica::is_ending) is still sent the rest of its stream, from disk or after the AOF has it. Then the
+//! feed closes the connection, without waiting for an acknowledgement.
 
 use std::sync::Arc;
 
@@ -89,10 +92,10 @@ impl Feed {
             At::Waits => source.persistence.transfers.of(id).is_some(),
             At::Announced(transfer) => transfer.may_begin(),
             At::Snapshot(transfer, at) => transfer.has_more(*at),
-            At::Acks => source.replica(id, Replica::has_acked) == Some(true),
+            At::Acks => source.replica(id, |it| it.has_acked() || it.is_ending()) == Some(true),
             At::Stream => {
-                let at = self.tail.as_ref().map(Tail::offset);
-                at.is_none_or(|at| at < end && source.replica(id, Replica::until).is_some_and(|until| at.0 < until))
+                self.tail.as_ref().is_none_or(|tail| tail.offset() < end)
+                    || source.replica(id, Replica::is_ending) == Some(true)
             }
         }
     }
@@ -145,7 +148,11 @@ impl Feed {
                 }
             }
             At::Acks if source.replica(id, Replica::has_acked)? => self.at = At::Stream,
-            At::Announced(_) | At::Acks => return Some(false),
+            At::Acks => {
+                client.close_after_reply |= source.replica(id, Replica::is_ending)?;
+                return Some(false);
+            }
+            At::Announced(_) => return Some(false),
             At::Stream => return self.stream(source, client),
         }
         Some(true)
@@ -154,10 +161,14 @@ impl Feed {
     fn stream(&mut self, source: &Source<'_>, client: &mut Client) -> Option<bool> {
         let end = source.journal.end();
         let (until, needed) = source.replica(client.id(), |it| (it.until(), it.may_resume_from(source.config)))?;
-        let end = self.written(source, end.min(ReplOffset(until)));
+        let last = end.min(ReplOffset(until));
+        let end = self.written(source, last);
         let tail = self.tail.as_mut()?;
         tail.keep_from(ReplOffset(needed));
-        let Some(chunk) = tail.read_or_wake(end, &self.wakeup).ok()? else { return Some(false) };
+        let Some(chunk) = tail.read_or_wake(end, &self.wakeup).ok()? else {
+            client.close_after_reply |= until != u64::MAX && tail.offset() >= last;
+            return Some(false);
+        };
         source.replication.with(|state| state.stream_sent(client.id(), chunk.end.0));
         chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
         Some(true)

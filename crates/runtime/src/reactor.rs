@@ -31,6 +31,7 @@
 
 mod crowd;
 mod inbox;
+mod linger;
 mod loan;
 mod low_water;
 mod transfer;
@@ -39,7 +40,7 @@ mod waker;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,7 @@ pub use loan::set_zero_copy;
 pub use waker::Waker;
 
 use self::crowd::{Crowd, Idle};
+use self::linger::Lingering;
 use self::loan::Lender;
 use self::low_water::Mark;
 use self::transfer::{fill, send};
@@ -77,6 +79,8 @@ pub enum Verdict {
     Keep,
     /// It is closed when its output has gone out.
     CloseAfterOutput,
+    /// The same, for a peer that keeps sending: its input is discarded until it closes too, so that no reset destroys the output.
+    LingerAfterOutput,
     /// It is closed now.
     CloseNow,
     /// The same, and what the system has taken but not sent yet is thrown away: it must not arrive when a broken network heals.
@@ -237,6 +241,7 @@ struct Core {
     streams: bool,
     crowd: Crowd,
     lender: Lender,
+    lingering: Lingering,
     low_water: Option<Mark>,
 }
 
@@ -262,6 +267,7 @@ impl Reactor {
             streams: false,
             crowd: Crowd::new(Instant::now()),
             lender: Lender::default(),
+            lingering: Lingering::default(),
             low_water: None,
         };
         Ok(Reactor { core, events: Events::with_capacity(512) })
@@ -321,6 +327,10 @@ impl Core {
         if self.low_water.is_some() {
             self.mind_mark();
             timeout = Some(timeout.map_or(low_water::LONGEST, |timeout| timeout.min(low_water::LONGEST)));
+        }
+        if !self.lingering.is_empty() {
+            self.lingering.sweep(Instant::now());
+            timeout = Some(timeout.map_or(linger::PERIOD, |timeout| timeout.min(linger::PERIOD)));
         }
         if !self.ready.is_empty() || !self.flush.is_empty() || self.waker.is_called() {
             timeout = Some(Duration::ZERO);
@@ -526,7 +536,7 @@ impl Core {
         match handler.verdict(token) {
             Verdict::CloseNow => return self.close(handler, token),
             Verdict::Abort => return self.abort(handler, token),
-            Verdict::Keep | Verdict::CloseAfterOutput => {}
+            Verdict::Keep | Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
         }
         let mut all_out = false;
         if !conn.full && conn.stream.has_unsent() {
@@ -557,7 +567,8 @@ impl Core {
             Verdict::CloseNow => return self.close(handler, token),
             Verdict::Abort => return self.abort(handler, token),
             Verdict::CloseAfterOutput if all_out => return self.close(handler, token),
-            Verdict::CloseAfterOutput => {}
+            Verdict::LingerAfterOutput if all_out => return self.linger(handler, token),
+            Verdict::CloseAfterOutput | Verdict::LingerAfterOutput => {}
             Verdict::Keep => {
                 if conn.eof && wants_input && !conn.paused && (all_out || conn.full) {
                     return self.close(handler, token);
@@ -575,6 +586,17 @@ impl Core {
             conn.stream.forget_unsent();
         }
         self.close(handler, token);
+    }
+
+    fn linger<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
+        let Some(Some(conn)) = self.conns.get_mut(token) else { return };
+        // The duplicate would keep the socket in the poll.
+        let socket =
+            conn.stream.deregister(self.poll.registry()).and_then(|()| conn.stream.as_fd().try_clone_to_owned());
+        self.close(handler, token);
+        if let Ok(socket) = socket {
+            self.lingering.add(socket, Instant::now());
+        }
     }
 
     fn close<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {

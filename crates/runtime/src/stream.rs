@@ -314,6 +314,14 @@ pub fn hang_up(fd: RawFd) {
     unsafe { libc::shutdown(fd, libc::SHUT_RDWR) };
 }
 
+/// How many bytes have arrived at the open socket with this number and have not been read; 0 if the system cannot tell.
+pub fn unread(fd: RawFd) -> usize {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: `FIONREAD` writes one `int`, and `bytes` is one.
+    unsafe { libc::ioctl(fd, libc::FIONREAD, &raw mut bytes) };
+    usize::try_from(bytes).unwrap_or(0)
+}
+
 impl AsRawFd for Stream {
     #[inline]
     fn as_raw_fd(&self) -> RawFd {

@@ -160,8 +160,8 @@ pub struct Client {
     pub attempt: Attempt,
     /// When its parked command runs again, if it waits for eviction.
     pub retry_at: Option<UnixMillis>,
-    /// Since when its current write has been delayed for a lagging replica.
-    pub throttled_since: Option<UnixMillis>,
+    /// The delay of its writes for a lagging replica.
+    pub throttled: Option<Throttled>,
     /// Its scripts are debugged.
     pub debugs: bool,
     /// What its script lacked the last time: it is run again from the start.
@@ -174,6 +174,23 @@ pub struct Client {
     pub soft_limit_since: Option<UnixMillis>,
     /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
     pub fieldsets: Option<Box<Fieldsets>>,
+}
+
+/// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.
+#[derive(Clone, Copy)]
+pub struct Throttled {
+    /// When it began.
+    pub since: UnixMillis,
+    /// How much of that input is still in the socket; `None` while a write waits.
+    pub unread: Option<usize>,
+}
+
+impl Throttled {
+    /// The delay after `bytes` more have been read; `None` if they all arrived later.
+    pub fn after_read(self, bytes: usize) -> Option<Self> {
+        let unread = self.unread.map(|unread| unread.saturating_sub(bytes));
+        (bytes == 0 || self.unread != Some(0)).then_some(Throttled { unread, ..self })
+    }
 }
 
 /// Names of fields, in the order of their values.
@@ -215,7 +232,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(card_id),
             retry_at: None,
-            throttled_since: None,
+            throttled: None,
             debugs: false,
             rerun: None,
             unpacked: None,

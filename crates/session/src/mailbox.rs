@@ -53,8 +53,6 @@ pub enum Letter {
     Kill {
         /// The client.
         client: u64,
-        /// Whether what is in its output goes out first.
-        after_reply: bool,
     },
     /// A shard channel is served by another node from now on: the subscription to it has ended.
     ShardLost {
@@ -91,7 +89,7 @@ impl Letter {
             | Letter::Wake { client }
             | Letter::Unblock { client, .. }
             | Letter::Postponed { client }
-            | Letter::Kill { client, .. }
+            | Letter::Kill { client }
             | Letter::Output { client, .. }
             | Letter::ShardLost { client, .. } => Some(*client),
             Letter::Progress | Letter::Acknowledged | Letter::Stream | Letter::SignOfLife | Letter::Recheck => None,

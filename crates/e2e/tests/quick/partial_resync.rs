@@ -1,5 +1,6 @@
 //! Restarts with an AOF: a partial resync where the histories agree, and a full sync where they do not.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use e2e::dataset::wait_until_equal;
@@ -206,4 +207,29 @@ fn a_key_that_had_expired_in_a_dump_does_not_return_from_the_aof() {
     wait::until("the key to expire", || server.run("RPUSH key element").to_string() == "(integer) 1");
     server.kill_and_restart();
     server.connect().expect("LRANGE key 0 -1", "1) \"element\"");
+}
+
+#[test]
+fn a_chained_replica_that_acknowledges_late_gets_the_stream_up_to_a_promotion() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let middle = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    middle.wait_for_info("master_link_status", "up");
+    let offset = |field| middle.info(field).parse::<usize>().unwrap();
+    let (mut chained, first) = (middle.connect(), offset("master_repl_offset") + 1);
+    let reply = chained.run(&format!("PSYNC {} {first}", middle.info("master_replid")));
+    assert!(reply.text().starts_with("CONTINUE"), "{reply}");
+    // More than a socket receives while nobody reads it.
+    primary.connect().call(&["SET", "key", &"v".repeat(1 << 20)]).unwrap();
+    settle(&primary, &middle);
+    middle.connect().expect("REPLICAOF NO ONE", "OK");
+
+    let mut received = 0;
+    loop {
+        chained.send(&["REPLCONF", "ACK", "0"]).unwrap();
+        match chained.reader().read(&mut [0; 1024]).unwrap() {
+            0 => break,
+            bytes => received += bytes,
+        }
+    }
+    assert_eq!(first + received, offset("second_repl_offset"));
 }

@@ -101,7 +101,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
             b"ack" => {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
-                if let (true, Some(offset)) = (call.client.card.is(Flag::Replica), number) {
+                // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
+                let counts = server.replication.with(|state| state.replica(client).is_some_and(|it| !it.is_ending()));
+                if let (true, Some(offset)) = (counts, number) {
                     if args.at(args.len() - 2).eq_ignore_ascii_case(b"durability")
                         && let Ok(ack) = super::durability::parse(args.at(args.len() - 1))
                     {
@@ -286,6 +288,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
         refuse_partial(call.executor, &name, wish);
         server.host.log(LogLevel::Notice, &log_text::dual_channel::offered(&name));
+        server.replication.with(|state| state.announce(client.id()).awaits_channel = true);
         client.out.raw(b"+DUALCHANNELSYNC\r\n");
         return Ok(());
     }

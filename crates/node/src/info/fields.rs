@@ -198,7 +198,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("master_replid master_repl_offset", "Current replication ID and offset."),
         ("master_replid2 second_repl_offset", "Previous replication ID, and the offset up to which it is valid."),
         ("repl_throttling repl_throttled_ms", "Whether writes were delayed for a lagging replica in the last 10 s, and the sum of all such delays."),
-        ("repl_backlog_disk_bytes repl_backlog_disk_status", "Size of the backlog's temporary files, and `err` while they cannot be written."),
+        ("repl_backlog_disk_bytes repl_backlog_disk_status", "Size of the backlog's temporary files, and `err` while they cannot be written, for lack of space or otherwise, and for 5 minutes after a failed read."),
         ("repl_backlog_active repl_backlog_size", "Whether a backlog exists, and its capacity."),
         ("repl_backlog_first_byte_offset repl_backlog_histlen", "First offset and length of the data in the backlog."),
     ]),

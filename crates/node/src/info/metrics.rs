@@ -29,6 +29,8 @@ use Kind::{Counter, Gauge};
 enum Is {
     /// The same number.
     Same,
+    /// Milliseconds, which become seconds.
+    Millis,
     /// `ok` is 1, anything else 0.
     Ok,
     /// `up` is 1, anything else 0.
@@ -37,7 +39,7 @@ enum Is {
     Word(&'static str),
 }
 
-use Is::{Ok, Same, Up, Word};
+use Is::{Millis, Ok, Same, Up, Word};
 
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
@@ -140,6 +142,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("repl_backlog_histlen", "repl_backlog_history_bytes", Gauge, Same, "Bytes in the replication backlog."),
     ("repl_backlog_size", "replication_backlog_bytes", Gauge, Same, "Capacity of the replication backlog."),
     ("repl_backlog_disk_bytes", "repl_backlog_disk_bytes", Gauge, Same, "Bytes of the replication backlog on disk."),
+    ("repl_backlog_disk_status", "repl_backlog_disk_status", Gauge, Ok, "Whether the backlog can use the disk."),
+    ("repl_throttled_ms", "repl_throttled_seconds_total", Counter, Millis, "Time that clients' writes were delayed."),
     ("repl_throttling", "repl_throttling", Gauge, Same, "Whether writes are being delayed for a lagging replica."),
     ("sync_full", "replica_resyncs_full", Gauge, Same, "Full syncs served to replicas."),
     ("sync_partial_ok", "replica_partial_resync_accepted", Gauge, Same, "Partial resyncs accepted."),
@@ -279,6 +283,7 @@ fn render(info: &str, open: bool) -> String {
         page.head(name, *kind, help);
         match is {
             Same => page.line(name, "", value.trim_end_matches('%')),
+            Millis => page.line(name, "", &(value.parse().unwrap_or(0.0) / 1000.0_f64).to_string()),
             Ok => page.line(name, "", if *value == "ok" { "1" } else { "0" }),
             Up => page.line(name, "", if *value == "up" { "1" } else { "0" }),
             Word(word) => page.line(name, "", if value == word { "1" } else { "0" }),

@@ -1,5 +1,7 @@
 //! The backlog on disk and the throttling of writers, on a whole server.
 
+use std::sync::atomic::Ordering;
+
 use engine::background::Sleeper;
 use journal::ReplId;
 
@@ -151,4 +153,125 @@ fn a_full_disk_is_reported_and_loses_nothing() {
     assert!(primary.has_logged("Can't write the replication backlog to disk: No space left on device"));
     assert_eq!(primary.info("repl_backlog_disk_status"), "err");
     primary.assert_streams_all(replica);
+}
+
+#[test]
+fn a_disk_without_free_space_is_reported() {
+    let mut primary = Primary::start("");
+    primary.node.disk.set_free_space(0);
+    primary.replica(0);
+    assert!((0..36).all(|_| primary.write()));
+    assert_eq!(primary.info("repl_backlog_disk_status"), "err");
+    primary.node.disk.set_free_space(1 << 40);
+    primary.tick();
+    assert_eq!(primary.info("repl_backlog_disk_status"), "ok");
+}
+
+#[test]
+fn an_unreadable_backlog_is_given_up_and_reported() {
+    let mut primary = Primary::start("");
+    let (replica, _) = primary.replica(0);
+    assert!((0..36).all(|_| primary.write()));
+    primary.node.disk.break_scratch_files();
+    (0..2).for_each(|_| assert_eq!(primary.node.streamed(replica), ""));
+    assert!(primary.node.is_closing(replica));
+    primary.node.close(replica);
+    primary.tick();
+    assert!(!primary.replica(0).1.starts_with("+CONTINUE"));
+    assert_eq!(primary.info("repl_backlog_disk_bytes"), "0");
+    assert_eq!(primary.info("repl_backlog_disk_status"), "err");
+    primary.node.pass_idle(300_000);
+    primary.tick();
+    assert_eq!(primary.info("repl_backlog_disk_status"), "ok");
+}
+
+#[test]
+fn the_writes_of_a_pipeline_share_one_delay() {
+    let mut primary = Primary::start("repl-backlog-disk-size 8mb");
+    primary.replica(0);
+    assert!((0..39).all(|_| primary.write()));
+    let in_socket = "SET a 3";
+    primary.node.notes.unread.store(in_socket.len() + 2, Ordering::Relaxed);
+    for _ in 0..2 {
+        primary.node.send(primary.writer, b"SET a 1\r\nPUBLISH c m\r\nSET a 2\r\nGET a\r\n");
+        for answer in ["", "+OK\r\n:0\r\n+OK\r\n$1\r\n2\r\n"] {
+            (0..25).for_each(|_| primary.node.run_timers(10));
+            assert_eq!(primary.node.heard(primary.writer), answer);
+        }
+        assert_eq!(primary.node.say(primary.writer, in_socket), "+OK\r\n");
+    }
+}
+
+#[test]
+fn a_backup_client_that_shares_a_snapshot_does_not_hold_the_stream() {
+    let mut primary = Primary::start("repl-diskless-sync no");
+    let (replica, _) = primary.replica(1000);
+    let backup = primary.node.connect();
+    primary.node.say(backup, "REPLCONF rdb-only 1");
+    primary.node.say(backup, "SYNC");
+    assert!(primary.node.server.persistence.transfers.of(backup.id).is_some());
+    primary.node.close(replica);
+    assert!((0..8).all(|_| primary.write()));
+    assert!(primary.memory() < 4 * MB, "{}", primary.memory());
+}
+
+#[test]
+fn a_disconnect_waits_for_the_part_of_the_stream_that_is_on_disk() {
+    let mut primary = Primary::start("");
+    let (replica, _) = primary.replica(0);
+    assert!((0..36).all(|_| primary.write()));
+    primary.node.server.disconnect_replicas();
+    primary.node.say(primary.writer, "SET later 1");
+    assert!(!primary.node.is_closing(replica));
+    primary.assert_streams_all(replica);
+    assert!(primary.node.is_closing(replica), "without an acknowledgement");
+}
+
+#[test]
+fn a_disconnect_waits_for_the_aof() {
+    let mut primary = Primary::start("appendonly yes\nappendfsync always");
+    primary.node.open_aof(false);
+    let (replica, _) = primary.replica(0);
+    primary.node.stall_flush(true);
+    primary.write();
+    let (server, disk) = (primary.node.server, primary.node.disk.clone());
+    disk.while_fsync_stalls(
+        || _ = crate::drive::flush::step(server),
+        || {
+            primary.write();
+            server.disconnect_replicas();
+            primary.node.settle();
+            assert!(!primary.node.is_closing(replica));
+            assert!(primary.node.streamed(replica).len() < 2 * MB, "the second write is not in the AOF");
+            assert!(!primary.node.is_closing(replica));
+        },
+    );
+    primary.node.stall_flush(false);
+    assert_eq!(primary.node.streamed(replica).len(), Primary::request(1).len());
+    assert!(primary.node.is_closing(replica));
+}
+
+#[test]
+fn a_disconnect_waits_at_most_for_repl_timeout() {
+    let mut primary = Primary::start("repl-timeout 3");
+    let (replica, _) = primary.replica(0);
+    primary.write();
+    primary.node.server.disconnect_replicas();
+    let is_closing = |_| {
+        primary.node.pass_idle(1000);
+        primary.tick();
+        primary.node.say(replica, "REPLCONF ACK 1");
+        primary.node.is_closing(replica)
+    };
+    assert_eq!((1..=4).map(is_closing).collect::<Vec<_>>(), [false, false, false, true]);
+}
+
+#[test]
+fn the_waiting_main_connection_of_a_dual_channel_sync_is_not_idle() {
+    let mut primary = Primary::start("timeout 2\ndual-channel-replication-enabled yes");
+    let (main, idle) = (primary.node.connect(), primary.node.connect());
+    primary.node.say(main, "REPLCONF capa eof capa dual-channel");
+    assert_eq!(primary.node.say(main, "PSYNC ? -1"), "+DUALCHANNELSYNC\r\n");
+    primary.node.run_timers(5000);
+    assert_eq!((primary.node.is_closing(main), primary.node.is_closing(idle)), (false, true));
 }

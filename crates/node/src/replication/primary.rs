@@ -62,7 +62,11 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
 /// A replica that wants no keys gets its snapshot at once. The executor holds the global lock.
 pub fn send_part(executor: &mut Executor<'_>, replica: &Replica) {
     let (server, with_functions) = (executor.server, replica.announced().wants == Wants::Functions);
-    join(server, &server.persistence.sync_without_keys(&executor.dataset(), with_functions), replica);
+    let transfer = server.persistence.sync_without_keys(&executor.dataset(), with_functions);
+    join(server, &transfer, replica);
+    if replica.announced().rdb_only {
+        transfer.release_journal();
+    }
     server.clients.mailboxes[replica.card().thread].post(Letter::Stream);
 }
 
@@ -79,7 +83,7 @@ fn reads(replica: &Replica) -> ReplicaReads {
 fn join(server: &Server, transfer: &Arc<Transfer>, replica: &Replica) {
     server.replication.with(|state| {
         if state.snapshot_assigned(replica.id(), transfer.start().offset.0, transfer.is_streamed()) {
-            server.persistence.transfers.join(transfer, replica.id(), replica.name());
+            server.persistence.transfers.join(transfer, replica.id(), replica.name(), !replica.announced().rdb_only);
             if replica.announced().is_channel
                 && let Ok(tail) = Tail::spillable(&server.journal, transfer.start())
             {

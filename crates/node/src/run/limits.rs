@@ -203,7 +203,8 @@ pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Clien
     if timeout == 0 || !client.replies.is_empty() || exempt.iter().any(|flag| client.card.is(*flag)) {
         return;
     }
-    if now.0 - client.card.last_seen.load(Ordering::Relaxed) > timeout * 1000 {
+    let is_syncing = || executor.server.replication.with(|state| state.announced(client.id()).awaits_channel);
+    if now.0 - client.card.last_seen.load(Ordering::Relaxed) > timeout * 1000 && !is_syncing() {
         client.close_asap = true;
         client.card.set(Flag::CloseAsap, true);
         executor.server.host.log(LogLevel::Verbose, log_text::client::IDLE);

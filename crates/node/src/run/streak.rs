@@ -154,7 +154,7 @@ fn is_ordinary(client: &Client) -> bool {
         subscriptions: _,
         waiting: _,
         retry_at: _,
-        throttled_since: _,
+        throttled: _,
         write_offset: _,
         replies: _,
         close_after_reply: _,

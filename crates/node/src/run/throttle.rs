@@ -3,12 +3,12 @@
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use keyspace::UnixMillis;
-use session::Client;
+use session::{Client, Throttled};
 
 use crate::server::Server;
 use crate::watched;
 
-/// The longest delay of one write, in ms.
+/// The longest delay of a write and of the input that has arrived behind it, in ms.
 const MAX_DELAY_MS: i64 = 500;
 /// How often a delayed write asks again, in ms.
 const RETRY_MS: i64 = 10;
@@ -19,7 +19,7 @@ pub(super) fn delays(server: &Server, client: &mut Client, row: &Row, flags: Opt
     let flags = flags.unwrap_or(row.flags);
     let may_propagate = flags.contains(Flags::WRITE) || flags.contains(Flags::MAY_REPLICATE);
     (may_propagate || row.is(Traits::RUNS_QUEUE))
-        && (server.replication.may_throttle(&server.journal) || client.throttled_since.is_some())
+        && (server.replication.may_throttle(&server.journal) || client.throttled.is_some())
         && delay(server, client, row)
 }
 
@@ -31,12 +31,15 @@ fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
     });
     // A command that has waited for a lock was let through before. A Sentinel's hello would delay its PING.
     let is_exempt = client.attempt.is_queued() || client.rerun.is_some() || watched::is_sentinel(&client.card);
-    let since = client.throttled_since.take().unwrap_or(now);
+    let since = client.throttled.map_or(now, |throttled| throttled.since);
     let is_due = !(0..MAX_DELAY_MS).contains(&(now.0 - since.0));
     let waits = writes_now && !is_exempt && !is_due && server.replication.throttles(&server.journal);
     if waits {
-        (client.throttled_since, client.retry_at) = (Some(since), Some(UnixMillis(now.0 + RETRY_MS)));
+        client.throttled = Some(Throttled { since, unread: None });
+        client.retry_at = Some(UnixMillis(now.0 + RETRY_MS));
         server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
+    } else if let Some(throttled) = &mut client.throttled {
+        throttled.unread.get_or_insert_with(|| server.host.unread(client.card.fd));
     }
     waits
 }

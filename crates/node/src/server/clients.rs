@@ -24,7 +24,7 @@ impl Server {
             return true;
         }
         card.line.with_socket(|socket| self.host.hang_up(socket));
-        self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id, after_reply: false });
+        self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id });
         true
     }
 

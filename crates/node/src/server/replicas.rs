@@ -59,8 +59,7 @@ impl Server {
         self.replication.with(|state| state.end_streams(self.journal.end().0));
         for replica in self.replication.replicas() {
             if replica.is_online() {
-                let letter = Letter::Kill { client: replica.id(), after_reply: true };
-                self.clients.mailboxes[replica.card().thread].post(letter);
+                self.clients.mailboxes[replica.card().thread].post(Letter::Stream);
             } else {
                 self.kill(replica.card());
             }

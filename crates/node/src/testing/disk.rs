@@ -17,7 +17,15 @@ type Bytes = Arc<Mutex<Vec<u8>>>;
 
 /// See the head of this file.
 #[derive(Clone, Default)]
-pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<Option<usize>>>, Synced);
+pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<ScratchFaults>>, Synced);
+
+/// What is wrong with files without a name.
+#[derive(Default)]
+struct ScratchFaults {
+    max_len: Option<usize>,
+    free_space: Option<u64>,
+    is_unreadable: bool,
+}
 
 fn name(path: &Path) -> PathBuf {
     path.components().filter(|part| *part != Component::CurDir).collect()
@@ -26,7 +34,17 @@ fn name(path: &Path) -> PathBuf {
 impl MemoryDisk {
     /// Files without a name cannot grow beyond this size.
     pub fn limit_scratch_files(&self, bytes: usize) {
-        *self.1.lock() = Some(bytes);
+        self.1.lock().max_len = Some(bytes);
+    }
+
+    /// Files without a name can no longer be read.
+    pub fn break_scratch_files(&self) {
+        self.1.lock().is_unreadable = true;
+    }
+
+    /// The disk reports this much free space.
+    pub fn set_free_space(&self, bytes: u64) {
+        self.1.lock().free_space = Some(bytes);
     }
 
     /// Runs `sync` on another thread, and `meanwhile` while that is inside its first fsync of an appended file.
@@ -92,7 +110,11 @@ impl Disk for MemoryDisk {
     }
 
     fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
-        Ok(Box::new(Scratch { bytes: Vec::new(), room: self.1.lock().unwrap_or(usize::MAX) }))
+        Ok(Box::new(Scratch { bytes: Vec::new(), faults: self.1.clone() }))
+    }
+
+    fn free_space(&self) -> Option<u64> {
+        self.1.lock().free_space
     }
 
     fn len(&self, path: &Path) -> Option<u64> {
@@ -187,12 +209,12 @@ impl AppendFile for Open {
 
 struct Scratch {
     bytes: Vec<u8>,
-    room: usize,
+    faults: Arc<Mutex<ScratchFaults>>,
 }
 
 impl ScratchFile for Scratch {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        if offset as usize + bytes.len() > self.room {
+        if self.faults.lock().max_len.is_some_and(|max| offset as usize + bytes.len() > max) {
             let (kind, text) = (ErrorKind::StorageFull, "No space left on device".to_owned());
             return Err(DiskError { operation: Operation::Write, path: PathBuf::from("."), kind, text });
         }
@@ -202,6 +224,10 @@ impl ScratchFile for Scratch {
     }
 
     fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()> {
+        if self.faults.lock().is_unreadable {
+            let (kind, text) = (ErrorKind::Other, "Input/output error".to_owned());
+            return Err(DiskError { operation: Operation::Read, path: PathBuf::from("."), kind, text });
+        }
         into.copy_from_slice(&self.bytes[offset as usize..][..into.len()]);
         Ok(())
     }

@@ -187,6 +187,9 @@ impl<'s> Worker<'s> {
     fn count_input(&self, client: &mut Client) {
         let fresh = client.input.len().saturating_sub(client.counted) as u64;
         client.counted = client.input.len();
+        if let Some(throttled) = client.throttled {
+            client.throttled = throttled.after_read(fresh as usize);
+        }
         client.input_peak = client.input_peak.max(client.input.len());
         crate::clients::count(&client.card.bytes_in, fresh);
         add(&self.executor.counters.bytes_in, fresh);
@@ -418,9 +421,7 @@ impl<'s> Worker<'s> {
                     worker.retry(c, turn);
                 }
             }),
-            Letter::Kill { client, after_reply } => {
-                self.with_id(client, |_, c| if after_reply { c.close_after_reply = true } else { c.close_asap = true })
-            }
+            Letter::Kill { client } => self.with_id(client, |_, c| c.close_asap = true),
             Letter::ShardLost { client, channel } => {
                 self.with_id(client, |_, c| subscriptions::shard_lost(c, &channel));
             }

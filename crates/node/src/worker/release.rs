@@ -92,7 +92,7 @@ impl<'s> Worker<'s> {
         if is_abandoned {
             self.held.armed = Default::default();
             for who in std::mem::take(&mut self.held.deferred).into_values() {
-                server.clients.mailboxes[who.thread].post(Letter::Kill { client: who.client, after_reply: false });
+                server.clients.mailboxes[who.thread].post(Letter::Kill { client: who.client });
             }
         }
         let was_lowered = std::mem::replace(&mut self.held.resets, resets) != resets;

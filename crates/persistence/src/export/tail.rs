@@ -63,7 +63,7 @@ impl Tail {
         self.keep = offset;
     }
 
-    /// The first offset that it keeps; `None` if the journal has restarted.
+    /// The first offset that it keeps; `None` if the journal has restarted or lost those bytes.
     pub fn kept_from(&self) -> Option<ReplOffset> {
         let offset = self.at.min(self.keep).max(self.held);
         self.hold.advance(offset).then_some(offset)

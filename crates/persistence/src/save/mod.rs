@@ -363,8 +363,6 @@ impl Persistence {
         if let Some(current) = self.saves.lock().current.as_ref().filter(|_| !has_ended && !is_useful)
             && current.target.transfer().is_some_and(|running| Arc::ptr_eq(running, &transfer))
         {
-            // The snapshot thread may take long to notice.
-            transfer.release_journal();
             current.cancelled.set();
         }
     }

@@ -9,7 +9,8 @@
 //! writers move at its pace. If the disk is slow or full, the ceiling is at three quarters of the memory limit instead.
 //!
 //! A replica that reads nothing would stop the writers. So its ceiling also rises by a *credit*, at the rate that uses up the
-//! remaining room within `repl-timeout`. The credit is repaid from later progress.
+//! remaining room within `repl-timeout`. The credit is repaid from later progress. A replica that is already past its ceiling when
+//! it connects, or when the limits change, starts with the difference as its credit.
 //!
 //! With an explicit `client-output-buffer-limit replica`, or without a backlog on disk, only that limit applies.
 
@@ -81,8 +82,8 @@ impl Room {
 /// The lag accounting of one replica. Times are monotonic ms.
 #[derive(Clone, Default)]
 pub(super) struct Lag {
-    /// Its ceiling without the credit at the last tick, and when that last rose.
-    progress: (u64, u64),
+    /// Its ceiling without the credit at the last tick, and when that last changed. `None` before its first tick.
+    progress: Option<(u64, u64)>,
     credit: u64,
     over_limit_since: Option<u64>,
 }
@@ -136,7 +137,7 @@ impl Replica {
 
     fn ceiling(&self, room: &Room) -> Option<u64> {
         let sent = self.sent.filter(|_| !self.announced().rdb_only && !self.is_closing())?;
-        Some(room.ceiling(sent).saturating_add(self.lag.credit))
+        self.lag.progress.map(|_| room.ceiling(sent).saturating_add(self.lag.credit))
     }
 }
 
@@ -213,16 +214,22 @@ impl State {
         let Tick { config, monotonic_ms: now_ms, end, .. } = *tick;
         let room = Room::new(config, tick.spill);
         let elapsed_ms = (now_ms - std::mem::replace(&mut self.pacing.ticked_ms, now_ms)).min(STALL_MS);
+        let was_throttling = self.pacing.throttles;
         (self.pacing.room, self.pacing.throttles) = (room, config.replication.repl_throttle && goes_by_disk(config));
         for replica in self.replicas.iter_mut().filter(|replica| goes_by_disk(config) && !replica.is_closing()) {
             let Some(sent) = replica.sent.filter(|_| !replica.announced().rdb_only) else { continue };
             let (ceiling, lag) = (room.ceiling(sent), &mut replica.lag);
-            if ceiling != lag.progress.0 {
-                lag.credit = lag.credit.saturating_sub(ceiling.saturating_sub(lag.progress.0) / REPAYMENT);
-                lag.progress = (ceiling, now_ms);
-            } else if now_ms - lag.progress.1 >= STALL_MS && end >= ceiling.saturating_add(lag.credit) {
-                let timeout_ms = u64::from(config.replication.repl_timeout) * 1000;
-                lag.credit += room.last_end(sent).saturating_sub(ceiling) / timeout_ms * elapsed_ms;
+            match lag.progress.filter(|(before, _)| was_throttling && ceiling >= *before) {
+                None => (lag.credit, lag.progress) = (end.saturating_sub(ceiling), Some((ceiling, now_ms))),
+                Some((before, _)) if ceiling > before => {
+                    lag.credit = lag.credit.saturating_sub((ceiling - before) / REPAYMENT);
+                    lag.progress = Some((ceiling, now_ms));
+                }
+                Some((_, since)) if now_ms - since >= STALL_MS && end >= ceiling.saturating_add(lag.credit) => {
+                    let timeout_ms = u64::from(config.replication.repl_timeout) * 1000;
+                    lag.credit += room.last_end(sent).saturating_sub(ceiling) / timeout_ms * elapsed_ms;
+                }
+                Some(_) => {}
             }
             let is_over = end > room.memory_end(sent, room.memory);
             lag.over_limit_since = is_over.then(|| lag.over_limit_since.unwrap_or(now_ms));
@@ -340,6 +347,31 @@ mod tests {
             "{:?}",
             outcome.disconnected_at
         );
+    }
+
+    #[test]
+    fn a_replica_that_starts_past_its_ceiling_sets_the_pace_of_writers() {
+        let (end, config) = (3800 * MB, Config::default());
+        let (mut larger, mut unthrottled) = (config.clone(), config.clone());
+        larger.replication.repl_backlog_disk_size *= 2;
+        unthrottled.replication.repl_throttle = false;
+        let tick = |state: &mut State, config: &Config| {
+            let capacity = config.replication.repl_backlog_disk_size;
+            let spill = SpillStatus { bytes: end, capacity, end, has_failed: false };
+            state.tick(&Tick { config, now: 0, monotonic_ms: 0, end, spill });
+        };
+        // It returns, the limit is lowered, or throttling is turned on.
+        for earlier in [None, Some(&larger), Some(&unthrottled)] {
+            let mut state = State::default();
+            tick(&mut state, &config);
+            state.add_replica(Arc::new(ClientCard::new(1, 0, -1, 0)), Some(0), 0);
+            earlier.inspect(|earlier| tick(&mut state, earlier));
+            assert!(state.write_ceiling() > end);
+            tick(&mut state, &config);
+            state.stream_sent(1, 8 * MB);
+            tick(&mut state, &config);
+            assert_eq!(state.write_ceiling(), end + 7 * MB);
+        }
     }
 
     #[test]

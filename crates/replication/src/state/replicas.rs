@@ -142,6 +142,11 @@ impl Replica {
         self.until
     }
 
+    /// Whether it is disconnected once it has been sent the stream up to [`Replica::until`].
+    pub fn is_ending(&self) -> bool {
+        self.until != u64::MAX
+    }
+
     /// Whole seconds since its last sign of life.
     pub fn lag(&self, now: i64) -> i64 {
         (now - self.heard_at) / 1000

@@ -232,6 +232,10 @@ impl Sockets for ProcessHost {
         reactor::hang_up(socket);
     }
 
+    fn unread(&self, socket: i32) -> usize {
+        runtime::stream::unread(socket)
+    }
+
     fn certificates(&self) -> [Option<(String, i64)>; 3] {
         keys().lifetimes()
     }

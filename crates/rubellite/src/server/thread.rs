@@ -178,6 +178,8 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
     fn verdict(&self, token: usize) -> Verdict {
         match self.worker.borrow().peek(token) {
             Some(client) if client.close_asap => Verdict::CloseNow,
+            // A replica sends acknowledgements until it has read everything.
+            Some(client) if client.close_after_reply && client.card.is(Flag::Replica) => Verdict::LingerAfterOutput,
             Some(client) if client.close_after_reply => Verdict::CloseAfterOutput,
             _ => Verdict::Keep,
         }
