@@ -57,6 +57,22 @@ groups:
           summary: "A replica of {{ $labels.instance }} has sent no ACK for {{ $value }} s"
           description: A failover would lose the writes since then. Check the replica and the network.
 
+      - alert: RubelliteWritesThrottled
+        expr: redis_repl_throttling{job="rubellite"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} delays writes for a lagging replica"
+          description: Each write can wait for up to 500 ms. The server's log names the replica; check its load and network.
+
+      - alert: RubelliteBacklogDiskFailed
+        expr: redis_repl_backlog_disk_status{job="rubellite"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot keep its replication backlog on disk"
+          description: A lagging replica may need a full sync. See the server's log; free space in its data directory, or repair the disk.
+
       # Skips a new cluster node that has not joined yet, and a server that is loading.
       - alert: RubelliteWritesStalled
         expr: >-

@@ -50,6 +50,10 @@ pub const CHECKS: &[Check] = &[
             let times = server.info.int("client_output_buffer_limit_disconnections").filter(|times| *times > 0)?;
             let case = Case::new(format!("{times} times since startup"));
             Some(match server.info.int("connected_slaves") {
+                Some(1..) if server.config.int("repl-backlog-disk-size") > Some(0) => case.say(
+                    "Make subscribers read faster. For replicas, remove any client-output-buffer-limit replica from the \
+                     configuration and restart: it turns throttling off, and caps the backlog on disk.",
+                ),
                 Some(1..) => case.tell(server, "CONFIG SET client-output-buffer-limit 'replica 1gb 512mb 60'"),
                 _ => case.say("Make subscribers read faster, or request less data per command."),
             })

@@ -58,7 +58,7 @@ pub const CHECKS: &[Check] = &[
         why: "A replica that is disconnected for longer than the backlog covers needs a full sync.",
         look: Look::Data(|server| {
             let replicas = server.info.int("connected_slaves").filter(|replicas| *replicas > 0)?;
-            let size = server.info.int("repl_backlog_size")?;
+            let (size, directive) = backlog(server)?;
             let up = server.info.int("uptime_in_seconds")?.max(60);
             let on_average = server.info.int("master_repl_offset")? as f64 / up as f64;
             let now = server.info.float("instantaneous_output_repl_kbps").unwrap_or(0.0) * 1024.0 / replicas as f64;
@@ -67,7 +67,7 @@ pub const CHECKS: &[Check] = &[
             (bridged < BRIDGE).then(|| {
                 let better = ((rate * BRIDGE * 5.0) as i64 >> 20) + 1;
                 Case::new(format!("{} covers {} of writes", bytes(size), span(bridged as i64)))
-                    .tell(server, &format!("CONFIG SET repl-backlog-size {better}mb"))
+                    .tell(server, &format!("CONFIG SET {directive} {better}mb"))
             })
         }),
     },
@@ -79,11 +79,38 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(|server| {
             let denied = server.info.int("sync_partial_err")?;
             let replicas = server.info.int("connected_slaves")?;
-            let size = server.info.int("repl_backlog_size")?;
+            let (size, directive) = backlog(server)?;
             // The first contact of each replica is counted as well.
             (denied > 2 * replicas + 2).then(|| {
                 Case::new(format!("{denied} times, with a backlog of {}", bytes(size)))
-                    .tell(server, &format!("CONFIG SET repl-backlog-size {}mb", (size >> 20).max(1) * 4))
+                    .tell(server, &format!("CONFIG SET {directive} {}mb", (size >> 20).max(1) * 4))
+            })
+        }),
+    },
+    Check {
+        name: "writes-throttled",
+        gravity: Warning,
+        title: "Writes are throttled for a replica",
+        why: "The replica is about to lose its place in the backlog, so each write can wait for up to 500 ms.",
+        look: Look::Data(|server| {
+            let seconds = server.info.int("repl_throttled_ms")? / 1000;
+            server.info.is("repl_throttling", "1").then(|| {
+                Case::new(format!("clients have waited for {} in total since startup", span(seconds))).say(
+                    "The server's log names the replica. Check its load and network. With repl-throttle no, writes do \
+                     not wait, and the replica may need a full sync.",
+                )
+            })
+        }),
+    },
+    Check {
+        name: "backlog-disk-failed",
+        gravity: Warning,
+        title: "The replication backlog cannot use the disk",
+        why: "A lagging replica is served from memory, so writes are throttled sooner, and it may need a full sync.",
+        look: Look::Data(|server| {
+            server.info.is("repl_backlog_disk_status", "err").then(|| {
+                Case::new("repl_backlog_disk_status is err")
+                    .say("See the server's log. Free space in its data directory, or repair the disk.")
             })
         }),
     },
@@ -179,6 +206,17 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+/// How much of the stream is kept for a disconnected replica, and the directive that raises it.
+fn backlog(server: &Server) -> Option<(i64, &'static str)> {
+    let memory = server.info.int("repl_backlog_size")?;
+    // A backlog below 1 MB is not extended on disk.
+    let spills = memory >= 1 << 20 && server.info.is("repl_backlog_disk_status", "ok");
+    Some(match server.config.int("repl-backlog-disk-size").filter(|disk| spills && *disk > 0) {
+        Some(disk) => (memory.saturating_add(disk), "repl-backlog-disk-size"),
+        None => (memory, "repl-backlog-size"),
+    })
+}
+
 fn reason(server: &Server) -> String {
     format!("{}: {}", shown(&server.address.to_string()), server.silence())
 }
@@ -191,6 +229,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("small-backlog", "connected_slaves:1; master_repl_offset:900000000000"),
     ("small-backlog", "connected_slaves:2; instantaneous_output_repl_kbps:900000"),
     ("full-copies", "connected_slaves:1; sync_partial_err:50"),
+    ("writes-throttled", "repl_throttling:1; repl_throttled_ms:90000"),
+    ("backlog-disk-failed", "repl_backlog_disk_status:err"),
     ("replica-takes-writes", "role:slave; master_link_status:up; replica-read-only=no"),
     ("no-way-back", "connected_slaves:1; masterauth="),
     ("smaller-replica", "another; role:slave; master_link_status:up; maxmemory:1000"),

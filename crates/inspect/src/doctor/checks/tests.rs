@@ -198,3 +198,21 @@ fn a_lost_link_is_explained_by_the_state_of_the_failover() {
     assert!(remedies("out-of-reach", DOWN, "").contains("Nothing listens"));
     assert!(remedies("out-of-reach", "away timed out", "").contains("reachable from this host"));
 }
+
+#[test]
+fn advice_on_replicas_takes_the_backlog_on_disk_into_account() {
+    const SPILLS: &str = "connected_slaves:1; repl_backlog_disk_status:ok; repl-backlog-disk-size=4294967296";
+    let busy = format!("{SPILLS}; instantaneous_output_repl_kbps:10000");
+    assert_eq!(found(&busy), [""; 0]);
+    for without_disk in ["repl-backlog-disk-size=0", "repl_backlog_disk_status:err", "repl_backlog_size:16384"] {
+        assert!(remedies("small-backlog", &format!("{busy}; {without_disk}"), "").contains("SET repl-backlog-size"));
+    }
+    for (check, fact, expected) in [
+        ("small-backlog", "instantaneous_output_repl_kbps:900000", "SET repl-backlog-disk-size"),
+        ("full-copies", "sync_partial_err:50", "SET repl-backlog-disk-size"),
+        ("output-limit-hit", "client_output_buffer_limit_disconnections:2", "remove any"),
+    ] {
+        let text = remedies(check, &format!("{SPILLS}; {fact}"), "");
+        assert!(text.contains(expected), "{text}");
+    }
+}
