@@ -5,7 +5,7 @@ use std::time::Duration;
 use e2e::cluster::{self, Client, Cluster};
 use e2e::{Program, Server, wait};
 
-use crate::support::sentinel::{QUICK, primary_of, sentinel_conf, server};
+use crate::support::sentinel::{QUICK, field, primary_of, sentinel_conf, server};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -74,6 +74,46 @@ fn witnesses_with_a_damaged_or_missing_file_are_replaced() {
     }
     sentinels[2].kill();
     replica.signal("STOP");
+    primary.connect().expect("SET key value", "OK");
+}
+
+#[test]
+fn a_valkey_or_redis_replica_is_reported_and_never_counts_as_a_copy() {
+    let (primary, replica, _sentinels) = group();
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    let peers: Vec<Server> =
+        [Program::valkey(), Program::redis()].iter().map(|program| server(program, Some(primary.port()))).collect();
+    primary.connect().expect("SET key value", "OK");
+    for peer in &peers {
+        primary.wait_for_log(&format!("replica 127.0.0.1:{} follows asynchronously and must not be", peer.port()));
+        assert!(peer.run("CONFIG SET durability replicated").is_error());
+        wait::until("the write to arrive", || peer.run("EXISTS key").integer() == 1);
+    }
+    assert_eq!(primary.info("durability_copies"), "2");
+
+    replica.signal("STOP");
+    let reply = primary.connect().call(&["SET", "unsafe", "1"]);
+    assert!(reply.as_ref().map_or(true, |reply| reply.is_error()), "{reply:?}");
+    primary.wait_for_info("durability_reason", "too-few-copies");
+    assert!(primary.run("SET refused 1").to_string().contains("NOREPLICAS"));
+}
+
+#[test]
+fn a_valkey_sentinel_never_counts_as_a_witness() {
+    let ours = Program::ours();
+    let primary = server(&ours, None);
+    let sentinel = |program: &Program| Server::sentinel(program, &sentinel_conf(primary.port(), 2, QUICK));
+    let sentinels = [&ours, &ours, &Program::valkey()].map(sentinel);
+    wait::until("the Sentinels to meet", || sentinels.iter().all(|one| field(one, "num-other-sentinels") == "2"));
+    primary.connect().expect("CONFIG SET durability replicated", "OK");
+    primary.wait_for_log("commands on data are refused");
+    assert_eq!(primary.info("durability_reason"), "too-few-witnesses");
+    let reply = primary.run("SET key value");
+    assert!(reply.is_error() && reply.to_string().contains("at least three Rubellite Sentinels"), "{reply}");
+
+    let _third = sentinel(&ours);
+    primary.wait_for_info("durability_state", "leading");
+    assert_eq!(primary.info("durability_witnesses"), "3");
     primary.connect().expect("SET key value", "OK");
 }
 

@@ -77,6 +77,38 @@ fn writers_are_throttled_before_the_disk_limit_is_reached() {
 }
 
 #[test]
+fn a_dropped_member_with_an_aof_catches_up_from_disk_while_writers_are_throttled() {
+    let settings =
+        "--durability replicated --appendonly yes --repl-backlog-disk-size 32mb --repl-diskless-sync-delay 0";
+    let [mut primary, mut replica] = [(); 2].map(|()| Server::start(&settings.split(' ').collect::<Vec<_>>()));
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.wait_for_info("durability_state", "leading");
+    replica.connect().expect(&format!("REPLICAOF 127.0.0.1 {}", primary.port()), "OK");
+    replica.wait_for_info("durability_member", "1");
+
+    replica.signal("STOP");
+    std::thread::scope(|scope| {
+        scope.spawn(|| write(&primary, 120, 60));
+        primary.wait_for_log("Throttling writes");
+        e2e::wait::until("the backlog is on disk", || number(&primary, "repl_backlog_disk_bytes") > 0);
+        assert_eq!(primary.info("durability_copies"), "1");
+        replica.signal("CONT");
+    });
+    primary.wait_for_info("durability_copies", "2");
+    primary.connect().expect("INCR megabytes", "(integer) 121");
+    wait_until_equal(&primary, &replica);
+    assert_eq!(number(&primary, "sync_full"), 1);
+
+    // The replica's own AOF has every acknowledged write.
+    let digest = e2e::dataset::digest(&primary);
+    primary.kill();
+    replica.kill_and_restart();
+    replica.connect().expect("DURABILITY FORCE", "OK");
+    replica.wait_for_info("durability_state", "leading");
+    assert_eq!(e2e::dataset::digest(&replica), digest);
+}
+
+#[test]
 fn a_replica_resumes_from_disk_after_a_long_outage() {
     for program in [Program::ours()].iter().chain(&Program::peers()) {
         let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
