@@ -4,7 +4,8 @@
   benches/settings.py PEERS OURS [--only aof,replica] [--rounds 5] [--ours-args '--threads 8']
 
 Every round of a row starts new servers and loads them with 50 clients. The figures are medians, and a ratio above 1 favours
-Rubellite. CPU is that of the primary. The rows that send several commands count each of them.
+Rubellite. CPU is that of the primary. The rows that send several commands count each of them. In rows with replicas, the last
+two columns give a replica's CPU for the same writes as a share of its primary's; lower is better.
 """
 
 from __future__ import annotations
@@ -134,8 +135,8 @@ def running(name: str, program: pathlib.Path, settings: str) -> Iterator[Server]
             server.stop()
 
 
-def measure(options: Options, row: Row, is_ours: bool) -> tuple[float, float]:
-    """Operations per second, and microseconds of CPU for each."""
+def measure(options: Options, row: Row, is_ours: bool) -> tuple[float, float, float]:
+    """Operations per second, microseconds of CPU for each, and the mean CPU of the replicas relative to the primary's."""
     if is_ours:
         durability = "--durability replicated" if row.durable else ""
         name, program, settings = "ours", options.ours.absolute(), f"{durability} {options.ours_args}"
@@ -164,12 +165,14 @@ def measure(options: Options, row: Row, is_ours: bool) -> tuple[float, float]:
             # The added WAIT does not count as an operation.
             sequence = " ; ".join([load] * pipeline + ["WAIT 1 0"])
             load, pipeline, requests = f"-- {sequence}", 1, operations * (pipeline + 1) // pipeline
-        cpu, began = primary.cpu(), time.perf_counter()
+        cpu, replica_cpu, began = primary.cpu(), sum(one.cpu() for one in replicas), time.perf_counter()
         generate(options, primary, requests, f"-c 50 -P {pipeline} -r {row.keys} {load}")
         if replicas:
             end = int(primary.info("master_repl_offset"))
             until("the replicas catch up", lambda: all(int(one.info("slave_repl_offset")) >= end for one in replicas))
-        return operations / (time.perf_counter() - began), (primary.cpu() - cpu) / operations * 1e6
+        seconds, cpu = time.perf_counter() - began, primary.cpu() - cpu
+        share = (sum(one.cpu() for one in replicas) - replica_cpu) / len(replicas) / cpu if replicas else 0.0
+        return operations / seconds, cpu / operations * 1e6, share
 
 
 def main() -> None:
@@ -181,13 +184,18 @@ def main() -> None:
         sys.exit("--only matches no row")
     figures: dict[str, dict[str, float]] = {}
     peer = options.peer.capitalize()
-    print(f"| Workload | Rubellite, per second | {peer} | Ratio | Rubellite, CPU µs | {peer} | Ratio |\n|---|" + "--:|" * 6)
+    head = f"Rubellite, per second | {peer} | Ratio | Rubellite, CPU µs | {peer} | Ratio | Rubellite, replica's CPU | {peer}"
+    print(f"| Workload | {head} |\n|---|" + "--:|" * 8)
     for name, row in rows.items():
         rounds = [measure(options, row, True) + measure(options, row, False) for _ in range(options.rounds)]
-        rate, cpu, peer_rate, peer_cpu = map(statistics.median, zip(*rounds, strict=True))
+        rate, cpu, share, peer_rate, peer_cpu, peer_share = map(statistics.median, zip(*rounds, strict=True))
         figures[name] = {"ours_rate": rate, "ours_cpu_us": cpu, "rate": rate / peer_rate, "cpu": peer_cpu / cpu}
         rates = f"{rate:,.0f} | {peer_rate:,.0f} | {rate / peer_rate:.2f}"
-        print(f"| {name} | {rates} | {cpu:.2f} | {peer_cpu:.2f} | {peer_cpu / cpu:.2f} |", flush=True)
+        shares = " | "
+        if row.replicas:
+            figures[name] |= {"ours_replica_cpu_share": share, "peer_replica_cpu_share": peer_share}
+            shares = f"{share:.2f} | {peer_share:.2f}"
+        print(f"| {name} | {rates} | {cpu:.2f} | {peer_cpu:.2f} | {peer_cpu / cpu:.2f} | {shares} |", flush=True)
     print()
     for kind in ("rate", "cpu"):
         ratios = [figure[kind] for figure in figures.values()]
