@@ -153,8 +153,7 @@ pub(crate) struct Instance {
     pub offset: u64,
     /// Since when it is known to refuse a full sync.
     pub refuses_since: Option<Ms>,
-    /// Since when an order to follow the primary waits for the primary's INFO.
-    pub order_wanted: Option<Ms>,
+    pub order: Option<PendingOrder>,
 
     // --- Sentinels
     pub last_hello: Ms,
@@ -209,7 +208,7 @@ impl Instance {
             announced: true,
             offset: 0,
             refuses_since: None,
-            order_wanted: None,
+            order: None,
             guard_since: now,
             last_hello: now,
             says_down: false,
@@ -305,6 +304,14 @@ pub(crate) struct Group {
     /// The newest history in which a primary was seen to have written something.
     pub written: Option<Vec<u8>>,
     pub succession: Succession,
+}
+
+/// An order to follow the primary, which waits for the primary's INFO.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PendingOrder {
+    pub wanted_at: Ms,
+    /// That INFO has arrived. Comparing times would miss a reply within the same millisecond.
+    pub is_confirmed: bool,
 }
 
 /// The offset of a replica that has no stream, as all servers tell it.

@@ -17,7 +17,7 @@ use newtypes::LogLevel;
 use crate::event::{Action, Outbox};
 use crate::failover::State;
 use crate::info::Report;
-use crate::instance::{GroupId, Guard, HandOver, Instance, InstanceId, Ms, Reconf, Role};
+use crate::instance::{GroupId, Guard, HandOver, Instance, InstanceId, Ms, PendingOrder, Reconf, Role};
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use crate::text::text;
@@ -294,16 +294,15 @@ impl Sentinel {
     /// wanted: a connection can outlive its process. False while that answer is awaited.
     fn put_right(&mut self, id: InstanceId, event: &str, out: &mut Outbox) -> bool {
         let (now, primary) = (self.now, self.group_of(id).primary);
-        let Some(wanted) = self.instance(id).order_wanted.filter(|at| now - at < CONFIRMATION) else {
-            self.instance_mut(id).order_wanted = Some(now);
+        let Some(order) = self.instance(id).order.filter(|order| now - order.wanted_at < CONFIRMATION) else {
+            self.instance_mut(id).order = Some(PendingOrder { wanted_at: now, is_confirmed: false });
             self.send_info(primary, out);
             return false;
         };
-        let primary = self.instance(primary);
-        let addr = primary.addr.clone();
-        let sent = primary.info_refresh > Some(wanted) && self.send_replicaof(id, Some(&addr), out);
+        let addr = self.instance(primary).addr.clone();
+        let sent = order.is_confirmed && self.send_replicaof(id, Some(&addr), out);
         if sent {
-            self.instance_mut(id).order_wanted = None;
+            self.instance_mut(id).order = None;
             self.notify(LogLevel::Notice, event, id, "", out);
         }
         sent
@@ -311,9 +310,13 @@ impl Sentinel {
 
     /// The primary has answered INFO: servers whose order waited for that are looked at again.
     fn resume_orders(&mut self, group: GroupId, out: &mut Outbox) {
-        let waits = |id: &InstanceId| self.instance(*id).order_wanted.is_some_and(|at| self.now - at < CONFIRMATION);
-        for id in self.group(group).replicas.values().copied().filter(waits).collect::<Vec<_>>() {
-            self.send_info(id, out);
+        let now = self.now;
+        for id in self.group(group).replicas.values().copied().collect::<Vec<_>>() {
+            let order = self.instance_mut(id).order.as_mut();
+            if let Some(order) = order.filter(|order| now - order.wanted_at < CONFIRMATION) {
+                order.is_confirmed = true;
+                self.send_info(id, out);
+            }
         }
     }
 

@@ -63,6 +63,8 @@ pub(crate) struct Succession {
     pub verified: Option<Vec<u8>>,
     /// When that process last reported INFO as the primary.
     pub seen: Option<Ms>,
+    /// Its replication offset then.
+    offset: Option<u64>,
     /// When the current process was first seen.
     pub since: Ms,
     /// The group's chain before that.
@@ -81,11 +83,11 @@ impl Succession {
 impl Sentinel {
     /// INFO has arrived from the primary's address. `is_new`: from another process than the last one, or still loading then.
     pub(crate) fn note_primary(&mut self, id: GroupId, is_new: bool, out: &mut Outbox) {
-        let (now, runid) = (self.now, self.primary_of(id).runid.clone());
+        let (now, runid, end) = (self.now, self.primary_of(id).runid.clone(), self.primary_of(id).data.end);
         let group = self.group_mut(id);
         let it = &mut group.succession;
         if runid == it.verified {
-            (it.verdict, it.seen, it.was_wiped) = (Verdict::Verified, Some(now), false);
+            (it.verdict, it.seen, it.offset, it.was_wiped) = (Verdict::Verified, Some(now), Some(end), false);
         } else if is_new {
             match it.verdict {
                 Verdict::Verified => it.chain = group.chain.clone(),
@@ -128,7 +130,8 @@ impl Sentinel {
             false => group.chain = group.succession.chain.clone(),
         }
         if verdict == Verdict::Verified {
-            (group.succession.verified, group.succession.seen) = (runid, Some(now));
+            let it = &mut group.succession;
+            (it.verified, it.seen, it.offset) = (runid, Some(now), Some(data.end));
         }
         if !reason.is_empty() {
             self.log(LogLevel::Warning, text!(self.described(primary), " ", reason), out);
@@ -192,7 +195,7 @@ impl Sentinel {
             it.seen.is_some()
                 || was_never_promoted
                 || is_superseded
-                || replica.refuses_since.is_some()
+                || replica.refuses_since.is_some() && self.follows(replica, primary)
                 || primary.guard == Guard::Stale
         };
         let can_replace =
@@ -229,6 +232,9 @@ impl Sentinel {
             Origin::Untracked if self.group(id).succession.was_wiped => Origin::Empty,
             origin => origin,
         };
+        if self.has_outgrown(id, replica) {
+            return None;
+        }
         // Without a chain, the epoch and a second ID show that the primary was promoted. A primary with one ID never was.
         let was_promoted = chain.is_empty() && self.group(id).config_epoch > 0 && primary.data.history.len() > 1;
         if was_promoted && replica.role_reported == Role::Primary && replica.data.history.len() == 1 {
@@ -247,6 +253,20 @@ impl Sentinel {
             return None;
         }
         Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
+    }
+
+    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Each restart begins a new ID, and
+    /// INFO shows two, so after two restarts only the offset relates the primary to a replica that was away.
+    fn has_outgrown(&self, id: GroupId, replica: &Instance) -> bool {
+        let (it, primary) = (&self.group(id).succession, self.primary_of(id));
+        // What a replica has received after a failover left it out does not count.
+        let is_left_out = place_in(&it.chain, &replica.data.history).is_some_and(|place| place + 1 < it.chain.len());
+        let needed = it.offset.filter(|_| is_left_out).unwrap_or(replica.data.end);
+        primary.data.origin == Origin::Loaded
+            && !it.was_wiped
+            && self.lists_us(primary)
+            && place_in(&it.chain, &primary.data.history).is_none()
+            && primary.data.fork >= Some(needed)
     }
 
     /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.

@@ -170,7 +170,10 @@ impl Sentinel {
             return;
         }
         // A primary that may have lost data in a restart must not found a roster, which would declare it complete.
-        let is_doubtful = verdict == Verdict::Stranger || !verdict.serves() && !self.knows_active_roster(group);
+        // A replica of the group that has moved to the primary's address needs its witnesses to take over.
+        let is_own_replica = server.role_reported == Role::Replica && self.is_member(server);
+        let is_stranger = verdict == Verdict::Stranger && !is_own_replica;
+        let is_doubtful = is_stranger || !verdict.serves() && !self.knows_active_roster(group);
         if server.foreign || !self.is_identified(id) || server.is_primary() && is_doubtful {
             return;
         }

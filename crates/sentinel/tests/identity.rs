@@ -262,3 +262,58 @@ fn the_primarys_own_address_is_not_added_as_a_replica() {
     it.run(15_000);
     assert_eq!(it.field(0, "mymaster", "num-slaves").as_deref(), Some("1"));
 }
+
+#[test]
+fn a_former_primary_is_converted_when_replies_arrive_in_the_same_millisecond() {
+    let mut it = with_data(FILE, 18);
+    it.kill(1);
+    it.await_switch("mymaster", 2, 10_000);
+    it.run(5_000);
+    it.latency = 0;
+    it.restart(1);
+    it.run_until(21_000, |it| it.server(1).primary == Some(server_at(2)));
+}
+
+#[test]
+fn a_primary_that_restarted_twice_is_judged_by_its_offset() {
+    for (offset, is_replaced) in [(100, false), (99, true)] {
+        let mut it = with_data(&patient(), 19);
+        it.stop(1);
+        it.server(1).restart();
+        it.server(1).offset = offset;
+        it.server(1).extra_info = format!("master_repl_origin:loaded\r\nsecond_repl_offset:{}\r\n", offset + 1);
+        it.restart(1);
+        it.run(5_000);
+        assert_eq!(it.any_heard("+switch-master", 0), is_replaced, "{}", it.story());
+    }
+}
+
+#[test]
+fn a_durable_replica_at_the_primarys_address_keeps_its_witnesses() {
+    let mut it = with_data(&patient(), 20);
+    it.server(2).extra_info =
+        "uptime_in_seconds:3600\r\ndurability_state:following\r\ndurability_version:1\r\ndurability_member:1\r\n"
+            .to_owned();
+    it.run(12_000);
+    it.stop(1);
+    swap(&mut it);
+    it.run(2_000);
+    let calls = it.server(1).witness_calls;
+    it.run_until(2_000, |it| it.server(1).witness_calls > calls);
+}
+
+#[test]
+fn a_replica_that_refuses_another_server_proves_nothing_about_the_primary() {
+    let mut it = Universe::new(3, FILE, 21).with_servers(2);
+    it.server(1).keys = 100;
+    it.start_all();
+    it.settle("mymaster");
+    (0..3).for_each(|node| it.crash(node));
+    // A failover has left it out, and it still points at the former primary.
+    let left_out = it.server(3);
+    (left_out.primary, left_out.history) = (Some(server_at(2)), vec!["e".repeat(40)]);
+    left_out.extra_info = "master_sync_refused:1\r\n".to_owned();
+    it.start_all();
+    it.run(20_000);
+    assert!(!it.any_heard("+switch-master", 0), "{}", it.story());
+}

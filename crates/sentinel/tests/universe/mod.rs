@@ -71,6 +71,8 @@ enum Delivery {
 pub struct Universe {
     pub now: u64,
     pub clock_skew: i64,
+    /// Milliseconds that a message takes.
+    pub latency: u64,
     seq: u64,
     queue: BTreeMap<(u64, u64), Delivery>,
     pub nodes: Vec<Node>,
@@ -106,6 +108,7 @@ impl Universe {
         let mut universe = Universe {
             now: 1_000,
             clock_skew: 0,
+            latency: 1,
             seq: 0,
             queue: BTreeMap::new(),
             nodes: Vec::new(),
@@ -239,7 +242,7 @@ impl Universe {
 
     fn post(&mut self, delivery: Delivery) {
         self.seq += 1;
-        self.queue.insert((self.now + 1, self.seq), delivery);
+        self.queue.insert((self.now + self.latency, self.seq), delivery);
     }
 
     fn post_event(&mut self, to: usize, event: Event) {
@@ -457,7 +460,7 @@ impl Universe {
                 Action::Log { text, .. } => {
                     self.nodes[node].logs.push(String::from_utf8_lossy(&text).into_owned());
                 }
-                Action::SaveWitness { .. } => panic!("no server here has a roster"),
+                Action::SaveWitness { .. } => self.post_event(node, Event::WitnessSaved { result: Ok(()) }),
                 Action::Exit { .. } => {
                     self.crash(node);
                     return all_saved;

@@ -56,6 +56,8 @@ pub struct Server {
     pub watchers: BTreeMap<String, usize>,
     /// Role changes that it was told, in order.
     pub orders: Vec<String>,
+    /// How often a Sentinel has offered to be its witness.
+    pub witness_calls: usize,
     authenticated: Vec<(usize, ConnId)>,
     subscribers: Vec<(usize, ConnId)>,
     transactions: BTreeMap<(usize, ConnId), Vec<Vec<Vec<u8>>>>,
@@ -89,6 +91,7 @@ impl Server {
             has_config: true,
             watchers: BTreeMap::new(),
             orders: Vec::new(),
+            witness_calls: 0,
             authenticated: Vec::new(),
             subscribers: Vec::new(),
             transactions: BTreeMap::new(),
@@ -296,6 +299,13 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
         ["CLIENT", what @ ("PAUSE" | "UNPAUSE"), ..] => {
             servers.get_mut(&place).expect("a server").paused = *what == "PAUSE";
             ok()
+        }
+        ["DURABILITY", "WITNESS", ..] => {
+            servers.get_mut(&place).expect("a server").witness_calls += 1;
+            let id = "0".repeat(15) + "1";
+            let request = format!("{id}/1/1/1/{id}/1000/{id}//on learn");
+            let request = if words[4].contains("/ON") { Vec::new() } else { request.into_bytes() };
+            Value::Array(vec![Value::Bulk(b"following".to_vec()), Value::Integer(1), Value::Bulk(request)])
         }
         ["CLIENT" | "CONFIG" | "SCRIPT", ..] => ok(),
         _ => error("ERR unknown command"),
