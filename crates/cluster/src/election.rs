@@ -37,7 +37,6 @@ pub(crate) struct Election {
     /// When votes are (or were) asked for; 0: no attempt yet.
     pub start: i64,
     pub asked: bool,
-    pub votes: usize,
     pub rank: usize,
     pub primary_rank: usize,
     pub epoch: Epoch,
@@ -110,7 +109,7 @@ impl Cluster {
             self.tell_obstacle(t, Obstacle::Expired);
         } else if !self.election.asked {
             self.ask_for_votes(t);
-        } else if self.election.votes >= self.quorum() {
+        } else if self.votes() >= self.quorum() {
             self.win(t);
         } else {
             self.remind_primary(t, primary);
@@ -135,7 +134,6 @@ impl Cluster {
         let offset = self.replication.offset;
         let manual = self.manual.is_running();
         let election = &mut self.election;
-        election.votes = 0;
         election.asked = false;
         if manual {
             (election.start, election.rank, election.primary_rank) = (t.now, 0, 0);
@@ -269,9 +267,15 @@ impl Cluster {
     /// A vote has come.
     pub(crate) fn hear_vote(&mut self, by: Key, header: &Header) {
         if self.nodes[by].votes() && header.current_epoch >= self.election.epoch {
-            self.election.votes += 1;
+            self.nodes[by].voted_in = Some(self.election.epoch);
             self.todo.failover = true;
         }
+    }
+
+    /// The votes in the current election. That of a primary which has since been replaced does not count: its successor may have
+    /// voted for another candidate in the same epoch.
+    fn votes(&self) -> usize {
+        self.nodes.iter().filter(|(_, node)| node.votes() && node.voted_in == Some(self.election.epoch)).count()
     }
 
     /// Somebody claims an epoch that makes the election under way void.
@@ -359,7 +363,7 @@ impl Cluster {
         self.election.obstacle = Some((obstacle, t.now));
         t.log(LogLevel::Notice, || text::cannot_failover(text::CANT_FAILOVER[obstacle as usize]));
         if matches!(obstacle, Obstacle::Votes | Obstacle::Expired) {
-            let (needed, votes) = (self.quorum(), self.election.votes);
+            let (needed, votes) = (self.quorum(), self.votes());
             t.notice(|| text::votes(needed, votes));
         }
     }
@@ -367,4 +371,28 @@ impl Cluster {
 
 fn units(rank: usize) -> i64 {
     i64::try_from(rank).unwrap_or(i64::MAX / 4096).min(i64::MAX / 4096)
+}
+
+#[cfg(test)]
+mod tests {
+    use newtypes::Slot;
+
+    use super::*;
+    use crate::testing::with_another_primary;
+
+    #[test]
+    fn a_vote_counts_only_in_its_election_and_while_the_voter_has_slots() {
+        let (mut cluster, id) = with_another_primary();
+        let (me, voter, slot) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap(), Slot::new(7).unwrap());
+        cluster.slots.give(&mut cluster.nodes, slot, voter);
+        for epoch in [Epoch(16), Epoch(19)] {
+            (cluster.election.epoch, cluster.epochs.current) = (epoch, epoch);
+            assert_eq!(cluster.votes(), 0);
+            let header = cluster.header();
+            cluster.hear_vote(voter, &header);
+            assert_eq!(cluster.votes(), 1);
+        }
+        cluster.slots.give(&mut cluster.nodes, slot, me);
+        assert_eq!(cluster.votes(), 0);
+    }
 }

@@ -45,6 +45,8 @@ mod slot_commands;
 mod slots;
 mod stats;
 mod taken;
+#[cfg(test)]
+mod testing;
 mod tick;
 mod turn;
 mod upstream;

@@ -46,6 +46,8 @@ pub(crate) struct Node {
     pub is_new: bool,
     /// What it last said about `durability replicated`; `None` if it has no such feature.
     pub participation: Option<crate::durability::Participation>,
+    /// The epoch of this node's last election in which it has given its vote.
+    pub voted_in: Option<Epoch>,
 
     pub link: Option<LinkId>,
     pub inbound: Option<LinkId>,
@@ -111,6 +113,7 @@ impl Node {
             announced: Announced::default(),
             is_new: false,
             participation: None,
+            voted_in: None,
             link: None,
             inbound: None,
             created: now,

@@ -18,7 +18,7 @@
 
 use crate::cluster::Cluster;
 use crate::codec::Flags;
-use crate::node::Key;
+use crate::node::{Key, Node};
 use crate::turn::Turn;
 use newtypes::{SlotSet, UnixMillis};
 use std::collections::BTreeSet;
@@ -92,8 +92,16 @@ impl Recovery {
 impl Cluster {
     /// Whether this is a restarted primary whose data set may be older than that of a replica.
     pub(crate) fn is_recovering(&self) -> bool {
-        let me = self.nodes.myself();
-        me.votes() && !me.replicas.is_empty() && !matches!(self.recovery, Recovery::Done)
+        !matches!(self.recovery, Recovery::Done)
+            && self.nodes.myself().votes()
+            && self.shard_replicas().next().is_some()
+    }
+
+    /// The replicas of this primary. Soon after a failover, `nodes.conf` may still list them under its predecessor.
+    fn shard_replicas(&self) -> impl Iterator<Item = Key> {
+        let (me, shard) = (self.nodes.me, self.nodes.myself().shard);
+        let is_ours = move |node: &Node| node.replica_of == Some(me) || node.is_replica() && node.shard == shard;
+        self.nodes.iter().filter(move |(_, node)| is_ours(node)).map(|(key, _)| key)
     }
 
     pub(crate) fn finish_loading(&mut self, t: &mut Turn<'_>, loaded: Loaded<'_>) {
@@ -129,12 +137,12 @@ impl Cluster {
         // Flags from the file are stale until the others have had time to answer, and a minority suspects everybody.
         let trusts_flags = self.health.may_vote && !self.is_in_minority(t.now);
         let (mut ahead, mut awaited) = (Vec::new(), false);
-        for key in self.nodes.myself().replicas.iter().filter(|key| !comparison.outdated.contains(key)) {
-            let replica = &self.nodes[*key];
+        for key in self.shard_replicas().filter(|key| !comparison.outdated.contains(key)) {
+            let replica = &self.nodes[key];
             if replica.data_received == 0 {
                 awaited |= !(trusts_flags && replica.is(Flags::FAIL | Flags::PFAIL));
             } else if replica.offset > comparison.offset && !(trusts_flags && replica.has_failed()) {
-                ahead.push(*key);
+                ahead.push(key);
             }
         }
         let is_electable = |key: &Key| !self.nodes[*key].is(Flags::NOFAILOVER);

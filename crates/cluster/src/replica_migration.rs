@@ -24,8 +24,8 @@ impl Cluster {
     pub(crate) fn migrate_if_needed(&mut self, t: &mut Turn<'_>) {
         let me = self.nodes.me;
         let Some(mine) = self.nodes.myself().replica_of.filter(|_| self.nodes.myself().is_replica()) else { return };
-        // A member may be the last copy that could replace its primary.
-        if !self.config.allow_replica_migration || self.durability.own.is_member {
+        // A roster member, or a replica with data that its primary has lost, may be the last copy that could replace it.
+        if !self.config.allow_replica_migration || self.durability.own.is_member || self.is_primary_behind() {
             return;
         }
         let listens = |key: &Key| !self.nodes[*key].is(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE);

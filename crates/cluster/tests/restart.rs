@@ -283,3 +283,25 @@ fn a_node_is_found_at_an_address_that_another_member_has_left() {
     net.restart(0, Some(left));
     net.until(15_000, "the cluster serves", |net| (0..3).all(|at| serves(net, at)));
 }
+
+#[test]
+fn a_replica_with_the_only_data_does_not_migrate_to_an_orphaned_primary() {
+    let mut net = with_data(7, 3, Config { replica_no_failover: true, ..config() });
+    net.kill(4);
+    restart_at(&mut net, 0, u64::MAX);
+    net.nodes[0].offset = 0;
+    net.run(30_000);
+    assert_eq!([3, 6].map(|at| net.nodes[at].offset), [900, 900]);
+}
+
+#[test]
+fn a_new_primary_that_restarts_waits_for_replicas_that_it_knows_under_its_predecessor() {
+    let mut net = with_data(7, 3, config());
+    net.cut.extend([(3, 6), (6, 3)]);
+    net.kill(0);
+    net.until(30_000, "a replica has taken over", |net| net.is_primary(3) || net.is_primary(6));
+    let winner = if net.is_primary(3) { 3 } else { 6 };
+    restart_at(&mut net, winner, 0);
+    net.run(1);
+    assert!(net.nodes[winner].cluster.view().is_recovering());
+}

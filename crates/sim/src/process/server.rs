@@ -405,7 +405,7 @@ impl<'s> ServerProgram<'s> {
                 self.flush_at = Some(u.now + u.random.between(FLUSH.0, FLUSH.1));
             }
             if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
-                let is_live = self.threads.slow_until().is_some() || self.threads.is_calm();
+                let is_live = self.has_ended() || self.threads.slow_until().is_some() || self.threads.is_calm();
                 assert!(is_live, "deadlock: requests are parked although no lock is held");
                 for line in std::mem::take(&mut *self.desk.log.lock()) {
                     u.trace.say(u.now, || format!("server {}: {line}", self.pid.0));

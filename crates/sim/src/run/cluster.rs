@@ -166,11 +166,14 @@ pub(super) fn view_of(server: &ServerProgram<'_>) -> Option<Arc<View>> {
     server.server.control.load().cluster.clone()
 }
 
-/// Whether a server of another shard, which is a primary, has a key.
+/// Whether a server of another shard, which is a primary, has a key. An atomic import does not count before it has succeeded.
 fn elsewhere(processes: &mut [Process<'_>], shard: ShardId, key: &str) -> bool {
     processes.iter_mut().any(|process| {
         let Some(server) = process.server_mut() else { return false };
-        let outside = view_of(server).is_some_and(|view| view.me().is_primary && view.me().shard != shard);
+        let slot = Slot::of(key.as_bytes());
+        let is_hidden = |view: &View| !view.is_mine(slot) && view.jobs().iter().any(|job| job.slots.contains(slot));
+        let is_outside = |view: &View| view.me().is_primary && view.me().shard != shard && !is_hidden(view);
+        let outside = view_of(server).is_some_and(|view| is_outside(&view));
         outside && server.glance(key.as_bytes())
     })
 }
