@@ -183,11 +183,7 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::action::{Action, Outbox};
-    use crate::cluster::Saved;
-    use crate::codec::Flags;
-    use crate::config::Config;
-    use crate::node::Node;
-    use crate::random::Random;
+    use crate::testing::with_another_primary;
     use newtypes::UnixMillis;
 
     struct NoKeys;
@@ -204,12 +200,8 @@ mod tests {
 
     #[test]
     fn a_packet_from_before_the_source_owned_the_slot_does_not_complete_its_import() {
+        let (mut cluster, id) = with_another_primary();
         let mut out = Outbox::new();
-        let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
-        let random = &mut Random::new(3);
-        let other = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
-        let id = other.id;
-        cluster.nodes.add(other).unwrap();
         let (source, slot) = (cluster.nodes.find(&id).unwrap(), Slot::new(7).unwrap());
         for step in [SetSlot::Node(id), SetSlot::Importing(id)] {
             cluster.set_slot(UnixMillis(2), slot, step, &NoKeys, false, &mut out).unwrap();
@@ -224,14 +216,9 @@ mod tests {
 
     #[test]
     fn a_slot_that_was_taken_is_on_the_disk_before_its_giver_lets_go() {
+        let (mut cluster, id) = with_another_primary();
         let mut out = Outbox::new();
-        let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
-        let random = &mut Random::new(3);
-        let other = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
-        let id = other.id;
-        cluster.nodes.add(other).unwrap();
         let slot = Slot::new(7).unwrap();
-        out.drain().for_each(drop);
         cluster.set_slot(UnixMillis(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
         assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Soon })));
         out.drain().for_each(drop);

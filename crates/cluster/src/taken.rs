@@ -108,22 +108,13 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::action::Outbox;
-    use crate::cluster::Saved;
-    use crate::codec::Flags;
-    use crate::config::Config;
-    use crate::id::NodeId;
-    use crate::node::Node;
-    use crate::random::Random;
-    use newtypes::{LogLevel, UnixMillis};
+    use crate::testing::with_another_primary;
+    use newtypes::LogLevel;
 
     #[test]
     fn a_packet_from_before_the_giver_had_the_slot_does_not_say_that_it_has_let_go() {
+        let (mut cluster, id) = with_another_primary();
         let mut out = Outbox::new();
-        let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
-        let random = &mut Random::new(3);
-        let other = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
-        let id = other.id;
-        cluster.nodes.add(other).unwrap();
         let (me, giver) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
         let slot = Slot::new(7).unwrap();
         cluster.slots.give(&mut cluster.nodes, slot, me);
