@@ -185,7 +185,7 @@ impl Exports {
             head: None,
             walk: None,
             slots: Vec::new(),
-            output: Output::new(&self.platform, &spool, &data.config),
+            output: Output::new(&self.platform, &spool, &data.config, form),
             may_sleep,
             _reservation: reservation,
         };

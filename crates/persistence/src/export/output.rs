@@ -8,6 +8,7 @@ use rdb::encode::Checksum;
 
 use super::ExportError;
 use super::spill::Spill;
+use crate::records::Records;
 use crate::spool::Spool;
 
 /// The receiver of an export.
@@ -51,9 +52,9 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(platform: &Platform, spool: &Arc<Spool>, config: &Config) -> Self {
+    pub(super) fn new(platform: &Platform, spool: &Arc<Spool>, config: &Config, form: Records) -> Self {
         let spill = Spill::new(platform.clone(), spool.clone(), config.snapshot.snapshot_memory_limit);
-        Output { checksum: Checksum::new(config.snapshot.rdbchecksum), spill }
+        Output { checksum: Checksum::new(config.snapshot.rdbchecksum && form != Records::Commands), spill }
     }
 
     pub(super) fn limit_memory(&mut self) {
