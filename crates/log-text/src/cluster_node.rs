@@ -105,6 +105,11 @@ pub fn aside_dropped(slots: usize, keys: usize, has_owner: bool) -> String {
     format!("{keys} keys of {slots} slots that were set aside are dropped: {why}")
 }
 
+/// Begins like Valkey's line for the same event.
+pub fn dirty_slot(slot: u16) -> String {
+    format!("Deleting keys in dirty slot {slot} from the dataset. CLUSTER ASIDE lists the copy that is kept.")
+}
+
 pub fn set_aside(slot: u16, keys: usize) -> String {
     format!("{keys} keys of slot {slot}, which another node claims, are set aside")
 }

@@ -100,18 +100,12 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
             for slot in slots.iter() {
                 let keys = executor.set_aside(slot, owner, true);
                 if keys > 0 {
+                    server.host.log(LogLevel::Notice, &log_text::cluster_node::dirty_slot(slot.number()));
                     server.host.log(LogLevel::Warning, &log_text::cluster_node::set_aside(slot.number(), keys));
                 }
             }
         }
-        Action::FlushAll => {
-            server.durability.with(|state, at| state.member.discard_copy(at.now));
-            crate::import::flush(executor);
-            node.aside.drop_slots(&*server.host, |_| true);
-            server.report_migration(Report::Flushed { slots: None });
-            server.journal.set_history(History::new(replication_id(&*server.host)));
-            server.disconnect_replicas();
-        }
+        Action::FlushAll => flush_all(executor),
         Action::DropShardChannels { slots } => {
             let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));
             for (channel, who) in lost {
@@ -126,6 +120,24 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
         | Action::Migration(_) => {}
     }
     true
+}
+
+/// A replica leaves its shard, by `CLUSTER RESET` or `CLUSTER REPLICATE NO ONE`, and becomes an empty primary.
+fn flush_all(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let keys = server.engine.counts().values().map(|tally| tally.keys as u64).sum();
+    server.durability.with(|state, at| state.member.discard_copy(at.now));
+    server.persistence.cancel_flushed();
+    crate::import::flush(executor);
+    server.report_migration(Report::Flushed { slots: None });
+    server.journal.set_history(History::new(replication_id(&*server.host)));
+    server.disconnect_replicas();
+    // Only a primary may append to the journal, and the AOF must not bring the keys back.
+    if executor.control().is_replica() {
+        change_role(executor, Role::Primary);
+    }
+    executor.drop_aside();
+    executor.propagate_flush(keys);
 }
 
 fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {

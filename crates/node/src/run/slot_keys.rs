@@ -121,6 +121,17 @@ impl Executor<'_> {
         self.commit_moves(scratch);
     }
 
+    /// Journals that a primary has deleted all of its `keys` without a command. The lease has the global lock.
+    pub(crate) fn propagate_flush(&mut self, keys: u64) {
+        let mut scratch = Scratch::default();
+        scratch.begin();
+        scratch.count_dirty(keys);
+        if self.server.journal.is_awake() {
+            scratch.log(DbIndex(0), &[b"FLUSHALL"], false);
+        }
+        self.commit_moves(scratch);
+    }
+
     /// Appends a note to the journal of a primary. The lease has the global lock.
     pub(crate) fn propagate_note(&mut self, note: &Note) {
         if self.server.journal.is_awake() && !self.control().is_replica() {
