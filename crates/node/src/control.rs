@@ -264,6 +264,12 @@ impl Control {
         self.pause != Pause::None || self.guard.is_some() || !matches!(self.gate, Gate::Off | Gate::Open)
     }
 
+    /// Whether an atomic slot migration holds back the writes to some slot.
+    #[inline]
+    pub fn holds_slots(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|view| view.jobs().iter().any(|job| job.hold.is_some()))
+    }
+
     /// Has accesses of keys counted as the configuration says.
     pub fn count_accesses(&self, engine: &engine::Engine) {
         let memory = &self.config.memory;
