@@ -18,6 +18,7 @@ use crate::run::busy::Meanwhile;
 use crate::run::eviction::Room;
 use crate::run::write_check::check_disk;
 use crate::run::{Executor, denials, show_command};
+use crate::server::Server;
 
 /// Why a command is not applied now.
 enum Stop {
@@ -27,33 +28,75 @@ enum Stop {
     Failed(String),
 }
 
-/// Handles one request on the connection of an import.
-pub(crate) fn execute(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>, meanwhile: &mut dyn Meanwhile) {
+/// Handles a request on the connection of an import, and those of the `following` that can share its lock and its commit.
+/// Returns how many requests that were.
+pub(crate) fn execute<'a>(
+    executor: &mut Executor<'_>,
+    client: &mut Client,
+    args: Args<'a>,
+    following: impl Iterator<Item = Args<'a>>,
+    meanwhile: &mut dyn Meanwhile,
+) -> usize {
     let server = executor.server;
     if args.len() > 2 && args.at(0).eq_ignore_ascii_case(b"cluster") && args.at(1).eq_ignore_ascii_case(b"syncslots") {
-        return server.report_migration(Report::Message { client: client.id(), word: args.at(2) });
+        server.report_migration(Report::Message { client: client.id(), word: args.at(2) });
+        return 1;
     }
-    let operation = Operation::resolve(server, Source::Migration, &mut Renamed::default(), [args]);
-    let result = lock(executor, client, &operation).and_then(|()| apply(executor, client, &operation, meanwhile));
+    let batch = Batch::new(server, args, following);
+    let result = lock(executor, client, &batch).and_then(|()| apply(executor, client, &batch.operation, meanwhile));
     executor.lease.end_unit();
     match result {
         Ok(()) => client.attempt.reset(),
-        Err(Stop::Parked) => client.waiting = Waiting::Parked(args.to_owned_args()),
+        Err(Stop::Parked) => {
+            client.waiting = Waiting::Parked(args.to_owned_args());
+            return 1;
+        }
         Err(Stop::Failed(reason)) => {
             client.attempt.reset();
             client.close_asap = true;
             server.report_migration(Report::ImportFailed { client: client.id(), reason: &reason });
         }
     }
+    batch.operation.steps.len()
 }
 
-fn lock(executor: &mut Executor<'_>, client: &mut Client, operation: &Operation<'_>) -> Result<(), Stop> {
+/// Consecutive commands of one slot, or any single request.
+struct Batch<'a> {
+    operation: Operation<'a>,
+    /// `None` unless the commands are limited to one slot.
+    slot: Option<Slot>,
+}
+
+impl<'a> Batch<'a> {
+    fn new(server: &Server, first: Args<'a>, following: impl Iterator<Item = Args<'a>>) -> Self {
+        let slot_of_last = |operation: &Operation<'_>| {
+            let (Step::Run(id), args) = operation.steps.last()? else { return None };
+            let is_keyed = matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns);
+            route::slot_of(server.registry.row(*id), args).ok()?.and_then(Slot::new).filter(|_| is_keyed)
+        };
+        let mut operation = Operation::resolve(server, Source::Migration, &mut Renamed::default(), [first]);
+        let slot = slot_of_last(&operation);
+        if slot.is_some() {
+            operation.steps.reserve(following.size_hint().1.unwrap_or(0));
+            for args in following {
+                let before = operation.steps.len();
+                if !operation.join(server, std::iter::once(args)) || slot_of_last(&operation) != slot {
+                    operation.steps.truncate(before);
+                    break;
+                }
+            }
+        }
+        Batch { operation, slot }
+    }
+}
+
+fn lock(executor: &mut Executor<'_>, client: &mut Client, batch: &Batch<'_>) -> Result<(), Stop> {
     loop {
         let taken = match executor.lease.enter(&mut client.attempt) {
             Taken::Yes => {
                 let control = executor.control();
-                admit(executor, client, &control, operation).inspect_err(|_| client.attempt.reset())?;
-                operation.lock(executor, client)
+                admit(executor, client, &control, batch).inspect_err(|_| client.attempt.reset())?;
+                batch.operation.lock(executor, client)
             }
             other => other,
         };
@@ -66,36 +109,36 @@ fn lock(executor: &mut Executor<'_>, client: &mut Client, operation: &Operation<
 }
 
 /// Runs behind the gate, so nothing is applied after the keys of a failed import have been deleted.
-fn admit(
-    executor: &mut Executor<'_>,
-    client: &mut Client,
-    control: &Control,
-    operation: &Operation<'_>,
-) -> Result<(), Stop> {
+fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, batch: &Batch<'_>) -> Result<(), Stop> {
     let server = executor.server;
     let mut jobs = control.cluster.iter().flat_map(|view| view.jobs());
     let Some(job) = jobs.find(|job| job.client == Some(client.id())) else {
         return Err(Stop::Failed("The import has ended".to_owned()));
     };
-    let [(Step::Run(id), args)] = operation.steps[..] else { return Ok(()) };
-    let row = server.registry.row(id);
-    show_command(client, id, &args);
-    let slot = route::slot_of(row, &args).ok().flatten().and_then(Slot::new);
-    let is_inside = slot.is_some_and(|slot| job.slots.contains(slot));
-    if !is_inside || !matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns) {
-        return Err(failed(args, b"it is not limited to the imported slots"));
+    let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));
+    // An import can still fail, so it must not cost the target a key of its own.
+    let room = executor.spare_room(control);
+    for &(ref step, args) in &batch.operation.steps {
+        let Step::Run(id) = *step else { continue };
+        let row = server.registry.row(id);
+        show_command(client, id, &args);
+        if !is_inside {
+            return Err(failed(args, b"it is not limited to the imported slots"));
+        }
+        if !control.users.is_free(client.user)
+            && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
+        {
+            return Err(failed(args, denials::note(executor, client, row, &args, denied).text()));
+        }
+        check_disk(control).map_err(|refusal| failed(args, refusal.for_command().text()))?;
+        if room == Room::None && row.has(Flags::DENYOOM) {
+            return Err(Stop::Failed("Ran out of memory (OOM) during slot import".to_owned()));
+        }
+        if control.pause != Pause::None || room.delays(server, client, row, None) {
+            return Err(Stop::Parked);
+        }
     }
-    if !control.users.is_free(client.user)
-        && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
-    {
-        return Err(failed(args, denials::note(executor, client, row, &args, denied).text()));
-    }
-    check_disk(control).map_err(|refusal| failed(args, refusal.for_command().text()))?;
-    let room = executor.make_room(control);
-    if room == Room::None && row.has(Flags::DENYOOM) {
-        return Err(Stop::Failed("Ran out of memory (OOM) during slot import".to_owned()));
-    }
-    if control.pause != Pause::None || room.delays(server, client, row, None) { Err(Stop::Parked) } else { Ok(()) }
+    Ok(())
 }
 
 fn apply(
@@ -106,7 +149,7 @@ fn apply(
 ) -> Result<(), Stop> {
     let mut result = Ok(());
     operation.run(executor, client, meanwhile, |_, event| {
-        if let Event::Refused(args, Refused::Unknown(error) | Refused::Failed(error)) = event {
+        if let (Ok(()), Event::Refused(args, Refused::Unknown(error) | Refused::Failed(error))) = (&result, event) {
             result = Err(failed(args, &error));
         }
     });

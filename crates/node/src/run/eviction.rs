@@ -59,6 +59,9 @@ const PER_CLOCK: usize = 16;
 /// Evicted values that are still being freed in the background may take this fraction of `maxmemory`, or be one value.
 const FREEING_SHARE: u64 = 16;
 
+/// An import leaves this fraction of `maxmemory` free. Above the limit, other clients would evict before it has been deleted.
+const RESERVE_SHARE: u64 = 32;
+
 /// Whether a command may use more memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Room {
@@ -162,6 +165,18 @@ impl Executor<'_> {
     #[inline]
     pub(crate) fn make_room(&mut self, control: &Control) -> Room {
         if control.config.memory.maxmemory == 0 { Room::Enough } else { self.enforce_limit(control) }
+    }
+
+    /// Like [`Executor::make_room`], for data that must not displace any key.
+    pub(crate) fn spare_room(&self, control: &Control) -> Room {
+        let memory = &control.config.memory;
+        let (limit, evicts) = (memory.maxmemory, memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
+        let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
+        match limit == 0 || fits(self.server, limit - reserve) {
+            true => Room::Enough,
+            false if self.server.host.pending_garbage() > 0 => Room::Later(1),
+            false => Room::None,
+        }
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
@@ -304,6 +319,10 @@ impl Executor<'_> {
             }
             let garbage = std::mem::take(&mut unit.space.garbage);
             add(&self.counters.evicted, u64::from(evicted));
+            if control.is_replica() {
+                // The AOF keeps the key, so it has to be rewritten if this replica is promoted.
+                self.server.replication.note_local_write();
+            }
             let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: 0 };
             let committed = unit.commit(&mut hooks);
             self.flush_up_to(committed.hold);
@@ -533,6 +552,7 @@ mod tests {
         node.pass(100);
         assert_eq!(node.say(a, "DBSIZE"), ":0\r\n");
         assert_eq!(node.server.journal.end(), end, "the journal is the primary's");
+        assert!(node.server.replication.has_local_writes(), "a promotion rewrites the AOF");
     }
 
     const OK: &str = "+OK\r\n";

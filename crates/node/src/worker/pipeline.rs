@@ -58,20 +58,22 @@ impl Meanwhile for Others<'_, '_> {
     }
 }
 
-/// Executes a request that is not on the fast path, or imports it if its client is the source of a slot migration.
+/// Executes a request that is not on the fast path, or imports it, perhaps with some of the `following`, if its client is the source
+/// of a slot migration. Returns how many requests it has handled.
 #[inline]
-fn execute(
+fn execute<'a>(
     executor: &mut Executor<'_>,
     client: &mut Client,
     row: Option<RowId>,
-    args: Args<'_>,
+    args: Args<'a>,
+    following: impl Iterator<Item = Args<'a>>,
     others: &mut dyn Meanwhile,
-) {
+) -> usize {
     if client.card.is(Flag::SlotImport) {
-        migration::execute(executor, client, args, others);
-    } else {
-        executor.execute(client, row, args, others);
+        return migration::execute(executor, client, args, following, others);
     }
+    executor.execute(client, row, args, others);
+    1
 }
 
 impl<'s> Worker<'s> {
@@ -143,7 +145,14 @@ impl<'s> Worker<'s> {
             executor.lease.begin_run();
             executor.begin_run();
             if let (Some(args), Some(turn)) = (parked, &mut turn) {
-                execute(executor, client, None, args.as_args(), &mut Others::new(self, &mut **turn));
+                execute(
+                    executor,
+                    client,
+                    None,
+                    args.as_args(),
+                    std::iter::empty(),
+                    &mut Others::new(self, &mut **turn),
+                );
             }
         }
         while client.is_ready() && at < input.len() {
@@ -174,7 +183,9 @@ impl<'s> Worker<'s> {
                             streak = executor.run_streak(client, left, &input, &ranges);
                         }
                         if streak == 0 {
-                            execute(executor, client, request.row(), args, &mut Others::new(self, &mut **turn));
+                            let following = left[1..].iter().map_while(|next| next.args(&input, &ranges));
+                            let others = &mut Others::new(self, &mut **turn);
+                            streak = execute(executor, client, request.row(), args, following, others);
                         }
                         if self.is_behind_a_busy_unit(client) {
                             self.answer_parked_command(client);
