@@ -1,6 +1,6 @@
 //! Atomic slot migration under load and with bad input, between our nodes and with Valkey.
 
-use e2e::{Program, Server, wait};
+use e2e::{Program, Reply, Server, wait};
 
 use super::scene::reshard;
 use crate::support::slot_migration::{begin, id, job_field, join, move_under_load, node, outcome};
@@ -36,6 +36,11 @@ fn no_write_is_lost_between_ours_and_with_valkey_as_the_other_end_or_a_replica()
         let nodes = pair(primaries[0], primaries[1], &[]);
         let replicas = replicas.map(|program| node(program, &[]));
         replicas.iter().zip(&nodes).for_each(|(replica, primary)| replicate(replica, primary));
+        if std::ptr::eq(primaries[1], &valkey) {
+            // Valkey does not slow its writers, so by default it never pauses for a target that is slower than they are.
+            let patient = "CONFIG SET slot-migration-max-failover-repl-bytes -1 cluster-manual-failover-timeout 600000";
+            nodes[1].connect().expect(patient, "OK");
+        }
         move_under_load(nodes.each_ref(), 30_000, 5);
         for (replica, primary) in replicas.iter().zip(&nodes) {
             wait::until("the replica has the same keys", || replica.run("DBSIZE") == primary.run("DBSIZE"));
@@ -81,6 +86,8 @@ fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
     for (target, write, limit, reason) in [
         (Program::ours(), "SET v 1", "1", "Connection lost"),
         (Program::valkey(), "VADD v VALUES 2 1 2 e", "0", "Failed to export"),
+        (Program::valkey(), "ARSET v 0 e", "0", "Failed to export"),
+        (Program::valkey(), "SET v 1", "1", "Connection lost"),
         (Program::redis(), "SET v 1", "0", "target"),
     ] {
         let [source, target] = pair(&Program::ours(), &target, &[]);
@@ -91,6 +98,69 @@ fn a_job_that_the_target_cannot_take_fails_and_leaves_it_clean() {
         assert!(message.contains(reason), "{message}");
         wait::until("the target is clean", || copies_of_a(&target) == 0);
         assert_eq!((source.run("INCR a").integer(), source.run("DBSIZE").integer()), (2, 2));
+    }
+}
+
+#[test]
+fn a_value_that_valkey_cannot_hold_fails_the_job_also_after_the_snapshot() {
+    let [source, target] = pair(&Program::ours(), &Program::valkey(), &[]);
+    begin_and_hold(&source, &target);
+    assert_eq!(source.run("VADD v VALUES 2 1 2 e").integer(), 1);
+    let message = outcome(&source).unwrap_err();
+    assert!(message.contains("VADD"), "{message}");
+    wait::until("the target is clean", || copies_of_a(&target) == 0);
+    assert_eq!((source.run("INCR a").integer(), source.run("VCARD v").integer()), (2, 1));
+}
+
+#[test]
+fn a_full_target_fails_the_job_and_evicts_none_of_its_keys_for_it() {
+    let [source, target] = pair(&Program::ours(), &Program::ours(), &["--maxmemory-policy", "allkeys-lru"]);
+    let fill = |node: &Server, tag: &str, keys: usize| {
+        let set = |n| vec!["SET".to_owned(), format!("{{{tag}}}{n}"), "v".repeat(20_000)];
+        assert!(!node.connect().pipeline(&(0..keys).map(set).collect::<Vec<_>>()).unwrap().iter().any(Reply::is_error));
+    };
+    fill(&source, "a", 500);
+    fill(&target, "6ZJ", 1000);
+    let limit = target.info("used_memory").parse::<u64>().unwrap() + 4_000_000;
+    target.connect().expect(&format!("CONFIG SET maxmemory {limit}"), "OK");
+    begin(&source, &target);
+    assert!(outcome(&source).is_err());
+    assert!(outcome(&target).unwrap_err().contains("OOM"));
+    assert_eq!((copies_of_a(&source), copies_of_a(&target)), (500, 0));
+    assert_eq!(target.run("DBSIZE").integer(), 1000);
+}
+
+#[test]
+fn a_read_during_the_pause_deletes_no_expired_key() {
+    let [source, target] = pair(&Program::ours(), &Program::ours(), &[]);
+    source.connect().expect("DEBUG SET-ACTIVE-EXPIRE 0", "OK");
+    target.connect().expect("DEBUG SLOTMIGRATION PREVENT-FAILOVER 1", "OK");
+    source.connect().expect("CONFIG SET cluster-manual-failover-timeout 600000", "OK");
+    source.connect().expect("SET a 1 PX 1", "OK");
+    begin(&source, &target);
+    wait::until("the source has paused", || job_field(&source, "state") == "failover-granted");
+    wait::until("the key has expired", || source.run("EXISTS a").integer() == 0);
+    for read in ["GET a", "TTL a", "SCAN 0", "RANDOMKEY", "EVAL_RO \"return redis.call('GET', 'a')\" 1 a"] {
+        assert!(!source.run(read).is_error(), "{read}");
+        assert_eq!(copies_of_a(&source), 1, "{read}");
+    }
+}
+
+#[test]
+fn a_replica_that_leaves_its_shard_restarts_without_its_keys_and_imports() {
+    for leave in ["CLUSTER REPLICATE NO ONE", "CLUSTER RESET"] {
+        let [source, target] = pair(&Program::ours(), &Program::ours(), &[]);
+        let mut replica = node(&Program::ours(), &["--appendonly", "yes", "--appendfsync", "always"]);
+        replicate(&replica, &target);
+        replica.wait_for_info("aof_rewrite_scheduled", "0");
+        replica.wait_for_info("aof_rewrite_in_progress", "0");
+        target.connect().expect("SET {6ZJ} 1", "OK");
+        begin_and_hold(&source, &target);
+        wait::until("the replica has both keys", || copies_of_a(&replica) == 1);
+        replica.connect().expect(leave, "OK");
+        replica.kill_and_restart();
+        assert_eq!((replica.run("DBSIZE").integer(), copies_of_a(&replica)), (0, 0), "{leave}");
+        assert_eq!(replica.run("CLUSTER ASIDE").items(), [], "{leave}");
     }
 }
 
