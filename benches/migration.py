@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from pair import Figures, show
-from server import Options, Server, keep, longest_wait, parser, wire
+from server import Options, Server, keep, longest_wait, parser
 
 SIZES = (200_000, 2_000_000)
 VALUE = b"v" * 100
@@ -36,7 +36,7 @@ def until(what: str, is_so: Callable[[], bool]) -> None:
     while not is_so():
         if time.monotonic() > deadline:
             raise SystemExit(f"timed out waiting until {what}")
-        time.sleep(0.002)
+        time.sleep(0.005)
 
 
 def free_port() -> int:
@@ -64,10 +64,11 @@ def cluster(name: str, program: pathlib.Path, extra: str) -> Iterator[list[Serve
 
 def fill(server: Server, count: int) -> int:
     """Stores about `count` keys in the moving slots, and returns how many."""
+    request = b"*3\r\n$3\r\nSET\r\n$%%d\r\n%%s\r\n$%d\r\n%s\r\n" % (len(VALUE), VALUE)
     for first in range(0, count, 50_000):
         keys = (b"key:%d" % n for n in range(first, min(count, first + 50_000)))
         moving = (key for key in keys if 0 < binascii.crc_hqx(key, 0) & LAST_SLOT < LAST_SLOT)
-        server.send(b"".join(wire("SET", key, VALUE) for key in moving))
+        server.send(b"".join(request % (len(key), key) for key in moving))
     return int(server.say("DBSIZE")[1:])
 
 
@@ -90,7 +91,7 @@ def migrate(source: Server, target: Server, staying: str, keys: int) -> tuple[fl
             raise SystemExit(f"{source.name}: {reply.decode().strip()}")
         until("the source redirects", lambda: source.say("EXISTS", MOVING).startswith(b"-MOVED"))
         seconds = time.perf_counter() - began
-        until("the keys are freed", lambda: source.info("lazyfree_pending_objects") == "0")
+        until("the keys are freed", lambda: b"lazyfree_pending_objects:0\r" in source.say("INFO", "memory"))
         time.sleep(0.2)
 
     stall = longest_wait(source, work, "SET", staying, "v")
