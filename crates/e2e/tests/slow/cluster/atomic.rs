@@ -33,13 +33,12 @@ fn copies_of_a(server: &Server) -> i64 {
 fn no_write_is_lost_between_ours_and_with_valkey_as_the_other_end_or_a_replica() {
     let (ours, valkey) = (Program::ours(), Program::valkey());
     for (primaries, replicas) in [([&ours, &ours], [&ours, &valkey]), ([&ours, &valkey], [&valkey, &ours])] {
-        let nodes = pair(primaries[0], primaries[1], &[]);
+        let nodes = pair(primaries[0], primaries[1], &["--cluster-manual-failover-timeout", "600000"]);
         let replicas = replicas.map(|program| node(program, &[]));
         replicas.iter().zip(&nodes).for_each(|(replica, primary)| replicate(replica, primary));
         if std::ptr::eq(primaries[1], &valkey) {
             // Valkey does not slow its writers, so by default it never pauses for a target that is slower than they are.
-            let patient = "CONFIG SET slot-migration-max-failover-repl-bytes -1 cluster-manual-failover-timeout 600000";
-            nodes[1].connect().expect(patient, "OK");
+            nodes[1].connect().expect("CONFIG SET slot-migration-max-failover-repl-bytes -1", "OK");
         }
         move_under_load(nodes.each_ref(), 30_000, 5);
         for (replica, primary) in replicas.iter().zip(&nodes) {
