@@ -122,6 +122,7 @@ impl Cluster {
             }
             (SetSlot::Importing(_), Some(from)) => {
                 t.notice(|| format!("Importing slot {slot} from node {}", self.called(from)));
+                self.note_owner(t, slot, from);
                 self.slots.importing.insert(slot, from);
             }
             (SetSlot::Node(_), Some(to)) => self.settle_slot(t, slot, to, keys),
@@ -148,9 +149,7 @@ impl Cluster {
         }
         let primary = self.nodes.primary_of(me);
         let was_ours = self.slots.owner(slot) == Some(primary);
-        if to != primary && self.slots.owner(slot) != Some(to) {
-            self.slots.assigned.insert(slot, self.older_packets_end(t));
-        }
+        self.note_owner(t, slot, to);
         self.slots.give(&mut self.nodes, slot, to);
         if was_ours && to != primary && self.nodes[primary].slot_count == 0 {
             if self.config.allow_replica_migration {
@@ -211,6 +210,36 @@ mod tests {
             let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
             cluster.claim(&mut t, source, crate::id::Epoch(0), &newtypes::SlotSet::new());
             assert_eq!(cluster.slots.owner(slot), Some(owner), "at {now} ms");
+        }
+    }
+
+    #[test]
+    fn an_old_packet_does_not_complete_an_import_however_the_previous_move_became_known() {
+        for has_heard_claim in [true, false] {
+            let mut out = Outbox::new();
+            let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
+            let random = &mut Random::new(3);
+            let [(former, _), (source, id)] = [(); 2].map(|()| {
+                let node = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
+                let id = node.id;
+                cluster.nodes.add(node).unwrap();
+                (cluster.nodes.find(&id).unwrap(), id)
+            });
+            let slot = Slot::new(7).unwrap();
+            cluster.slots.give(&mut cluster.nodes, slot, former);
+            if has_heard_claim {
+                let mut t = Turn { now: 2, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+                cluster.claim(&mut t, source, crate::id::Epoch(1), &[slot].into_iter().collect());
+                cluster.set_slot(UnixMillis(2), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
+            }
+            cluster.set_slot(UnixMillis(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
+            for (now, is_complete) in [(300, false), (100_000, true)] {
+                cluster.health.ok = true;
+                let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+                cluster.claim(&mut t, source, crate::id::Epoch(0), &newtypes::SlotSet::new());
+                let is_mine = cluster.slots.owner(slot) == Some(cluster.nodes.me);
+                assert_eq!(is_mine, is_complete, "at {now} ms, claim heard: {has_heard_claim}");
+            }
         }
     }
 

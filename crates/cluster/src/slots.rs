@@ -32,8 +32,8 @@ pub(crate) struct Slots {
     pub importing: BTreeMap<Slot, Key>,
     /// Slots of this node, or of its primary, whose giver may still claim them.
     pub taken: BTreeMap<Slot, Taken>,
-    /// Slots that a command has assigned to another node, and until when packets from before it owned them may arrive.
-    pub assigned: BTreeMap<Slot, i64>,
+    /// Slots that have moved to another shard, and until when packets from before their new owner had them may arrive.
+    pub moved_until: BTreeMap<Slot, i64>,
     /// Slots that changed hands in this call: their shard channels lose their subscribers. Few calls move any.
     pub moved: Option<SlotSet>,
 }
@@ -46,7 +46,7 @@ impl Slots {
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             taken: BTreeMap::new(),
-            assigned: BTreeMap::new(),
+            moved_until: BTreeMap::new(),
             moved: None,
         }
     }
@@ -191,9 +191,19 @@ impl Cluster {
         self.follow_the_slots(t, claimant, epoch, claimed, mine, claim);
     }
 
+    /// `to` has the slot. If that is news, its packets without the slot may be older than its ownership, and are no release.
+    pub(crate) fn note_owner(&mut self, t: &Turn<'_>, slot: Slot, to: Key) {
+        if self.slots.owner(slot).is_none_or(|owner| !self.nodes.same_shard(owner, to)) {
+            self.slots.moved_until.insert(slot, self.older_packets_end(t));
+        }
+    }
+
     /// Gives granted slots of this node to the target of their migration, without waiting for its claim on the bus.
     pub(crate) fn hand_over(&mut self, t: &mut Turn<'_>, target: Key, slots: &SlotSet) {
-        slots.iter().for_each(|slot| self.slots.give(&mut self.nodes, slot, target));
+        for slot in slots.iter() {
+            self.note_owner(t, slot, target);
+            self.slots.give(&mut self.nodes, slot, target);
+        }
         self.todo.save_and_judge();
         let claim = Claim { handed_over: slots.clone(), from_my_shard: slots.len(), ..Claim::default() };
         self.follow_the_slots(t, target, self.nodes[target].config_epoch, slots, Some(self.nodes.me), claim);
@@ -254,6 +264,10 @@ impl Cluster {
                 self.slots.importing.remove(&slot);
             }
         }
+        // Not for a slot that had no owner: a node that joins learns all 16384 that way.
+        if owner.is_some() {
+            self.note_owner(t, slot, claimant);
+        }
         self.slots.give(&mut self.nodes, slot, claimant);
         self.todo.save_and_judge();
     }
@@ -278,7 +292,7 @@ impl Cluster {
         // been replaced. The slot stays the claimant's meanwhile, so this comes again with its next packet.
         let is_current = self.nodes.myself().is_primary() && self.health.ok;
         // A packet from before the claimant had the slot does not mean that it has released it.
-        let may_be_older = self.slots.assigned.get(&slot).is_some_and(|until| t.now <= *until);
+        let may_be_older = self.slots.moved_until.get(&slot).is_some_and(|until| t.now <= *until);
         if self.slots.importing.get(&slot) == Some(&claimant) && is_current && !may_be_older {
             // The giver has let go and this node missed the last step, or took over from a primary that did.
             t.notice(|| format!("Slot {slot} was released by node {}: its import is complete.", self.called(claimant)));
