@@ -279,8 +279,13 @@ fn a_vote_survives_a_crash() {
 fn a_vote_that_cannot_be_saved_is_not_told() {
     let mut it = settled(43);
     it.nodes[0].disk_is_full = true;
-    let value = it.sentinel(0, &format!("is-master-down-by-addr 10.0.0.1 6379 50 {}", "a".repeat(40)));
-    assert!(value.as_error().is_some());
+    let request = format!("is-master-down-by-addr 10.0.0.1 6379 50 {}", "a".repeat(40));
+    for attempt in 0..2 {
+        assert!(it.sentinel(0, &request).as_error().is_some(), "attempt {attempt}");
+    }
+    it.nodes[0].disk_is_full = false;
+    assert_eq!(it.sentinel(0, &request).as_array().expect("a vote")[2].as_int(), Some(50));
+    assert!(String::from_utf8_lossy(&it.nodes[0].file).contains("leader-epoch mymaster 50"));
 }
 
 #[test]

@@ -297,9 +297,14 @@ fn a_durable_replica_at_the_primarys_address_keeps_its_witnesses() {
     it.run(12_000);
     it.stop(1);
     swap(&mut it);
-    it.run(2_000);
+    it.kill(2);
+    // A durable replica keeps its role until its witnesses have agreed.
+    it.server(1).stays_replica = true;
+    it.run(5_000);
+    assert!(logged(&it, "a replica answers at its address"), "{}", it.story());
     let calls = it.server(1).witness_calls;
     it.run_until(2_000, |it| it.server(1).witness_calls > calls);
+    assert!(it.server(1).primary.is_some() && !it.any_heard("+switch-master", 0), "{}", it.story());
 }
 
 #[test]

@@ -26,6 +26,10 @@ pub(super) fn is_down_by_addr(sentinel: &mut Sentinel, call: &mut Call<'_>) -> R
         down = sentinel.tilt.since.is_none() && (primary.s_down || sentinel.sees_dead(primary.id));
         if is_runid(candidate) {
             (leader, leader_epoch) = sentinel.vote(group, epoch, candidate, call.out);
+            // A vote whose save has failed is saved again, so this reply too becomes an error unless the vote is on disk.
+            if !sentinel.vote_is_durable(group) {
+                sentinel.next_save();
+            }
         }
     }
     call.reply.array(3);

@@ -58,6 +58,8 @@ pub struct Server {
     pub orders: Vec<String>,
     /// How often a Sentinel has offered to be its witness.
     pub witness_calls: usize,
+    /// It accepts `SLAVEOF NO ONE` and stays a replica.
+    pub stays_replica: bool,
     authenticated: Vec<(usize, ConnId)>,
     subscribers: Vec<(usize, ConnId)>,
     transactions: BTreeMap<(usize, ConnId), Vec<Vec<Vec<u8>>>>,
@@ -92,6 +94,7 @@ impl Server {
             watchers: BTreeMap::new(),
             orders: Vec::new(),
             witness_calls: 0,
+            stays_replica: false,
             authenticated: Vec::new(),
             subscribers: Vec::new(),
             transactions: BTreeMap::new(),
@@ -256,7 +259,9 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
         ["SLAVEOF", "NO", "ONE"] => {
             let server = servers.get_mut(&place).expect("a server");
             server.orders.push("no one".to_owned());
-            promote(server);
+            if !server.stays_replica {
+                promote(server);
+            }
             ok()
         }
         ["SLAVEOF", host, port] => {
