@@ -19,8 +19,8 @@ use node::sentinel::{Driver, SentinelHost, own, state_file};
 use node::server::Server;
 use node::users;
 use platform::disk::NOT_THERE;
-use resp::encode;
 use resp::value::Decoder;
+use resp::{Value, encode};
 use sentinel::{Action, Broken, Event, Now, REPLY_LIMITS, Sentinel, World};
 
 use super::host::{self, CONFIG, Desk, Ended};
@@ -38,6 +38,7 @@ pub const GROUP: &str = "myprimary";
 /// A connection that the machine wanted.
 struct Outward {
     id: sentinel::ConnId,
+    to: Pid,
     stands: bool,
     input: Vec<u8>,
     decoder: Decoder,
@@ -53,6 +54,8 @@ pub(super) struct Watcher<'s> {
     names: BTreeMap<sentinel::ConnId, ConnId>,
     /// What the machine is still to be told.
     events: Vec<Event>,
+    /// Votes that other Sentinels have sent: the voter, the candidate and the epoch.
+    pub votes: Vec<(Pid, String, u64)>,
 }
 
 struct Surroundings;
@@ -110,7 +113,8 @@ impl<'s> Watcher<'s> {
     pub fn of(pid: Pid, server: &'s Server, clock: Arc<Clock>) -> Option<Self> {
         let host = server.sentinel.get()?;
         let events = vec![Event::Started];
-        Some(Watcher { pid, server, host, clock, outward: BTreeMap::new(), names: BTreeMap::new(), events })
+        let (outward, names) = (BTreeMap::new(), BTreeMap::new());
+        Some(Watcher { pid, server, host, clock, outward, names, events, votes: Vec::new() })
     }
 
     /// When it has to look at its clock.
@@ -161,6 +165,11 @@ impl<'s> Watcher<'s> {
                 outward.decoder.decode(&outward.input).expect("a server answers a Sentinel with replies");
             outward.input.drain(..used);
             let Some(value) = value else { return };
+            if let Some([Value::Integer(_), leader, Value::Integer(epoch)]) = value.as_array()
+                && let Some(leader) = leader.as_str().filter(|leader| *leader != "*")
+            {
+                self.votes.push((outward.to, leader.to_owned(), *epoch as u64));
+            }
             self.events.push(Event::Reply { conn: outward.id, value });
             self.turn(u);
         }
@@ -186,7 +195,7 @@ impl<'s> Watcher<'s> {
                 let pid = pid_of(ip).expect("a Sentinel connects to addresses that somebody has");
                 let conn = u.connect(self.pid, pid, port);
                 let decoder = Decoder::new(REPLY_LIMITS);
-                self.outward.insert(conn, Outward { id, stands: false, input: Vec::new(), decoder });
+                self.outward.insert(conn, Outward { id, to: pid, stands: false, input: Vec::new(), decoder });
                 self.names.insert(id, conn);
             }
             Action::Close { conn: id } => {

@@ -595,6 +595,11 @@ impl<'s> ServerProgram<'s> {
         std::mem::take(&mut *self.desk.events.lock())
     }
 
+    /// Takes the votes that this Sentinel has received: the voter, the candidate and the epoch.
+    pub fn take_received_votes(&mut self) -> Vec<(Pid, String, u64)> {
+        self.watcher.as_mut().map(|watcher| std::mem::take(&mut watcher.votes)).unwrap_or_default()
+    }
+
     /// Takes the votes that it has told of.
     pub fn take_votes(&self) -> Vec<(String, u64)> {
         std::mem::take(&mut *self.desk.votes.lock())

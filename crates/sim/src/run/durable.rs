@@ -174,7 +174,9 @@ impl World<'_> {
                 let reply = server.ask(&["LRANGE", &key, "0", "-1"], &mut self.u);
                 let decoded =
                     Decoder::new(Limits::default()).decode(reply.as_bytes()).ok().and_then(|(_, value)| value);
-                decoded.filter(|value| value.as_array().is_some()).map(|value| strings(&value)).ok_or(reply)
+                let values = decoded.filter(|value| value.as_array().is_some()).map(|value| strings(&value));
+                values
+                    .ok_or_else(|| format!("the primary does not serve the final read of {key}: it answers {reply:?}"))
             });
             let values = values?;
             history.read(history.begin(list), values.len(), &values, self.u.now);

@@ -503,6 +503,10 @@ impl<'s> World<'s> {
 
     /// Why the servers do not agree yet.
     fn disagreement(&mut self) -> Option<String> {
+        let is_stopping = |server: &ServerProgram| node::shutdown::is_under_way(server.server);
+        if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
+            return Some(format!("server {} is shutting down", process.pid.0));
+        }
         if self.cluster.is_some() {
             return self.discord();
         }

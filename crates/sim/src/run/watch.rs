@@ -31,8 +31,10 @@ pub(super) struct Elections {
     /// The newest epoch that each Sentinel has told of.
     epochs: BTreeMap<Pid, u64>,
     campaigns: BTreeMap<Pid, Campaign>,
-    /// Whom each Sentinel has voted for, by epoch.
-    votes: BTreeMap<(u64, Pid), String>,
+    /// Whom each Sentinel has voted for, by epoch, and in which of its lives.
+    votes: BTreeMap<(u64, Pid), (String, u32)>,
+    /// Votes that a candidate has received or won with. Only these must survive a crash: the save of any other may have failed.
+    counted: BTreeSet<(u64, Pid)>,
     leaders: BTreeMap<u64, Pid>,
     /// The replica that each leader has chosen, and when.
     selections: BTreeMap<Pid, (Micros, Pid, Campaign)>,
@@ -47,8 +49,15 @@ pub(super) struct Elections {
 impl World<'_> {
     /// Hears what a Sentinel has told.
     pub(super) fn hear(&mut self, pid: Pid) -> Result<(), String> {
-        let sentinels = self.sentinels;
+        let (sentinels, life) = (self.sentinels, self.processes[pid.index()].life);
         let Some(sentinel) = self.processes[pid.index()].sentinel_mut() else { return Ok(()) };
+        for (voter, whom, epoch) in sentinel.take_received_votes() {
+            self.elections.counted.insert((epoch, voter));
+            // The voter may have restarted and voted again while its reply was on the way.
+            if let Some((other, _)) = self.elections.votes.get(&(epoch, voter)).filter(|(other, _)| *other != whom) {
+                return Err(format!("Sentinel {} has voted for {whom} and {other} in epoch {epoch}", voter.0));
+            }
+        }
         let told = sentinel.take_events();
         if told.is_empty() {
             return Ok(());
@@ -73,9 +82,11 @@ impl World<'_> {
                 "+vote-for-leader" => {
                     let [whom, epoch] = words[..] else { return Err(format!("a vote that says nothing: {text}")) };
                     let epoch: u64 = epoch.parse().map_err(|_| format!("a vote without an epoch: {text}"))?;
-                    let before = elections.votes.insert((epoch, pid), whom.to_owned());
-                    if before.as_ref().is_some_and(|before| before != whom) {
-                        return Err(format!("Sentinel {} has voted for {before:?} and {whom} in epoch {epoch}", pid.0));
+                    if let Some((before, in_life)) = elections.votes.insert((epoch, pid), (whom.to_owned(), life))
+                        && before != whom
+                        && (in_life == life || elections.counted.contains(&(epoch, pid)))
+                    {
+                        return Err(format!("Sentinel {} has voted for {before} and {whom} in epoch {epoch}", pid.0));
                     }
                 }
                 "+elected-leader" => {
@@ -88,7 +99,11 @@ impl World<'_> {
                     if before.is_some_and(|before| before != pid) {
                         return Err(format!("Sentinels {before:?} and {} both lead in epoch {epoch}", pid.0));
                     }
-                    let votes = elections.votes.iter().filter(|((e, _), whom)| *e == epoch && **whom == myid).count();
+                    let votes =
+                        elections.votes.iter().filter(|((e, _), (whom, _))| *e == epoch && *whom == myid).count();
+                    if elections.votes.get(&(epoch, pid)).is_some_and(|(whom, _)| *whom == myid) {
+                        elections.counted.insert((epoch, pid));
+                    }
                     if votes < sentinels / 2 + 1 {
                         return Err(format!("Sentinel {} leads in epoch {epoch} by {votes} of {sentinels}", pid.0));
                     }
