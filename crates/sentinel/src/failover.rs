@@ -30,7 +30,7 @@ use newtypes::LogLevel;
 
 use crate::event::{Action, ConnId, ConnKind, Outbox};
 use crate::hand_over::Plan;
-use crate::instance::{GroupId, InstanceId, Ms, Reconf, Role};
+use crate::instance::{GroupId, Instance, InstanceId, Ms, Reconf, Role};
 use crate::machine::Sentinel;
 use crate::select::Candidates;
 use crate::succession::Verdict;
@@ -311,11 +311,13 @@ impl Sentinel {
         }
     }
 
-    /// Whether another process than the one that was chosen is at the chosen replica's address, without the group's data.
+    /// Whether another process than the one that was chosen is at the chosen replica's address, unless that is a member and a
+    /// primary already. Another replica has not been compared with the candidates. With a roster, the servers do that themselves.
     pub(crate) fn has_lost_chosen(&self, id: GroupId) -> bool {
         let failover = &self.group(id).failover;
         let chosen = failover.promoted.map(|id| self.instance(id));
-        chosen.is_some_and(|chosen| chosen.runid != failover.chosen_runid && !self.is_member(chosen))
+        let will_do = |it: &Instance| self.is_member(it) && (it.role_reported == Role::Primary || self.is_durable(id));
+        chosen.is_some_and(|chosen| chosen.runid != failover.chosen_runid && !will_do(chosen))
     }
 
     /// Tells the chosen replica to be a primary.

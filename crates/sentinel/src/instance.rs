@@ -315,7 +315,7 @@ pub(crate) struct PendingOrder {
 }
 
 /// The offset of a replica that has no stream, as all servers tell it.
-const NOTHING: u64 = 1;
+pub(crate) const NOTHING: u64 = 1;
 
 /// How many histories a group remembers.
 const LONGEST_CHAIN: usize = 64;

@@ -28,7 +28,7 @@
 
 use crate::dataset::Origin;
 use crate::event::Outbox;
-use crate::instance::{GroupId, Instance, InstanceId, Ms, Role, place_in};
+use crate::instance::{GroupId, Instance, InstanceId, Ms, NOTHING, Role, place_in};
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use std::cmp::Reverse;
@@ -97,7 +97,9 @@ impl Sentinel {
     pub(crate) fn has_last_replica_at_primary(&self, id: GroupId, chosen: Option<InstanceId>) -> bool {
         let (group, server) = (self.group(id), self.primary_of(id));
         let is_orphan = server.role_reported == Role::Replica && !server.primary_link_up && server.priority != 0;
-        group.succession.verdict == Verdict::Stranger
+        // If it has restarted there, it cannot be told from the primary.
+        let verdict = group.succession.verdict;
+        (verdict == Verdict::Stranger || verdict.serves() && !self.is_durable(id))
             && is_orphan
             && server.data.keys > 0
             && place_in(&group.chain, &server.data.history).is_some()
@@ -126,7 +128,9 @@ impl Sentinel {
             && server.data.keys > 0;
         let beats_primary = group.succession.verdict == Verdict::Stale && self.loss(id, server).is_some();
         let is_outside = sharing < 2 && !has_reloaded && !beats_primary && group.is_outside(&server.data.history);
-        group.has_emptied(newest, end) && !is_fed || is_outside
+        // A Sentinel that has just started knows no history, but hellos alone advance the offset of a replica that has synced.
+        let has_never_synced = group.chain.is_empty() && server.data.keys == 0 && end <= NOTHING;
+        (group.has_emptied(newest, end) || has_never_synced) && !is_fed || is_outside
     }
 
     /// Whether the primary has been waited for long enough.

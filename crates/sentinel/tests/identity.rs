@@ -322,3 +322,47 @@ fn a_replica_that_refuses_another_server_proves_nothing_about_the_primary() {
     it.run(20_000);
     assert!(!it.any_heard("+switch-master", 0), "{}", it.story());
 }
+
+#[test]
+fn the_last_replica_is_promoted_after_it_has_restarted_at_the_primarys_address() {
+    let mut it = with_data(FILE, 22);
+    it.stop(1);
+    it.server(1).restart_empty();
+    swap(&mut it);
+    it.restart(1);
+    it.server(2).hung = true;
+    it.run_until(120_000, |it| it.server(1).primary.is_none());
+    assert_eq!(it.server(1).keys, 100);
+}
+
+#[test]
+fn a_promotion_is_not_repeated_to_another_replica_at_the_chosen_address() {
+    let mut it = Universe::new(3, FILE, 23).with_servers(2);
+    it.start_all();
+    it.settle("mymaster");
+    it.kill(1);
+    it.server(2).offset += 500;
+    it.server(2).loses_orders = 100;
+    it.run_until(10_000, |it| it.any_heard("+failover-state-wait-promotion", 0));
+    let (chosen, other) = (it.server(2).clone(), it.server(3).clone());
+    for (number, server) in [(2, other), (3, chosen)] {
+        it.stop(number);
+        it.servers.insert(server_at(number), server);
+    }
+    it.server(3).loses_orders = 0;
+    it.await_switch("mymaster", 3, 30_000);
+    assert!(!it.server(2).orders.contains(&"no one".to_owned()), "{}", it.story());
+}
+
+#[test]
+fn restarted_sentinels_do_not_promote_a_replica_that_has_never_synced() {
+    let mut it = with_data(FILE, 24);
+    (0..3).for_each(|node| it.crash(node));
+    it.kill(1);
+    it.stop(2);
+    it.server(2).restart_empty();
+    it.server(2).primary = Some(server_at(1));
+    it.start_all();
+    it.run(15_000);
+    assert!(it.any_heard("+elected-leader", 0) && !it.any_heard("+selected-slave", 0), "{}", it.story());
+}

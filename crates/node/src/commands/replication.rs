@@ -387,12 +387,14 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         server.replication.with(|state| state.set_retry_now(!is_up));
         if !is_up {
             server.watched.with(|monitored| monitored.order_repeated(server.engine.now().0));
+            watched::note_order(server, &call.client.card);
         }
         call.client.out.status("OK Already connected to specified master");
         return Ok(());
     }
     let text = log_text::replica::following(&format!("{host}:{port}"), &who);
     change_role(call.executor, Role::Replica { host, port, online: false });
+    watched::note_order(server, &call.client.card);
     server.host.log(LogLevel::Notice, &text);
     call.client.out.ok();
     Ok(())

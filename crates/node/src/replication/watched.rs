@@ -33,6 +33,13 @@ pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)
     admission == Admission::Yes
 }
 
+/// Records who has sent `REPLICAOF`: a Sentinel's order authorizes less than an operator's.
+pub(crate) fn note_order(server: &Server, card: &session::ClientCard) {
+    if crate::watched::is_sentinel(card) {
+        server.watched.with(|monitored| monitored.ordered_by_sentinel());
+    }
+}
+
 /// Holds writes if the process has not been running. Called before a client's input is executed, because after a stall the I/O
 /// threads may run before the control thread does.
 #[inline]

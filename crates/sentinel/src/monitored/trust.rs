@@ -11,6 +11,9 @@
 //! Rubellite's Sentinels read `master_sync_refused` and either fail over or repeat `REPLICAOF`, and send no hellos meanwhile. The
 //! time limit is for those of Redis and Valkey, which fail over only if the primary declares itself stale.
 //!
+//! A Sentinel's `REPLICAOF` may arrive long after it was sent, and is meant for the group's primary. So it never authorizes another
+//! deployment's server, and one that has recently started empty only when it is repeated after a refusal.
+//!
 //! If the primary forbids INFO, the decision is made at `+FULLRESYNC`, where any other replication ID is refused.
 
 use journal::{History, ReplId, ReplOffset};
@@ -55,6 +58,10 @@ pub struct Own {
 pub(super) struct Trust {
     /// When `REPLICAOF` was received, and the run ID that answered first after that.
     order: Option<(i64, Option<Vec<u8>>)>,
+    /// The order came from a Sentinel.
+    is_sentinels: bool,
+    /// The order names the process that was refused before it.
+    overrules: bool,
     /// When a full sync was first refused, or last refused after PSYNC.
     refused: Option<i64>,
     /// For how long hellos have arrived since the first refusal.
@@ -80,7 +87,13 @@ impl Trust {
 impl Monitored {
     /// `REPLICAOF` names the current primary again. That overrules the last refusal, and authorizes no later process.
     pub fn order_repeated(&mut self, now: i64) {
-        self.trust = Trust { order: Some((now, self.trust.refused_runid.take())), ..Trust::default() };
+        let refused = self.trust.refused_runid.take();
+        self.trust = Trust { overrules: refused.is_some(), order: Some((now, refused)), ..Trust::default() };
+    }
+
+    /// The last `REPLICAOF` came from a Sentinel, not from an operator.
+    pub fn ordered_by_sentinel(&mut self) {
+        self.trust.is_sentinels = true;
     }
 
     /// Whether a full sync has been refused since the link was last established.
@@ -98,20 +111,25 @@ impl Monitored {
 
     /// Judges the primary by its INFO.
     pub fn judge(&mut self, now: i64, own: Own, primary: &Dataset) -> Result<(), Refusal> {
-        if let Some((at, runid)) = &mut self.trust.order {
+        let is_ordered = self.trust.order.as_mut().is_some_and(|(at, runid)| {
             let was_running = primary.uptime_ms.is_none_or(|uptime| uptime + 1_000 >= now - *at);
             if runid.is_none() && was_running {
                 runid.clone_from(&primary.runid);
             }
-            if *runid == primary.runid {
-                return Ok(());
-            }
-        }
+            *runid == primary.runid
+        });
         let dataset = self.dataset(own);
         let is_ours = primary.watchers.iter().any(|watcher| self.memory.watchers.contains_key(&watcher.id));
         let is_related = primary.history.iter().any(|id| dataset.history.contains(id));
         let is_recent = self.memory.last_heard().is_some_and(|heard| now - heard < RECENT_MS);
         let is_foreign = !is_ours && !is_related && !primary.watchers.is_empty() && is_recent;
+        let has_started_over = primary.origin == Origin::Empty
+            && primary.history.len() == 1
+            && primary.uptime_ms.is_some_and(|uptime| uptime < FAILOVER_MS);
+        let is_misdirected = self.trust.is_sentinels && (is_foreign || has_started_over && !self.trust.overrules);
+        if is_ordered && !is_misdirected {
+            return Ok(());
+        }
         // Offsets continue through failovers, of which a server remembers only the last.
         let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
         // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
@@ -121,6 +139,8 @@ impl Monitored {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
             Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
             Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
+            // Counting keys is a guess. The Sentinels know whether this server started empty before it wrote its AOF.
+            None if is_ours && !is_related && own.keys > 0 => (text::PRIMARY_UNRELATED, false),
             _ => return Ok(()),
         };
         self.trust.refused.get_or_insert(now);
@@ -227,6 +247,43 @@ mod tests {
         assert!(replica.judge(0, own, &empty_primary("y")).is_err());
         replica.order_repeated(0);
         assert!(replica.judge(0, own, &empty_primary("y")).is_ok());
+    }
+
+    #[test]
+    fn a_sentinels_order_authorizes_an_empty_primary_only_after_a_refusal() {
+        let (mut replica, own) = replica();
+        replica.role_changed(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_ok());
+    }
+
+    #[test]
+    fn only_an_operator_can_authorize_another_deployments_primary() {
+        let (mut replica, own) = replica();
+        let watchers = vec![Watcher { id: b"theirs".to_vec(), route: None }];
+        let foreign = Dataset { watchers, ..empty_primary("x") };
+        assert!(replica.judge(0, own, &foreign).is_err());
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &foreign).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &foreign).is_ok());
+    }
+
+    #[test]
+    fn the_sentinels_decide_about_a_member_whose_aof_has_no_replication_id() {
+        let (mut replica, own) = replica();
+        let redis = Dataset { origin: Origin::Untracked, keys: 1, ..empty_primary("x") };
+        assert!(replica.judge(0, own, &redis).is_ok());
+        let watchers = vec![Watcher { id: format!("{:040}", 1).into_bytes(), route: None }];
+        let member = Dataset { watchers, ..redis };
+        assert!(replica.judge(0, own, &member).is_err_and(|refusal| !refusal.claims));
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &member).is_ok());
     }
 
     #[test]
