@@ -119,12 +119,12 @@ impl Tables {
         match &mut self.slots {
             None => self.one.defrag(defrag, move_entry),
             Some(slots) if slots.next_place(0).is_none() => {}
-            Some(slots) => {
-                for table in slots.places.iter_mut().flatten() {
+            Some(slots) => defrag.many::<2>(slots.places.len(), |defrag, place| {
+                if let Some(table) = &mut slots.places[place] {
                     defrag.once(|defrag| defrag.boxed(table));
                     table.defrag(defrag, &mut move_entry);
                 }
-            }
+            }),
         }
     }
 

@@ -106,6 +106,20 @@ impl<'a> Defrag<'a> {
         });
     }
 
+    /// Presents `len` structures of at most `PARTS` parts each. Only those that this step reaches are visited.
+    pub fn many<const PARTS: usize>(&mut self, len: usize, mut visit: impl FnMut(&mut Self, usize)) {
+        let first = self.parts;
+        for index in self.from.part.saturating_sub(first) / PARTS..len {
+            if self.next.is_some() {
+                break;
+            }
+            self.parts = first + index * PARTS;
+            visit(self, index);
+            debug_assert!(self.parts <= first + (index + 1) * PARTS);
+        }
+        self.parts = first + len * PARTS;
+    }
+
     /// Presents a part of one unit.
     pub fn once(&mut self, mut visit: impl FnMut(&mut Self)) {
         self.part(|defrag, _| {
@@ -258,6 +272,23 @@ mod tests {
             }
             assert_eq!(visited, [0, 1, 2, 3, 4, 10, 20, 21]);
         }
+    }
+
+    #[test]
+    fn a_pass_through_many_structures_takes_linear_time() {
+        let (mut units, mut visits, mut cursor) = (Vec::new(), 0, Some(Cursor::default()));
+        while let Some(from) = cursor {
+            let mut defrag = Defrag::new(&MoveAll, from, 5);
+            defrag.many::<2>(1000, |defrag, index| {
+                visits += 1;
+                defrag.each(index % 3, |_, _| units.push(index));
+            });
+            defrag.once(|_| units.push(1000));
+            cursor = defrag.cursor();
+        }
+        let expected = (0..1000).flat_map(|index| vec![index; index % 3]).chain([1000]);
+        assert_eq!(units, expected.collect::<Vec<_>>());
+        assert!(visits < 1500, "{visits}");
     }
 
     #[test]

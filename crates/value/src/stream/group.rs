@@ -444,6 +444,10 @@ impl Group {
         if let Some(ages) = &mut self.ages {
             ages.defrag(defrag, |_, _| ());
         }
-        self.consumers.iter_mut().flatten().for_each(|consumer| consumer.owned.defrag(defrag, |_, _| ()));
+        defrag.many::<1>(self.consumers.len(), |defrag, index| {
+            if let Some(consumer) = &mut self.consumers[index] {
+                consumer.owned.defrag(defrag, |_, _| ());
+            }
+        });
     }
 }
