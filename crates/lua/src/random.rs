@@ -72,6 +72,11 @@ impl<'s> Random<'s> {
         self.private = Some(state);
     }
 
+    /// Whether the run has set a seed.
+    pub fn is_seeded(&self) -> bool {
+        self.private.is_some()
+    }
+
     /// The run counts: if it has set a seed, the sequence continues after its numbers.
     pub fn commit(&mut self) -> Drawn {
         if let (Some(shared), Some(state)) = (self.shared, self.private) {

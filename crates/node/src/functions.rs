@@ -23,8 +23,8 @@ use resp::error::{self, Error, script as text};
 use resp::{Args, Reply};
 use script::{Ended, Engine, Host, Libraries, Library, Present};
 
-/// A client's library that takes longer than this to load is refused.
-const LOAD_NANOS: u64 = 500_000_000;
+/// A client's library that takes longer than this to load is refused. Its body runs twice; Valkey allows 500 ms for one run.
+const LOAD_NANOS: u64 = 1_000_000_000;
 
 /// The function libraries of a server.
 pub struct Functions {

@@ -30,6 +30,11 @@ pub trait Host {
     /// The run has ended without effect because it lacks the global lock, and is to be repeated under it.
     fn rerun_with_global_lock(&mut self) {}
 
+    /// Whether the run is part of a transaction that does not hold the global lock.
+    fn is_provisional(&self) -> bool {
+        false
+    }
+
     /// Whether a rollback of this run also rolls back the previous run of the same [`Runner`](crate::Runner).
     fn shares_rollback(&self) -> bool {
         false

@@ -191,6 +191,7 @@ struct Lasting<'l> {
     json: &'l SharedJson,
     drawn: &'l mut Drawn,
     has_global_lock: bool,
+    is_provisional: bool,
 }
 
 impl<'l> Lasting<'l> {
@@ -198,7 +199,7 @@ impl<'l> Lasting<'l> {
         if !host.shares_rollback() {
             *drawn = Drawn::default();
         }
-        Lasting { json, drawn, has_global_lock: host.has_global_lock() }
+        Lasting { json, drawn, has_global_lock: host.has_global_lock(), is_provisional: host.is_provisional() }
     }
 
     /// Runs `body` with that state, and stores what it has changed if the run counts.
@@ -215,7 +216,9 @@ impl<'l> Lasting<'l> {
         }
         let result = body(run);
         let changes_settings = result.is_ok() && run.json != settings;
-        let result = match !self.has_global_lock && (changes_settings || run.has_changed_state()) {
+        // Other clients would draw the seeded numbers before the transaction's next script.
+        let seeds_early = self.is_provisional && run.random.is_seeded();
+        let result = match !self.has_global_lock && (changes_settings || seeds_early || run.has_changed_state()) {
             true => Err(Stop::NeedsGlobalLock),
             false => result.map_err(|Ended| Stop::Ended),
         };

@@ -35,6 +35,8 @@ const BYTES_PER_CALL: usize = 512;
 /// The state of one library.
 pub(crate) struct State {
     original: Mutex<Original>,
+    /// A call is running on the original. The mutex cannot show that, because a metrics scrape takes it too.
+    is_running: AtomicBool,
     is_stable: AtomicBool,
     copies: OnceLock<Box<[Slot]>>,
 }
@@ -57,7 +59,8 @@ impl State {
     pub(crate) fn new(mut memory: Memory, collect: impl FnOnce(&mut Memory) -> usize) -> Self {
         let bytes = collect(&mut memory);
         let original = Mutex::new(Original { memory, unchanged: 0, bytes });
-        State { original, is_stable: AtomicBool::new(bytes <= LARGEST_COPIED), copies: OnceLock::new() }
+        let is_stable = AtomicBool::new(bytes <= LARGEST_COPIED);
+        State { original, is_running: AtomicBool::new(false), is_stable, copies: OnceLock::new() }
     }
 
     pub(crate) fn is_stable(&self) -> bool {
@@ -86,8 +89,12 @@ impl State {
         call: impl FnOnce(&mut Memory) -> (R, bool),
         collect: impl FnOnce(&mut Memory) -> usize,
     ) -> Option<R> {
-        let original = &mut *self.original.try_lock()?;
+        if self.is_running.swap(true, Ordering::Relaxed) {
+            return None;
+        }
+        let original = &mut *self.original.lock();
         let (result, has_changed) = call(&mut original.memory);
+        self.is_running.store(false, Ordering::Relaxed);
         if has_changed {
             original.unchanged = 0;
             if self.is_stable.swap(false, Ordering::AcqRel) {
@@ -111,5 +118,24 @@ impl State {
 
     fn slots(&self) -> impl Iterator<Item = &Mutex<Option<Box<Memory>>>> {
         self.copies.get().into_iter().flatten().map(|slot| &slot.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_waits_while_the_original_is_being_measured() {
+        let state = State::new(Memory::default(), |_| 0);
+        let measuring = state.original.lock();
+        std::thread::scope(|scope| {
+            let call = scope.spawn(|| state.on_original(|_| (7, false), |_| 0));
+            while !state.is_running.load(Ordering::Relaxed) && !call.is_finished() {
+                std::thread::yield_now();
+            }
+            drop(measuring);
+            assert_eq!(call.join().expect("no panic"), Some(7));
+        });
     }
 }

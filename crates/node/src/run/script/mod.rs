@@ -390,6 +390,10 @@ impl Host for Calls<'_, '_> {
         }
     }
 
+    fn is_provisional(&self) -> bool {
+        self.executor.scripts.provisional.is_some()
+    }
+
     fn shares_rollback(&self) -> bool {
         self.executor.scripts.provisional.is_some_and(|transaction| transaction.has_run_script)
     }

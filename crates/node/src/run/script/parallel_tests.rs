@@ -189,3 +189,31 @@ fn a_command_that_cannot_be_rolled_back_precedes_a_script_only_under_the_global_
     assert_eq!(node.say(a, "EXEC"), "*2\r\n+OK\r\n:1\r\n");
     assert_eq!(global_locks(&node), before + 1);
 }
+
+#[test]
+fn script_flush_does_not_run_beside_a_transaction() {
+    let (mut node, a, _) = start("");
+    let before = global_locks(&node);
+    assert_eq!(node.say(a, "SCRIPT FLUSH"), "+OK\r\n");
+    assert_eq!(global_locks(&node), before + 1);
+}
+
+#[test]
+fn a_restarted_transaction_does_not_find_the_script_that_its_first_run_cached() {
+    let (mut node, a, _) = start("");
+    let body = "redis.call('DBSIZE') return redis.call('INCR', KEYS[1])";
+    let loaded = node.say(a, &format!("SCRIPT LOAD \"{body}\""));
+    node.say(a, "SCRIPT FLUSH");
+    queue(&mut node, a, &[&format!("EVALSHA {} 1 k", &loaded[5..45]), &eval(body, "1 k")]);
+    let reply = node.say(a, "EXEC");
+    assert!(reply.starts_with("*2\r\n-NOSCRIPT") && reply.ends_with(":1\r\n"), "{reply}");
+}
+
+#[test]
+fn a_transaction_sets_the_random_seed_under_the_global_lock() {
+    let (mut node, a, _) = start("");
+    queue(&mut node, a, &[&eval("math.randomseed(5)", "1 k"), &eval("return math.random(1000000)", "1 k")]);
+    let before = global_locks(&node);
+    assert_eq!(node.say(a, "EXEC"), "*2\r\n$-1\r\n:524840\r\n");
+    assert_eq!(global_locks(&node), before + 1);
+}

@@ -41,7 +41,10 @@ impl Executor<'_> {
         let habits = program.as_ref().map(Program::habits);
         // One that names no keys and has never come to its end may do anything.
         let is_unknown = !habits.is_some_and(Habits::has_ended) && row.keys_of(args).is_err();
+        // A restarted transaction would find the script that its first run has cached.
+        let may_be_cached = program.is_none() && client.multi.is_some() && row.fullname.starts_with("evalsha");
         is_unknown
+            || may_be_cached
             || matches!(&program, Some(Program::Function(function)) if function.needs_global_lock())
             || habits.is_some_and(|habits| habits.wants_all() || client.multi.is_some() && habits.runs_long())
     }
