@@ -291,9 +291,10 @@ fn a_primary_that_restarted_twice_is_judged_by_its_offset() {
 #[test]
 fn a_durable_replica_at_the_primarys_address_keeps_its_witnesses() {
     let mut it = with_data(&patient(), 20);
-    it.server(2).extra_info =
-        "uptime_in_seconds:3600\r\ndurability_state:following\r\ndurability_version:1\r\ndurability_member:1\r\n"
-            .to_owned();
+    for (number, state) in [(1, "leading"), (2, "following")] {
+        let durability = format!("durability_state:{state}\r\ndurability_version:1\r\ndurability_member:1\r\n");
+        it.server(number).extra_info = format!("uptime_in_seconds:3600\r\n{durability}");
+    }
     it.run(12_000);
     it.stop(1);
     swap(&mut it);
