@@ -182,6 +182,9 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::action::{Action, Outbox};
+    use crate::codec::Flags;
+    use crate::node::Node;
+    use crate::random::Random;
     use crate::testing::with_another_primary;
     use newtypes::UnixMillis;
 
@@ -217,14 +220,11 @@ mod tests {
     fn an_old_packet_does_not_complete_an_import_however_the_previous_move_became_known() {
         for has_heard_claim in [true, false] {
             let mut out = Outbox::new();
-            let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
-            let random = &mut Random::new(3);
-            let [(former, _), (source, id)] = [(); 2].map(|()| {
-                let node = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
-                let id = node.id;
-                cluster.nodes.add(node).unwrap();
-                (cluster.nodes.find(&id).unwrap(), id)
-            });
+            let (mut cluster, id) = with_another_primary();
+            let random = &mut Random::new(4);
+            let former = NodeId::random(random);
+            cluster.nodes.add(Node::new(former, NodeId::random(random), Flags::PRIMARY, 0)).unwrap();
+            let (source, former) = (cluster.nodes.find(&id).unwrap(), cluster.nodes.find(&former).unwrap());
             let slot = Slot::new(7).unwrap();
             cluster.slots.give(&mut cluster.nodes, slot, former);
             if has_heard_claim {
