@@ -134,6 +134,10 @@ impl Process for SimHost {
         if let Some((event, about)) = text.split_once(' ').filter(|_| text.starts_with('+')) {
             self.desk.events.lock().push((self.clock.micros(), event.to_owned(), about.to_owned()));
         }
+        // This promotion has a log line and no event.
+        if text.ends_with("is promoted at the primary's address") {
+            self.desk.events.lock().push((self.clock.micros(), "in-place".to_owned(), text.to_owned()));
+        }
         self.desk.note(text);
     }
 

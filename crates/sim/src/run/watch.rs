@@ -38,8 +38,6 @@ pub(super) struct Elections {
     leaders: BTreeMap<u64, Pid>,
     /// The replica that each leader has chosen, and when.
     selections: BTreeMap<Pid, (Micros, Pid, Campaign)>,
-    /// The server at the primary's address when a leader found no replica. It may be promoted there, which has no event.
-    in_place: BTreeMap<Pid, (Micros, Pid, Campaign)>,
     /// Primaries that follow somebody because of a FAILOVER of their own.
     handing_over: BTreeSet<Pid>,
     /// Whether the leader of the last choice has seen that it was carried out.
@@ -110,14 +108,12 @@ impl World<'_> {
                         return Err(format!("Sentinel {} leads in epoch {epoch} by {votes} of {sentinels}", pid.0));
                     }
                 }
-                "+selected-slave" | "-failover-abort-no-good-slave" => {
+                "+selected-slave" | "in-place" => {
                     let replica = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
                     let replica = replica.map(|owner| self.u.net.reached(owner));
                     let Some(replica) = replica else { return Err(format!("a choice of nobody: {text}")) };
                     let campaign = elections.campaigns.get(&pid).copied().unwrap_or_default();
-                    let choices =
-                        if channel == "+selected-slave" { &mut elections.selections } else { &mut elections.in_place };
-                    choices.insert(pid, (at, replica, campaign));
+                    elections.selections.insert(pid, (at, replica, campaign));
                 }
                 "+promoted-slave" => {
                     promoted = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
@@ -168,7 +164,6 @@ impl World<'_> {
         let chooser = elections
             .selections
             .iter()
-            .chain(&elections.in_place)
             .filter(|(leader, (_, replica, campaign))| {
                 *replica == pid && (campaign.forced || elections.leaders.get(&campaign.epoch) == Some(*leader))
             })
