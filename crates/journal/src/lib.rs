@@ -16,16 +16,18 @@
 //! - `log`: the interface: append, read, hold, sleep, wake.
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
 //! - `level`: the durability levels that replies wait for.
+//! - `marks`: the times of appends, for archives.
 //! - [`renames`]: how renamed commands are written.
 //! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
 //!
-//! The crate does no I/O, reads no clock and generates no random IDs.
+//! The crate does no I/O and generates no random IDs. It reads a clock only if it is given one for time marks.
 #![forbid(unsafe_code)]
 
 pub mod history;
 mod holds;
 mod level;
 mod log;
+mod marks;
 pub mod renames;
 mod sync;
 mod tail;
@@ -36,6 +38,7 @@ pub use history::{History, ReplId};
 pub use holds::SpillWork;
 pub use level::{Level, Levels, Progress};
 pub use log::{Backlog, Hold, Journal, Reader};
+pub use marks::Mark;
 pub use newtypes::{DbIndex, ReplOffset};
 pub use tail::{Boundary, Chunk, ReadError};
 pub use unit::{Kind, Unit};

@@ -22,6 +22,7 @@
 use crate::history::{History, ReplId};
 use crate::holds::{Holds, SpillWork};
 use crate::level::Level;
+use crate::marks::{Mark, Marks};
 use crate::renames::Renames;
 use crate::tail::{Boundary, Chunk, ReadError, Tail};
 use crate::unit::{Log, Out, Unit};
@@ -30,7 +31,7 @@ use bytes::Bytes;
 use newtypes::{DbIndex, ReplOffset};
 use parking_lot::{Mutex, MutexGuard};
 use resp::args::SHARE_MIN;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -40,6 +41,8 @@ pub struct Journal {
     awake: AtomicBool,
     epoch: AtomicU64,
     renames: Renames,
+    /// Gives the Unix time in milliseconds, if time marks are kept.
+    clock: OnceLock<Box<dyn Fn() -> i64 + Send + Sync>>,
     /// Is called when a reader needs bytes from disk.
     spiller: OnceLock<Arc<dyn Reached>>,
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
@@ -62,6 +65,7 @@ struct State {
     select: bool,
     backlog_size: u64,
     holds: Holds,
+    marks: Marks,
 }
 
 /// What INFO tells of the backlog.
@@ -94,12 +98,14 @@ impl Journal {
             select: true,
             backlog_size,
             holds: Holds::default(),
+            marks: Marks::default(),
         };
         Journal {
             state: Mutex::new(state),
             awake: AtomicBool::new(false),
             epoch: AtomicU64::new(0),
             renames: Renames::default(),
+            clock: OnceLock::new(),
             spiller: OnceLock::new(),
             leaving: AtomicU64::new(0),
             applied: Watermark::new(at),
@@ -179,6 +185,7 @@ impl Journal {
     }
 
     fn write(&self, append: impl FnOnce(&mut State)) -> (ReplOffset, ReplOffset) {
+        let now = self.clock.get().map(|clock| clock());
         let mut state = self.state.lock();
         let start = state.tail.end();
         if !state.awake {
@@ -186,6 +193,9 @@ impl Journal {
         }
         append(&mut state);
         let end = state.tail.end();
+        if let Some(now) = now.filter(|_| end > start) {
+            state.marks.note(now, start.0);
+        }
         self.trim(state);
         self.applied.advance(end);
         (start, end)
@@ -228,6 +238,27 @@ impl Journal {
         let first = if is_spillable { state.holds.first(memory) } else { memory };
         let is_there = state.awake && (first..=state.tail.end()).contains(&offset);
         is_there.then(|| Hold { journal: self.clone(), id: state.holds.add(offset, is_spillable, memory) })
+    }
+
+    /// Notes the time of appends from now on. The caller keeps the marks bounded with [`Journal::forget_marks`].
+    pub fn keep_marks(&self, clock: Box<dyn Fn() -> i64 + Send + Sync>) {
+        let _ = self.clock.set(clock);
+    }
+
+    /// The time marks of these offsets, from the one that covers the first.
+    pub fn marks(&self, offsets: RangeInclusive<ReplOffset>) -> Vec<Mark> {
+        self.state.lock().marks.of(offsets.start().0..=offsets.end().0)
+    }
+
+    /// Drops the time marks that only earlier offsets need.
+    pub fn forget_marks(&self, before: ReplOffset) {
+        self.state.lock().marks.forget(before.0);
+    }
+
+    /// The end of the log, and its time: `now` unless the clock has gone back. No later append is marked with an earlier time.
+    pub fn seal_time(&self, now: i64) -> (ReplOffset, i64) {
+        let mut state = self.state.lock();
+        (state.tail.end(), state.marks.seal(now))
     }
 
     /// Names the spiller, which is called when a reader needs bytes from disk.
@@ -385,6 +416,7 @@ impl State {
     fn begin(&mut self, at: ReplOffset, db: Option<DbIndex>) -> Tail {
         self.awake = true;
         self.select = true;
+        self.marks = Marks::default();
         std::mem::replace(&mut self.tail, Tail::new(at, db, block_size(self.backlog_size)))
     }
 }
