@@ -13,7 +13,10 @@ use std::path::Path;
 /// From the foundations up to the proof.
 const LAYERS: &[(&str, &[&str])] = &[
     ("foundations", &["plaintext", "structures", "newtypes", "log-text", "resp", "value", "rdb", "aof"]),
-    ("data plane", &["keyspace", "journal", "command", "acl", "config", "commands", "lua", "script", "engine"]),
+    (
+        "data plane",
+        &["keyspace", "journal", "archive", "command", "acl", "config", "commands", "lua", "script", "engine"],
+    ),
     (
         "control",
         &[
@@ -32,7 +35,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "node",
         ],
     ),
-    ("effects", &["tls", "runtime", "client", "arguments"]),
+    ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
     ("proof", &["sim", "e2e", "conformance", "hostile"]),
     ("chores", &["xtask"]),

@@ -9,6 +9,7 @@ use super::{Finding, Member};
 const EFFECTS: &[&str] = &[
     "tls",
     "runtime",
+    "archive-store",
     "client",
     "cli",
     "benchmark",

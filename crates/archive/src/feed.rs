@@ -1,0 +1,136 @@
+//! The part of the journal that the archive may still need, on a primary and on its replicas.
+//!
+//! A *run* is a stretch in which the journal only grows. It survives a promotion, which adds a parent. A full sync or a new unrelated
+//! replication ID ends it.
+
+use std::sync::Arc;
+
+use journal::{Hold, Journal, Reached, ReadError, ReplOffset};
+use parking_lot::Mutex;
+
+use crate::format::{Fork, Layout, Move, Notes, Origin};
+
+/// The most ancestors that a history names. Older ones are found through theirs.
+const PARENTS: usize = 16;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Run {
+    /// Differs between runs.
+    pub serial: u64,
+    pub id: String,
+    pub origin: Origin,
+    /// The first offset that is kept.
+    pub start: u64,
+}
+
+#[derive(Default)]
+struct State {
+    run: Option<(Run, Arc<Hold>)>,
+    runs: u64,
+    notes: Notes,
+}
+
+pub(crate) struct Feed {
+    pub journal: Arc<Journal>,
+    state: Mutex<State>,
+}
+
+/// The reader polls instead.
+struct NoWaiter;
+
+impl Reached for NoWaiter {
+    fn reached(&self, _: u64) {}
+}
+
+impl Feed {
+    pub fn new(journal: Arc<Journal>) -> Self {
+        Feed { journal, state: Mutex::default() }
+    }
+
+    /// Follows the journal's history. `None` while the journal sleeps.
+    pub fn track(&self, now: i64) -> Option<Run> {
+        let mut state = self.state.lock();
+        let history = self.journal.history();
+        let id = history.id.to_string();
+        if let Some((run, hold)) = &mut state.run
+            && hold.advance(ReplOffset(run.start))
+        {
+            if let Some((parent, fork)) = history.second.filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes()) {
+                run.origin.parents.insert(0, Fork { id: parent.to_string(), offset: fork.0 });
+                run.origin.parents.truncate(PARENTS);
+                (run.id, run.origin.began) = (id.clone(), now);
+            }
+            if run.id == id {
+                return Some(run.clone());
+            }
+        }
+        let start = self.journal.end();
+        state.runs += 1;
+        let run = Run { serial: state.runs, id, origin: Origin { began: now, parents: Vec::new() }, start: start.0 };
+        state.run = self.journal.hold_spillable(start).map(|hold| (run, Arc::new(hold)));
+        self.journal.forget_marks(start);
+        state.run.as_ref().map(|(run, _)| run.clone())
+    }
+
+    /// Gives up what is kept if more than `limit` bytes of it are in memory. Returns how many bytes were given up.
+    pub fn limit(&self, now: i64, limit: u64) -> Option<u64> {
+        let mut state = self.state.lock();
+        let (run, hold) = state.run.as_mut()?;
+        let end = self.journal.end();
+        if end.0.saturating_sub(run.start.max(self.journal.spilled().end)) <= limit {
+            return None;
+        }
+        hold.advance(end);
+        self.journal.forget_marks(end);
+        let given_up = end.0 - std::mem::replace(&mut run.start, end.0);
+        state.notes.forget(self.journal.seal_time(now).1);
+        Some(given_up)
+    }
+
+    /// The archive has this run up to `offset` and `time`.
+    pub fn release(&self, serial: u64, offset: u64, time: i64) {
+        let mut state = self.state.lock();
+        let Some((run, hold)) = state.run.as_mut().filter(|(run, _)| run.serial == serial) else { return };
+        run.start = run.start.max(offset.min(self.journal.end().0));
+        hold.advance(ReplOffset(run.start));
+        self.journal.forget_marks(ReplOffset(run.start));
+        state.notes.forget(time);
+    }
+
+    /// The bytes of this run, or `None` if they are gone. `pause` is called while they are being read from disk.
+    pub fn read(&self, serial: u64, from: u64, to: u64, pause: &dyn Fn()) -> Option<Vec<u8>> {
+        let hold = self.state.lock().run.as_ref().filter(|(run, _)| run.serial == serial)?.1.clone();
+        let (waiter, len): (Arc<dyn Reached>, _) = (Arc::new(NoWaiter), (to - from) as usize);
+        let mut bytes = Vec::with_capacity(len);
+        while bytes.len() < len {
+            match hold.read(ReplOffset(from + bytes.len() as u64), len - bytes.len(), &waiter) {
+                Ok(chunk) if chunk.end > chunk.start => chunk.pieces.iter().for_each(|it| bytes.extend_from_slice(it)),
+                Err(ReadError::OnDisk) => pause(),
+                _ => return None,
+            }
+        }
+        Some(bytes)
+    }
+
+    pub fn note_layout(&self, now: i64, layout: Layout) {
+        let layouts = &mut self.state.lock().notes.layouts;
+        if layouts.last().is_none_or(|(_, last)| *last != layout) {
+            // No restore can see a layout that is replaced within its millisecond.
+            layouts.pop_if(|(since, _)| *since == now);
+            layouts.push((now, layout));
+        }
+    }
+
+    pub fn note_move(&self, now: i64, moved: Move) {
+        let moves = &mut self.state.lock().notes.moves;
+        // The time is taken under the lock, so that moves of several threads are in order.
+        let (_, now) = self.journal.seal_time(now);
+        let is_keys = |it: &Move| matches!(it, Move::Keys { .. });
+        moves.pop_if(|(at, last)| *at == now && is_keys(last) && last.destination() == moved.destination());
+        moves.push((now, moved));
+    }
+
+    pub fn notes_before(&self, time: i64) -> Notes {
+        self.state.lock().notes.before(time)
+    }
+}

@@ -1,0 +1,195 @@
+//! Makes the shards of a cluster fit together, whatever their clocks said.
+//!
+//! Every shard is cut at the same time by its own clock. If the clock of a move's target was ahead, that cut has the departure of keys
+//! but not their arrival. So the source records each [`Move`], and the target's cut moves forward until it contains the arrival. With
+//! equal clocks no cut moves.
+//!
+//! | A slot that is | Goes to |
+//! |---|---|
+//! | claimed by a shard that is not giving it away | that shard, which has all of its keys; of several, the one with the higher epoch |
+//! | claimed only by a shard that is giving it away | that shard, with the keys that `MIGRATE` has moved; its own value of a key counts |
+//! | claimed by none | the shard that imports it |
+
+use std::ops::Range;
+
+use super::shard::{Candidates, Point, ShardPlan};
+use crate::catalog::Shard;
+use crate::format::{Layout, MAX_SKEW_MS, Move};
+use crate::{Error, Store, read};
+
+const SLOTS: usize = 16384;
+
+/// For each slot, the index of its shard.
+type Owners = Vec<Option<usize>>;
+
+/// The cuts of all shards in the archive, by the index of their candidates.
+struct Cuts<'c, 'a> {
+    store: &'c dyn Store,
+    shards: &'c [Candidates<'a>],
+    /// `None` for a shard whose archive does not cover the time.
+    plans: Vec<Option<ShardPlan<'a>>>,
+    /// The moves before each shard's cut.
+    moves: Vec<Vec<Move>>,
+}
+
+/// Takes one plan for each of `shards`, all to the same point. Returns those that have slots.
+pub(super) fn align<'a>(
+    store: &dyn Store,
+    shards: &[Candidates<'a>],
+    plans: Vec<Option<ShardPlan<'a>>>,
+) -> Result<(Vec<ShardPlan<'a>>, Owners), Error> {
+    let time = plans.iter().flatten().map(time_of).min().unwrap_or(i64::MAX);
+    let mut cuts = Cuts { store, shards, plans, moves: vec![Vec::new(); shards.len()] };
+    let mut unchecked = Vec::new();
+    for index in 0..shards.len() {
+        unchecked.extend(cuts.read_notes(index)?);
+    }
+    loop {
+        let needed = match unchecked.pop() {
+            Some(Move::Keys { history, offset }) => cuts.arrival_of_keys(&history, offset, time)?,
+            Some(Move::Slots { .. }) => None,
+            None => match cuts.arrival_of_slots(time)? {
+                None => break,
+                needed => needed,
+            },
+        };
+        if let Some((index, later)) = needed {
+            let moving = || Error::Moving { time, shard: shards[index].name.to_owned() };
+            cuts.plans[index] = Some(shards[index].plan(Point::Time(later)).ok_or_else(moving)?);
+            unchecked.extend(cuts.read_notes(index)?);
+        }
+    }
+    let mut plans: Vec<ShardPlan<'a>> = cuts.plans.into_iter().flatten().collect();
+    let names: Vec<&str> = plans.iter().map(|plan| plan.name).collect();
+    plans.retain(|plan| plan.layout.as_ref().is_some_and(|it| !it.slots.is_empty() || !it.importing.is_empty()));
+    let layouts: Vec<&Layout> = plans.iter().filter_map(|plan| plan.layout.as_ref()).collect();
+    let owners = owners(&layouts);
+    let assigned = layouts.iter().map(|layout| layout.assigned.min(SLOTS)).max().unwrap_or(SLOTS);
+    let half_moved = layouts.iter().flat_map(|it| &it.migrating).filter(|(_, target)| !names.contains(&&**target));
+    match assigned.saturating_sub(owners.iter().flatten().count()) + half_moved.count() {
+        0 => Ok((plans, owners)),
+        missing => Err(Error::Slots { time, missing }),
+    }
+}
+
+fn time_of(plan: &ShardPlan<'_>) -> i64 {
+    if let Point::Time(time) = plan.point { time } else { i64::MAX }
+}
+
+impl Cuts<'_, '_> {
+    /// Reads the layout and the moves at a shard's cut, and returns the moves.
+    fn read_notes(&mut self, index: usize) -> Result<Vec<Move>, Error> {
+        let Some(plan) = &mut self.plans[index] else { return Ok(Vec::new()) };
+        let Some(link) = plan.links.last() else { return Ok(Vec::new()) };
+        let (notes, time) = (read::segment(self.store, link.history, link.log, link.size)?.notes, time_of(plan));
+        let layout = notes.layouts.iter().rfind(|(since, _)| *since < time).or(notes.layouts.first());
+        plan.layout = layout.map(|(_, layout)| layout.clone());
+        self.moves[index] = notes.latest_moves(time);
+        Ok(self.moves[index].clone())
+    }
+
+    /// The shard and the later time at which it has this history up to `offset`, unless its cut has that already.
+    fn arrival_of_keys(&self, id: &str, offset: u64, time: i64) -> Result<Option<(usize, i64)>, Error> {
+        let Some(index) = self.shards.iter().position(|it| it.shard.histories.contains_key(id)) else {
+            return Ok(None);
+        };
+        let (shard, plan) = (self.shards[index].shard, self.plans[index].as_ref());
+        let cut = plan.map_or(time, time_of);
+        let Some((history, log, size)) = shard.log_before(id, offset) else {
+            // In any other history of the shard, the keys were lost by a failover or a restart, or they are in a base.
+            let is_ahead = plan.is_some_and(|plan| plan.chain.id == id && plan.chain.to < offset);
+            return if is_ahead {
+                Err(Error::Moving { time, shard: self.shards[index].name.to_owned() })
+            } else {
+                Ok(None)
+            };
+        };
+        if log.until < cut {
+            return Ok(None);
+        }
+        let marks = read::segment(self.store, history, log, size)?.marks;
+        let written = marks.iter().rfind(|mark| mark.offset < offset).map(|mark| mark.time);
+        let written = written.filter(|written| (cut..=log.until).contains(written));
+        Ok(written.map(|written| (index, written + 1)))
+    }
+
+    /// Among the shards whose cut is before their claim of slots that they were given: the one that claims soonest, and when.
+    fn arrival_of_slots(&self, time: i64) -> Result<Option<(usize, i64)>, Error> {
+        let owners = owners(&self.plans.iter().flatten().filter_map(|plan| plan.layout.as_ref()).collect::<Vec<_>>());
+        let (mut soonest, mut reach, mut waiting) = (None, MAX_SKEW_MS, None);
+        for given in self.moves.iter().flatten() {
+            let Move::Slots { shard: name, epoch, slots } = given else { continue };
+            let Some(index) = self.shards.iter().position(|it| it.name == name) else { continue };
+            let Some(plan @ ShardPlan { layout: Some(layout), .. }) = &self.plans[index] else { continue };
+            // `CLUSTER SETSLOT` takes no new epoch on the node that has the highest.
+            let unowned = each(slots).find(|slot| layout.epoch >= *epoch && owners[usize::from(*slot)].is_none());
+            let has_claimed =
+                |it: &Layout| it.epoch >= *epoch && unowned.is_none_or(|slot| each(&it.slots).any(|own| own == slot));
+            if has_claimed(layout) {
+                continue;
+            }
+            waiting = Some(name);
+            let times = time_of(plan)..time_of(plan).saturating_add(reach);
+            if let Some(claimed) = first_layout(self.store, self.shards[index].shard, &times, has_claimed)? {
+                (soonest, reach) = (Some((index, claimed + 1)), claimed - times.start);
+            }
+        }
+        match (soonest, waiting) {
+            (None, Some(shard)) => Err(Error::Moving { time, shard: shard.clone() }),
+            _ => Ok(soonest),
+        }
+    }
+}
+
+/// The first of these times at which the shard changes to a wanted layout.
+fn first_layout(
+    store: &dyn Store,
+    shard: &Shard,
+    times: &Range<i64>,
+    is_wanted: impl Fn(&Layout) -> bool,
+) -> Result<Option<i64>, Error> {
+    let logs = shard.histories.values().flat_map(|history| history.logs.iter().map(move |log| (history, *log)));
+    let mut logs: Vec<_> = logs.filter(|(_, (log, _))| log.until > times.start).collect();
+    logs.sort_by_key(|(_, (log, _))| log.until);
+    for (history, (log, size)) in logs {
+        let mut layouts = read::segment(store, history, log, size)?.notes.layouts.into_iter();
+        let found = layouts.find(|(since, layout)| times.contains(since) && is_wanted(layout));
+        if found.is_some() || log.until >= times.end {
+            return Ok(found.map(|(since, _)| since));
+        }
+    }
+    Ok(None)
+}
+
+fn each(ranges: &[(u16, u16)]) -> impl Iterator<Item = u16> {
+    ranges.iter().flat_map(|(first, last)| *first..=(*last).min(SLOTS as u16 - 1)).take(SLOTS)
+}
+
+fn owners(layouts: &[&Layout]) -> Owners {
+    let mut best: Vec<Option<(u8, u64, usize)>> = vec![None; SLOTS];
+    for (index, layout) in layouts.iter().enumerate() {
+        let mut ranks = vec![0_u8; SLOTS];
+        let mut rank = |slots: &mut dyn Iterator<Item = u16>, change: fn(u8) -> u8| {
+            slots.map(usize::from).filter(|slot| *slot < SLOTS).for_each(|slot| ranks[slot] = change(ranks[slot]));
+        };
+        rank(&mut layout.importing.iter().copied(), |_| 1);
+        rank(&mut each(&layout.slots), |_| 3);
+        rank(&mut layout.migrating.iter().map(|(slot, _)| *slot).chain(each(&layout.exporting)), |rank| rank.min(2));
+        for (best, rank) in best.iter_mut().zip(ranks).filter(|(_, rank)| *rank > 0) {
+            *best = (*best).max(Some((rank, layout.epoch, index)));
+        }
+    }
+    best.into_iter().map(|best| best.map(|(_, _, index)| index)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_in_transit_has_one_owner() {
+        let source = Layout { epoch: 4, slots: vec![(0, 3)], exporting: vec![(1, 2)], ..Layout::default() };
+        let target = Layout { epoch: 3, slots: vec![(2, 3)], importing: vec![0, 4], ..Layout::default() };
+        assert_eq!(owners(&[&target, &source])[..6], [Some(1), Some(1), Some(0), Some(1), Some(0), None]);
+    }
+}

@@ -1,0 +1,137 @@
+//! Chooses the objects of a restore.
+
+mod cluster;
+mod shard;
+
+use std::collections::BTreeMap;
+
+use self::shard::Candidates;
+pub use self::shard::{Point, ShardPlan};
+use crate::catalog::{Catalog, Chain, Shard};
+use crate::format::MAX_SKEW_MS;
+use crate::{Error, Store};
+
+/// How far the latest time first moves back, if moved keys have not reached the archive of their new shard.
+const STEP_MS: i64 = 100;
+/// A replaced primary that has gone on this long after its successor ended is the real one. An idle successor uploads once a minute.
+const OUTLIVED_MS: i64 = 120_000;
+
+/// The restore of a whole deployment.
+#[derive(Debug)]
+pub struct Plan<'a> {
+    /// Never [`Point::Latest`].
+    pub point: Point,
+    /// The shards that existed then.
+    pub shards: Vec<ShardPlan<'a>>,
+    /// In a cluster: for each slot, the index of its shard.
+    pub owners: Vec<Option<usize>>,
+}
+
+/// Plans a restore. `history` restricts it to the replication IDs that start with this text, even if they have been replaced.
+pub fn plan<'a>(
+    store: &dyn Store,
+    catalog: &'a Catalog,
+    point: Point,
+    history: Option<&str>,
+) -> Result<Plan<'a>, Error> {
+    let candidates = |(name, shard): (&'a String, &'a Shard)| {
+        let mut chains = shard.chains();
+        if let Some(prefix) = history {
+            chains.retain(|chain| chain.id.starts_with(prefix));
+            chains.iter_mut().for_each(|chain| chain.replaced.clear());
+        }
+        Candidates { name, shard, chains }
+    };
+    let shards: Vec<Candidates<'a>> = catalog.shards.iter().map(candidates).collect();
+    if catalog.format.cluster && shards.len() > 1 && (history.is_some() || matches!(point, Point::Offset(_))) {
+        return Err(Error::SeveralShards);
+    }
+    if let Some(prefix) = history {
+        let ids = catalog.shards.values().flat_map(|shard| shard.histories.keys());
+        if ids.filter(|id| id.starts_with(prefix)).count() != 1 {
+            return Err(Error::History(prefix.to_owned()));
+        }
+    }
+    if let Point::Offset(offset) = point
+        && shards.iter().any(|shard| shard.is_ambiguous(offset))
+    {
+        return Err(Error::AmbiguousOffset(offset));
+    }
+    let at = |point| plan_at(store, &shards, point, catalog.format.cluster);
+    if point != Point::Latest {
+        return at(point);
+    }
+    let ranges = shards.iter().flat_map(|it| &it.chains).flat_map(Chain::ranges);
+    let mut ends: BTreeMap<i64, i64> = ranges.map(|(_, last)| (last, STEP_MS)).collect();
+    let mut failure = Error::Empty;
+    while let Some((end, step)) = ends.pop_last() {
+        match at(Point::Time(end)) {
+            Err(Error::Time(_)) => {}
+            Err(error @ Error::Slots { .. }) => failure = error,
+            Err(error @ Error::Moving { .. }) => {
+                ends.extend((step <= MAX_SKEW_MS).then_some((end - step, step * 2)));
+                failure = error;
+            }
+            Ok(plan) if history.is_none() => {
+                let ended = plan.shards.iter().filter_map(ShardPlan::outlived).max();
+                if let Some(ended) = ended.filter(|ended| end.saturating_sub(*ended) < OUTLIVED_MS) {
+                    return Err(Error::TwoPrimaries { replaced: end, promoted: ended });
+                }
+                let stranded = plan.shards.iter().find_map(|it| Some((it.name, catalog.shards[it.name].stranded()?)));
+                let Some((shard, (restorable, newest))) = stranded else { return Ok(plan) };
+                return Err(Error::Stranded { shard: shard.to_owned(), restorable, newest });
+            }
+            result => return result,
+        }
+    }
+    Err(failure)
+}
+
+fn plan_at<'a>(
+    store: &dyn Store,
+    shards: &[Candidates<'a>],
+    point: Point,
+    is_cluster: bool,
+) -> Result<Plan<'a>, Error> {
+    let plans: Vec<Option<ShardPlan<'a>>> = shards.iter().map(|shard| shard.plan(point)).collect();
+    match point {
+        Point::Offset(offset) if plans.iter().all(Option::is_none) => return Err(Error::Offset(offset)),
+        Point::Time(time) if plans.iter().all(Option::is_none) => return Err(Error::Time(time)),
+        _ => {}
+    }
+    let (shards, owners) = match is_cluster {
+        true => cluster::align(store, shards, plans)?,
+        false => (plans.into_iter().flatten().collect(), Vec::new()),
+    };
+    Ok(Plan { point, shards, owners })
+}
+
+impl Plan<'_> {
+    /// Whether `MIGRATE` was moving this slot's keys to this shard, according to either side.
+    pub fn imports(&self, index: usize, slot: u16) -> bool {
+        let shard = &self.shards[index];
+        let mut sent = self.shards.iter().flat_map(|source| &source.layout).flat_map(|layout| &layout.migrating);
+        shard.layout.as_ref().is_some_and(|layout| layout.importing.contains(&slot))
+            || sent.any(|(moving, target)| *moving == slot && target == shard.name)
+    }
+
+    /// The `nodes.conf` of one shard, given a new node ID for each. No node of the archived cluster knows those IDs.
+    pub fn nodes_conf(&self, me: usize, ids: &[String]) -> String {
+        let mut text = String::new();
+        for (index, (shard, id)) in self.shards.iter().zip(ids).enumerate() {
+            let address = shard.layout.as_ref().map_or("", |layout| &layout.address);
+            let address: String = address.chars().filter(|c| c.is_ascii_graphic() && *c != ',').collect();
+            let flags = if index == me { "myself,master" } else { "master" };
+            text += &format!("{id} {address},,shard-id={} {flags} - 0 0 {} connected", shard.name, index + 1);
+            let mut first = 0;
+            for run in self.owners.chunk_by(|a, b| a == b) {
+                if run[0] == Some(index) {
+                    text += &format!(" {first}-{}", first + run.len() - 1);
+                }
+                first += run.len();
+            }
+            text.push('\n');
+        }
+        text + &format!("vars currentEpoch {} lastVoteEpoch 0\n", self.shards.len())
+    }
+}

@@ -1,0 +1,98 @@
+//! A store that can fail, and the archiving part of a server.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use archive::format::{Base, BaseInfo};
+use archive::{Archiver, Checksum, Object, Store, StoreError, Uploader};
+use journal::{History, Journal, ReplOffset};
+use parking_lot::Mutex;
+
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub enum Health {
+    #[default]
+    Up,
+    Down,
+    /// It stores logs, but reports a failure.
+    LosesReplies,
+}
+
+#[derive(Default)]
+pub struct Memory {
+    pub objects: Mutex<BTreeMap<String, Vec<u8>>>,
+    pub health: Mutex<Health>,
+}
+
+impl Memory {
+    fn unless(&self, health: Health) -> Result<(), StoreError> {
+        if *self.health.lock() == health { Err(StoreError::Failed("down".into())) } else { Ok(()) }
+    }
+
+    pub fn key_of(&self, part: &str, nth: usize) -> String {
+        self.objects.lock().keys().filter(|key| key.contains(part)).nth(nth).expect("such an object").clone()
+    }
+}
+
+impl Store for Memory {
+    fn put(&self, key: &str, _: u64, bytes: &mut dyn Read) -> Result<(), StoreError> {
+        self.unless(Health::Down)?;
+        let (mut content, mut objects) = (Vec::new(), self.objects.lock());
+        bytes.read_to_end(&mut content).expect("it is in memory");
+        if objects.contains_key(key) {
+            return Err(StoreError::Exists);
+        }
+        objects.insert(key.to_owned(), content);
+        if key.contains("/log-") { self.unless(Health::LosesReplies) } else { Ok(()) }
+    }
+
+    fn get(&self, key: &str, range: Range<u64>) -> Result<Vec<u8>, StoreError> {
+        self.unless(Health::Down)?;
+        let objects = self.objects.lock();
+        let content = objects.get(key).ok_or(StoreError::NotFound)?;
+        Ok(content.iter().take(range.end as usize).skip(range.start as usize).copied().collect())
+    }
+
+    fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
+        self.unless(Health::Down)?;
+        let objects = self.objects.lock();
+        let found = objects.iter().filter(|(key, _)| key.starts_with(directory) && key.as_str() > after);
+        Ok(found.map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }).collect())
+    }
+
+    fn delete(&self, key: &str) -> Result<(), StoreError> {
+        self.unless(Health::Down)?;
+        self.objects.lock().remove(key);
+        Ok(())
+    }
+}
+
+pub struct Node {
+    pub journal: Arc<Journal>,
+    pub archiver: Archiver,
+    pub uploader: Uploader,
+}
+
+pub fn node(clock: &Arc<AtomicI64>, history: History, at: ReplOffset) -> Node {
+    let (journal, time) = (Arc::new(Journal::new(history, at, 1 << 14)), clock.clone());
+    journal.keep_marks(Box::new(move || time.load(Ordering::Relaxed)));
+    journal.restart(history, at, None);
+    let archiver = Archiver::new(journal.clone());
+    archiver.track(clock.load(Ordering::Relaxed));
+    Node { journal, archiver, uploader: Uploader::default() }
+}
+
+impl Node {
+    /// Stores a base with this content, if the server has begun archiving and the store takes it.
+    pub fn store_base(&self, store: &Memory, time: i64, bytes: &[u8]) {
+        let Some(timeline) = self.archiver.status().timeline else { return };
+        let mut checksum = Checksum::default();
+        checksum.update(bytes);
+        let info =
+            BaseInfo { size: bytes.len() as u64, checksum: checksum.finish(), keys: 1, stream_db: 0, databases: 1 };
+        let base = Base { offset: self.journal.end().0, time };
+        let _ = self.archiver.store_base(store, &timeline, (base, &info), &mut &bytes[..]);
+    }
+}
