@@ -114,6 +114,13 @@ groups:
           summary: "{{ $labels.instance }} cannot write its data to disk"
           description: Writes may be rejected with MISCONF. The log names the file and the reason; most often the disk is full.
 
+      - alert: RubelliteArchiveBehind
+        expr: redis_archive_lag_seconds{job="rubellite"} > 300
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is {{ $value }} s behind"
+          description: A disaster would lose the writes since then. ARCHIVE STATUS shows the last error of the store.
+
       - alert: RubelliteKeysUnsaved
         expr: redis_unsaved_keys{job="rubellite"} > 0
         labels: { severity: critical }

@@ -195,6 +195,11 @@ fn collect(infos: &Value, lines: &mut BTreeSet<String>) {
 
 /// What no peer has.
 const OWN: &[&str] = &[
+    "archive",
+    "archive|base",
+    "archive|flush",
+    "archive|help",
+    "archive|status",
     "client|durability",
     "cluster|aside",
     "durability",

@@ -54,6 +54,8 @@ sections! {
     snapshot: Snapshot,
     /// The append-only file.
     aof: Aof,
+    /// Continuous backups.
+    archive: Archive,
     /// Primary and replica.
     replication: Replication,
     /// Slots, gossip, failover.

@@ -16,6 +16,7 @@ pub struct Server {
     password: Option<String>,
     /// Signals that the process ignores from its first moment.
     ignored: Vec<String>,
+    variables: Vec<(String, String)>,
     folder: TempDir,
     child: Option<Child>,
     log: Log,
@@ -72,6 +73,7 @@ impl Server {
             arguments,
             password: None,
             ignored: Vec::new(),
+            variables: Vec::new(),
             folder,
             child: None,
             log: Log::default(),
@@ -164,11 +166,16 @@ impl Server {
         } else {
             command.arg(server.get_program()).args(server.get_args());
         }
-        command.args(&self.arguments).current_dir(self.folder.path());
+        command.args(&self.arguments).envs(self.variables.iter().cloned()).current_dir(self.folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         self.log = Log::of(&mut child);
         self.child = Some(child);
+    }
+
+    /// Sets an environment variable for the next start.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
     }
 
     pub fn port(&self) -> u16 {

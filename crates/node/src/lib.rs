@@ -24,6 +24,7 @@
 //! | [`frozen`] | Keys that `MIGRATE` is sending |
 //! | [`users`] | ACL users from the configuration and the ACL file |
 //! | [`cluster`](crate::cluster) | The cluster state machine and its file, routing, keys that were set aside |
+//! | [`archive`](crate::archive) | Progress and errors of continuous backups |
 //! | [`watched`] | The Sentinels that monitor this server |
 //! | [`sentinel`](crate::sentinel) | Sentinel mode |
 //! | [`handlers`] | Which handler serves each command, and what it locks |
@@ -52,6 +53,7 @@
 //! The crate does not depend on `runtime`: sockets, files, threads, clocks and entropy come through [`platform::Platform`].
 #![forbid(unsafe_code)]
 
+pub mod archive;
 pub mod busy;
 pub mod clients;
 pub mod cluster;

@@ -21,6 +21,7 @@ use script::{Product, Scripts};
 use session::Letter;
 
 use self::replicas::NoLog;
+use crate::archive::Archive;
 use crate::busy::Busy;
 use crate::clients::Clients;
 use crate::cluster::{ClusterNode, Payer, SaveContext};
@@ -75,6 +76,8 @@ pub struct Server {
     pub stats: Stats,
     /// Snapshots and the append-only file.
     pub persistence: Persistence,
+    /// Continuous backups, if `archive-url` is set.
+    pub archive: Option<Archive>,
     /// Replicas, and the link to a primary.
     pub replication: Replication,
     /// Its part in `durability replicated`.
@@ -145,7 +148,9 @@ impl Server {
         );
         let journal = Arc::new(journal.with_renames(registry.renames().collect()));
         let config = control.config.clone();
+        let is_archived = config.archive.url.is_some() && registry.mode() == Mode::Server;
         let server = Server {
+            archive: is_archived.then(|| Archive::new(journal.clone(), platform.clone())),
             durability: Durability::new(platform.clone(), journal.clone()),
             quiet: NoLog(journal.clone()),
             persistence: Persistence::new(platform.clone(), journal.clone(), started),

@@ -182,7 +182,7 @@ impl Sockets for TestHost {
     }
 
     fn migrate(&self, order: Order) -> Sent {
-        Sent { acknowledged: vec![true; order.keys], result: Ok(()) }
+        Sent::new(vec![true; order.keys], Ok(()))
     }
 
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>) {

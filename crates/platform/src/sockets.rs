@@ -52,6 +52,8 @@ pub struct Order {
     pub requests: Vec<u8>,
     /// How many.
     pub keys: usize,
+    /// Whether to ask for [`Sent::position`].
+    pub asks_position: bool,
 }
 
 /// How it went.
@@ -61,4 +63,13 @@ pub struct Sent {
     pub acknowledged: Vec<bool>,
     /// What the client is told.
     pub result: Result<(), Error>,
+    /// The target's replication ID and offset after the last key, if they were asked for and given.
+    pub position: Option<(String, u64)>,
+}
+
+impl Sent {
+    /// An outcome without a position.
+    pub fn new(acknowledged: Vec<bool>, result: Result<(), Error>) -> Sent {
+        Sent { acknowledged, result, position: None }
+    }
 }

@@ -9,6 +9,7 @@
 //!                                   rubellite up, status, down    several servers at once
 //!                                   rubellite adopt        takes over a running Redis or Valkey
 //!                                   rubellite upgrade      gives running servers a new version
+//!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
 //!                                   rubellite console      all this in a browser
 //!                                   rubellite doctor, top  what is wrong with a running server, and what it does
 //!                                   rubellite man, completions    pages of the manual, and what the Tab key knows
@@ -23,6 +24,7 @@
 
 #![forbid(unsafe_code)]
 
+mod backup;
 mod manual;
 mod names;
 mod proxy;
@@ -58,6 +60,8 @@ enum Program {
     Down,
     Adopt,
     Upgrade,
+    Restore,
+    Archive,
     Console,
     Doctor,
     Top,
@@ -89,6 +93,8 @@ impl Program {
             "down" => Program::Down,
             "adopt" => Program::Adopt,
             "upgrade" => Program::Upgrade,
+            "restore" => Program::Restore,
+            "archive" => Program::Archive,
             "console" => Program::Console,
             "doctor" => Program::Doctor,
             "top" => Program::Top,
@@ -138,6 +144,8 @@ fn main() -> ExitCode {
         Program::Down => topology::down_main(&args),
         Program::Adopt => adopt::main(&args),
         Program::Upgrade => adopt::upgrade_main(&args),
+        Program::Restore => backup::restore_main(&args),
+        Program::Archive => backup::archive_main(&args),
         Program::Console => console::main(&args),
         Program::Doctor => inspect::doctor_main(&args),
         Program::Top => inspect::top_main(&args),

@@ -17,6 +17,8 @@ Usage: rubellite <program> [arguments]
   down         stop a local topology:         rubellite down [--dir directory]
   adopt        migrate from Redis or Valkey:  rubellite adopt host:port
   upgrade      upgrade running servers:       rubellite upgrade [--dir directory]
+  restore      restore to a point in time:    rubellite restore url directory [--to-time time]
+  archive      list or verify backups:        rubellite archive list|verify url
   console      serve the web console:         rubellite console [host:port]
   doctor       diagnose a deployment:         rubellite doctor [host:port]
   top          show live statistics:          rubellite top [host:port]

@@ -18,6 +18,26 @@ pub static ROWS: &[Row] = &[
         )
         .optional()])
         .history(&[("3.2.2", "New: `SCHEDULE` option."), ("8.1.0", "New: `CANCEL` option.")]),
+    Row::new("archive", Group::Server, "9.1.0", -2)
+        .summary("Inspect and control continuous backups")
+        .complexity("Depends on the subcommand."),
+    Row::new("archive|base", Group::Server, "9.1.0", 2)
+        .summary("Store a new base snapshot in the archive, and wait for it")
+        .complexity("O(N), N = keys. Other clients are served meanwhile.")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI]),
+    Row::new("archive|flush", Group::Server, "9.1.0", 2)
+        .summary("Wait until the archive can restore every write made so far")
+        .complexity("O(N), N = bytes that are not archived yet.")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI]),
+    Row::new("archive|help", Group::Server, "9.1.0", 2)
+        .summary("List the subcommands and their syntax")
+        .complexity("O(1)")
+        .flags(&[F::LOADING, F::STALE]),
+    Row::new("archive|status", Group::Server, "9.1.0", 2)
+        .summary("Show the state, lag and last error of the archive")
+        .complexity("O(1)")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
+        .tips(&["nondeterministic_output"]),
     Row::new("durability", Group::Server, "9.1.0", -2)
         .summary("Inspect and repair the roster of in-sync copies")
         .complexity("Depends on the subcommand."),

@@ -24,7 +24,8 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     let [first, second, third, fourth, fifth] = pages.map(|port| port.to_string());
     let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);
     let port = primary.port().to_string();
-    let replica = Server::start(&["--metrics-port", &second, "--replicaof", "127.0.0.1", &port]);
+    let archive = crate::support::archive::Archive::in_directory();
+    let replica = archive.start(&["--metrics-port", &second, "--replicaof", "127.0.0.1", &port]);
     let node = Server::start(&["--metrics-port", &third, "--cluster-enabled", "yes"]);
     let _durable = Server::start(&["--metrics-port", &fifth, "--durability", "replicated"]);
     let watches = format!("bind 127.0.0.1\nport PORT\nmetrics-port {fourth}\nsentinel monitor m 127.0.0.1 {port} 1\n");

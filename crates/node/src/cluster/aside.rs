@@ -478,6 +478,7 @@ fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
         db: i64::from(db),
         requests,
         keys: names.len(),
+        asks_position: false,
     };
     let answers = aside.answers.clone();
     let done = move |sent: Sent| {

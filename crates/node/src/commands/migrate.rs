@@ -130,6 +130,7 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
         db: options.db,
         requests: restores,
         keys: names.len(),
+        asks_position: call.executor.server.archive.is_some() && control.config.cluster.enabled && !options.copy,
     };
     Some(Prepared { order, names, copies: options.copy })
 }

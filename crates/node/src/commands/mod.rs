@@ -11,6 +11,7 @@ use crate::handlers::{Commands, ControlId};
 pub use crate::run::call::{Call, ControlBinding, ControlHandler, ControlTable, Done, cursor, free, keys, world};
 
 pub mod acl;
+mod archive;
 pub mod client;
 pub mod cluster;
 pub mod command;
@@ -38,6 +39,7 @@ pub mod server;
 /// All control commands.
 pub const TABLE: &[&[ControlBinding]] = &[
     acl::TABLE,
+    archive::TABLE,
     client::TABLE,
     cluster::TABLE,
     command::TABLE,

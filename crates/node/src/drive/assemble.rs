@@ -19,8 +19,10 @@ use platform::Platform;
 pub const LINK: usize = 2;
 /// The thread that loads at the start, and then writes snapshots.
 pub const SNAPSHOTS: usize = 3;
+/// The thread that takes the archive's bases.
+pub const ARCHIVE: usize = 4;
 /// How many there are.
-const EXECUTORS: usize = 4;
+const EXECUTORS: usize = 5;
 
 /// What is known of a server before there is one.
 pub struct Parts {

@@ -38,6 +38,9 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::takeover::tick(executor, &mut attempts.takeover);
     crate::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);
+    if let Some(archive) = &server.archive {
+        archive.tick(&executor.control());
+    }
     executor.evict_in_background();
     executor.trim_tracked();
     if !server.life.switches.cron_paused.is_on() {

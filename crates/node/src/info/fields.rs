@@ -243,6 +243,18 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_closed_clients", "Connections closed because their replies could not be committed."),
         ("durability_replica<n>", "Primary: address, copy ID, membership and acknowledged offset of a replica that takes part."),
     ]),
+    ("archive", &[
+        ("archive_state", "`starting` (no base yet), `archiving`, `failing`, or `standby` on a replica. The section needs `archive-url`."),
+        ("archive_url", "The `archive-url` directive."),
+        ("archive_last_status archive_last_error", "`ok`, or `err` and the cause."),
+        ("archive_lag_seconds", "Primary: age of the oldest write that the archive cannot restore."),
+        ("archive_lag_bytes", "Bytes of the replication stream that are kept for the archive."),
+        ("archive_offset archive_last_time", "Replication offset and Unix time up to which the logs are archived."),
+        ("archive_last_base_time", "Primary: Unix time of the newest usable base; 0 without one."),
+        ("archive_uploaded_bytes", "Bytes that this process has uploaded."),
+        ("archive_errors", "Attempts that have failed."),
+        ("archive_gaps", "Times that this primary gave up unarchived writes and started from a new base."),
+    ]),
     ("keyspace", &[
         ("db<n>", "Keys, keys with a TTL, average TTL in milliseconds, and hashes that have fields with a TTL."),
     ]),

@@ -13,6 +13,7 @@
 //! | names | those, in the order of the table |
 
 pub mod absent;
+mod archive;
 mod clients;
 mod cluster;
 mod commandstats;
@@ -79,6 +80,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "cluster", title: "Cluster", shown: Shown::Default, write: cluster::write },
     Section { name: "aside", title: "Aside", shown: Shown::Default, write: cluster::write_aside },
     Section { name: "durability", title: "Durability", shown: Shown::Default, write: durability::write },
+    Section { name: "archive", title: "Archive", shown: Shown::Default, write: archive::write },
     Section { name: "keyspace", title: "Keyspace", shown: Shown::Default, write: keyspace::write },
     Section { name: "sentinel", title: "Sentinel", shown: Shown::Default, write: sentinel::write },
     Section { name: "debug", title: "Debug", shown: Shown::ByName, write: debug::write },
@@ -159,6 +161,7 @@ fn is_there(server: &Server, section: &Section) -> bool {
     match section.name {
         name if server.is_sentinel() => OF_A_SENTINEL.contains(&name),
         "sentinel" => false,
+        "archive" => server.archive.is_some(),
         "aside" => server.cluster.is_some(),
         _ => true,
     }

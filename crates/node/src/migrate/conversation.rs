@@ -9,12 +9,17 @@
 //! A kept connection may have been closed by the target meanwhile, which shows only when it is used: a failure before the
 //! first reply is tried once more with a fresh one, unless it was the time that ran out. From the first reply on nothing is
 //! repeated: what the target has acknowledged is gone here.
+//!
+//! A cluster node with an archive ends with `INFO replication`, so that a restore can find the arrival of the keys in the target's
+//! history. Any reply to it is accepted.
 
 use resp::encode;
 use resp::error;
 use resp::value::Value;
 
 use crate::migrate::{Order, Sent};
+
+const POSITION: &[u8] = b"*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n";
 
 /// When a connection came to its end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,18 +79,21 @@ impl Delivery {
     }
 
     /// A connection stands, on which this database is selected, if that is known: all that is to be said there, in order.
-    pub fn begin(&mut self, selected: Option<i64>) -> [&[u8]; 3] {
+    pub fn begin(&mut self, selected: Option<i64>) -> [&[u8]; 4] {
         self.select.clear();
         if selected != Some(self.order.db) {
             encode::command(&mut self.select, &[b"SELECT", self.order.db.to_string().as_bytes()]);
         }
         self.preface = usize::from(!self.order.auth.is_empty()) + usize::from(!self.select.is_empty());
         (self.refusal, self.is_valid) = (None, true);
-        [&self.order.auth, &self.select, &self.order.requests]
+        [&self.order.auth, &self.select, &self.order.requests, if self.order.asks_position { POSITION } else { &[] }]
     }
 
     /// Takes a reply in; `Some` when it was the last one.
     pub fn answered(&mut self, reply: Value) -> Option<Delivered> {
+        if self.preface == 0 && self.acknowledged.len() >= self.order.keys {
+            return Some(self.end(position(&reply)));
+        }
         // EXISTS answers with a number.
         let is_there = !matches!(reply, Value::Error(_) | Value::Integer(0));
         let refusal = if let Value::Error(text) = reply { Some(text) } else { None };
@@ -97,17 +105,14 @@ impl Delivery {
         } else {
             self.acknowledged.push(is_there && self.is_valid);
         }
-        (self.preface == 0 && self.acknowledged.len() >= self.order.keys).then(|| self.end())
+        let is_complete = self.preface == 0 && self.acknowledged.len() >= self.order.keys;
+        (is_complete && !self.order.asks_position).then(|| self.end(None))
     }
 
-    fn end(&mut self) -> Delivered {
-        let acknowledged = std::mem::take(&mut self.acknowledged);
-        match self.refusal.take() {
-            None => Delivered { sent: Sent { acknowledged, result: Ok(()) }, db: Some(self.order.db) },
-            Some(text) => {
-                Delivered { sent: Sent { acknowledged, result: Err(error::keys::migrate_target(&text)) }, db: None }
-            }
-        }
+    fn end(&mut self, position: Option<(String, u64)>) -> Delivered {
+        let result = self.refusal.take().map_or(Ok(()), |text| Err(error::keys::migrate_target(&text)));
+        let db = result.is_ok().then_some(self.order.db);
+        Delivered { sent: Sent { acknowledged: std::mem::take(&mut self.acknowledged), result, position }, db }
     }
 
     /// The connection is of no more use. `None`: it is to be tried with another.
@@ -127,6 +132,13 @@ impl Delivery {
 
     /// It ends with this error.
     pub fn failed(&mut self, why: error::Error) -> Sent {
-        Sent { acknowledged: std::mem::take(&mut self.acknowledged), result: Err(why) }
+        Sent::new(std::mem::take(&mut self.acknowledged), Err(why))
     }
+}
+
+fn position(reply: &Value) -> Option<(String, u64)> {
+    let Value::Bulk(text) = reply else { return None };
+    let field = |name: &str| std::str::from_utf8(text).ok()?.lines().find_map(|line| line.strip_prefix(name));
+    let id = field("master_replid:").filter(|id| id.len() == 40)?;
+    Some((id.to_owned(), field("master_repl_offset:")?.parse().ok()?))
 }

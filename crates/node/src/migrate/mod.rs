@@ -81,7 +81,7 @@ fn send_committed(executor: &mut Executor<'_>) {
             server.journal.committed.wait(ReplOffset(it.offset), server.clients.mailboxes[executor.me].clone(), 0);
         if server.journal.epoch() != it.epoch {
             let result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
-            let _ = it.migration.sent.set(Sent { acknowledged: vec![false; it.order.keys], result });
+            let _ = it.migration.sent.set(Sent::new(vec![false; it.order.keys], result));
         } else if it.wait.is_none() {
             send(executor, it.migration, it.order);
         } else {
@@ -158,7 +158,7 @@ fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent
             result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
         } else {
             executor.begin(Purpose::Client);
-            delete(executor, migration.db, &acknowledged(&migration.names, sent));
+            delete(executor, migration.db, &migration.names, sent);
             let committed = executor.commit(migration.db);
             executor.flush_up_to(committed.hold);
             offset = committed.end.unwrap_or(0);
@@ -173,18 +173,21 @@ fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent
 pub(crate) fn migrate_now(executor: &mut Executor<'_>, db: DbIndex, prepared: &Prepared) -> Result<(), Error> {
     let sent = executor.server.host.migrate(prepared.order.clone());
     if !prepared.copies {
-        delete(executor, db, &acknowledged(&prepared.names, &sent));
+        delete(executor, db, &prepared.names, &sent);
     }
     sent.result
 }
 
-/// Deletes keys as DEL does, as part of the unit in progress.
-fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[&[u8]]) {
-    let server = executor.server;
+/// Deletes the keys that the target has acknowledged as DEL does, as part of the unit in progress.
+fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &Sent) {
+    let (server, names) = (executor.server, acknowledged(names, sent));
     let Some(id) = server.registry.by_fullname(b"del") else { return };
     let Bound::Data(handler, _) = server.handlers.bound[id.index()] else { return };
     if names.is_empty() {
         return;
+    }
+    if let (Some(archive), Some((history, offset))) = (&server.archive, &sent.position) {
+        archive.note_migrated(history, *offset);
     }
     let control = executor.control();
     let words: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(names.iter().copied()).collect();
@@ -208,7 +211,7 @@ mod tests {
     fn answer(node: &mut Node, acknowledged: &[bool], result: Result<(), Error>) {
         let (order, done) = node.notes.migrations.lock().pop().expect("a migration has begun");
         assert_eq!(order.keys, acknowledged.len());
-        done(Sent { acknowledged: acknowledged.to_vec(), result });
+        done(Sent::new(acknowledged.to_vec(), result));
         node.settle();
     }
 

@@ -191,6 +191,9 @@ impl<'s> Executor<'s> {
             || control.gate != before.gate;
         let world = self.lease.world().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
+        if let Some(archive) = &self.server.archive {
+            archive.observe(&before, &control);
+        }
         self.server.control.publish(world, Arc::new(control));
         if eased {
             self.server.recheck();

@@ -344,7 +344,7 @@ impl Export {
     }
 
     /// The number of keys in a snapshot of the keyspace.
-    pub(crate) fn keys(&self) -> u64 {
+    pub fn keys(&self) -> u64 {
         self.keys
     }
 

@@ -9,7 +9,7 @@ use rdb::encode::{Checksum, Form};
 
 use super::job::{Job, SaveJob};
 use super::{BeginError, Cancelled, Current, Target};
-use crate::export::{self, Request, Scope};
+use crate::export::{self, Export, ExportError, Request, Scope};
 use crate::records::Records;
 use crate::transfer::Transfer;
 use crate::version::ReplicaFormat;
@@ -66,6 +66,16 @@ impl Persistence {
             self.begin(data, Target::SyncFile { path, keep, transfer: transfer.clone() }, extra)?;
         }
         Ok(transfer)
+    }
+
+    /// Starts an export with the content of a snapshot file, which the caller drives on its own thread.
+    pub fn begin_backup(&self, data: &mut Dataset<'_>) -> Result<Export, ExportError> {
+        if self.running().is_some() {
+            return Err(ExportError::Busy);
+        }
+        let form = Records::Rdb(Form { version: self.file_version(data), compress: true });
+        let metadata = self.aux_fields(data, false);
+        self.exports.begin(data, Request { scope: Scope::Keyspace, form, metadata, tail: false, may_sleep: true })
     }
 
     /// A complete transfer without keys, for `REPLCONF rdb-filter-only`.

@@ -16,3 +16,13 @@ pub const REWRITE_FAILED: Error =
 pub fn cannot_replay(fullname: &str) -> Error {
     Error::composed(&[b"ERR '", fullname.as_bytes(), b"' cannot be replayed"])
 }
+
+pub const ARCHIVE_OFF: Error = Error::fixed("ERR Archiving is disabled. Set archive-url and restart the server.");
+pub const ARCHIVE_ON_REPLICA: Error = Error::fixed("ERR Only a primary writes to the archive");
+pub const ARCHIVE_NOT_BEGUN: Error =
+    Error::fixed("ERR Archiving has not started: the cluster is down, or this primary may have been replaced");
+
+/// An upload that a client waits for has failed. `cause` is one line.
+pub fn archive_failed(cause: &str) -> Error {
+    Error::composed(&[b"ERR Archiving failed: ", cause.as_bytes()])
+}

@@ -226,6 +226,7 @@ mod tests {
             db: 9,
             requests: restores,
             keys,
+            asks_position: false,
         }
     }
 

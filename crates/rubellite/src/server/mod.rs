@@ -11,12 +11,14 @@
 //! A Sentinel is the same server with other commands: it has one I/O thread, no link, no data, and a thread that watches
 //! (`sentinel.rs`).
 
+mod archive;
 mod bus;
 mod console;
 mod control;
 mod disk;
 mod host;
 mod migrator;
+mod offline;
 pub mod page;
 mod replica;
 mod sentinel;
@@ -27,4 +29,5 @@ pub mod tls;
 mod traces;
 mod watchdog;
 
+pub use offline::offline;
 pub use start::{main, sentinel_main};

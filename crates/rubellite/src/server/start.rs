@@ -265,6 +265,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         log::warning(why);
         return Ok(1);
     }
+    let archive = super::archive::begin(server, &config, threads)?;
     let served = serve(server, &config, &outside, threads, &mut control_reactor, watcher)
         .map_err(during("cannot start the server's threads"))?;
     // The last line says where it cannot listen.
@@ -288,6 +289,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             log::warning(reason);
         }
     }
+    archive.finish();
     log::warning(log_text::shutdown::bye(if server.is_sentinel() { "Sentinel" } else { "Rubellite" }));
     // Clients see the end when everything is given back, ports and locks too: whoever has asked for it may start the next
     // server at once.

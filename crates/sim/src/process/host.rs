@@ -195,7 +195,7 @@ impl Background for SimHost {
 
 impl Sockets for SimHost {
     fn migrate(&self, order: Order) -> Sent {
-        Sent { acknowledged: vec![false; order.keys], result: Ok(()) }
+        Sent::new(vec![false; order.keys], Ok(()))
     }
 
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>) {

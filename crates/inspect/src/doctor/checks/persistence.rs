@@ -29,6 +29,22 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "archive-behind",
+        gravity: Danger,
+        title: "Writes are not reaching the archive",
+        why: "They cannot be restored from archive-url until the store takes them.",
+        look: Look::Data(|server| {
+            let lag = server.info.int("archive_lag_seconds")?;
+            let interval = server.config.int("archive-interval").unwrap_or(1);
+            let fact = match server.info.text("archive_last_error") {
+                "" if lag <= interval + 60 => return None,
+                "" => format!("the oldest unarchived write is {} old", several(lag, "second")),
+                error => crate::text::shown(error),
+            };
+            Some(Case::new(fact).tell(server, "ARCHIVE STATUS"))
+        }),
+    },
+    Check {
         name: "unsaved-keys",
         gravity: Danger,
         title: "Keys are missing from the snapshot",
@@ -122,6 +138,7 @@ fn with_log(server: &Server, case: Case) -> Case {
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("save-failed", "rdb_last_bgsave_status:err"),
     ("aof-failed", "aof_last_write_status:err"),
+    ("archive-behind", "archive_lag_seconds:300"),
     ("unsaved-keys", "unsaved_keys:3"),
     ("empty-restart", "save=; appendonly=no; connected_slaves:2"),
     ("nothing-kept", "save=; appendonly=no; connected_slaves:0; maxmemory_policy:noeviction; maxmemory:0"),

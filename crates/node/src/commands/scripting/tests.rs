@@ -173,7 +173,7 @@ fn a_key_on_its_way_to_another_server_is_met_by_no_script() {
         assert_eq!(node.say(a, "MIGRATE host 7000 k 0 100"), "");
         assert_eq!(node.say(b, "EVAL \"return redis.call('SET', 'k', 'w')\" 0"), "");
         let (order, done) = node.notes.migrations.lock().pop().expect("a migration has begun");
-        done(crate::migrate::Sent { acknowledged: vec![true; order.keys], result: Ok(()) });
+        done(crate::migrate::Sent::new(vec![true; order.keys], Ok(())));
         node.settle();
         assert_eq!((&*node.heard(a), &*node.heard(b)), ("+OK\r\n", "+OK\r\n"));
         assert_eq!(node.say(a, "GET k"), "$1\r\nw\r\n");

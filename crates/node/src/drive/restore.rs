@@ -1,0 +1,165 @@
+//! Restores one shard of an archive into a server that has no clients and no threads. Nothing expires meanwhile.
+
+use ::archive::format::BaseInfo;
+use ::archive::read::Target;
+use ::cluster::Slot;
+use aof::{Item, Place, Scanner};
+use engine::lease::Taken;
+use keyspace::DbIndex;
+use persistence::load::{Loader, Options, Refused};
+use rdb::encode::Form;
+use resp::args::{Args, OwnedArgs};
+
+use crate::commands;
+use crate::import::{Loading, Replay, inherit_origin};
+use crate::run::{Executor, OwnTask};
+use crate::server::Server;
+
+/// A key that belongs to another shard's data.
+pub struct MovedKey {
+    db: DbIndex,
+    /// The `RESTORE` that creates it.
+    command: OwnedArgs,
+}
+
+/// Holds the server's global lock for as long as it lives.
+pub struct Restore<'s> {
+    executor: Executor<'s>,
+    /// Until the snapshot has ended.
+    loader: Option<Loader>,
+    replay: Replay,
+    scanner: Scanner,
+    /// The commands of a transaction whose `EXEC` has not come yet.
+    transaction: Vec<OwnedArgs>,
+}
+
+impl<'s> Restore<'s> {
+    /// Starts with a server that has just been assembled.
+    pub fn new(server: &'s Server) -> Self {
+        let mut executor = Executor::new(server, commands::table(), 0);
+        let mut attempt = executor.new_attempt(OwnTask::Load);
+        while executor.lease.take_world(&mut attempt) != Taken::Yes {}
+        let loader = Loader::new(&Loading(server), Options { keep_expired: true, ..Options::default() });
+        Restore {
+            executor,
+            loader: Some(loader),
+            replay: Replay::default(),
+            scanner: Scanner::new(0),
+            transaction: Vec::new(),
+        }
+    }
+
+    /// Checks that the snapshot is complete.
+    pub fn end_snapshot(&mut self) -> Result<(), String> {
+        let Some(loader) = self.loader.take() else { return Ok(()) };
+        let summary = loader.finish(&Loading(self.executor.server), &mut self.executor.lease.space(DbIndex(0)));
+        inherit_origin(&mut self.executor, summary.map_err(|error| error.to_string())?.writer);
+        Ok(())
+    }
+
+    /// The offset after the last operation that was applied.
+    pub fn offset(&self) -> u64 {
+        self.scanner.good_up_to()
+    }
+
+    /// The number of keys.
+    pub fn keys(&mut self) -> u64 {
+        let shards = self.executor.lease.all_shards();
+        shards.map(|shard| shard.present().map(|(_, db)| db.len() as u64).sum::<u64>()).sum()
+    }
+
+    /// Deletes the keys of a slot. Returns them if they are `wanted`.
+    pub fn remove_slot(&mut self, slot: Slot, wanted: bool) -> Result<Vec<MovedKey>, String> {
+        let (mut moved, mut names) = (Vec::new(), Vec::new());
+        let (map, form) = (self.executor.server.engine.map, Form { version: rdb::Version::REDIS_8_8, compress: true });
+        let Some(shard) = self.executor.lease.shard_mut(map.of_slot(slot.number())) else { return Ok(moved) };
+        for (db, keys) in shard.present() {
+            for view in keys.slot_views(slot.number()) {
+                names.push((db, view.key().to_vec()));
+                if wanted {
+                    let (mut payload, expiry) = (Vec::new(), view.expire().map_or(0, |at| at.0).to_string());
+                    rdb::dump::write(form, &mut payload, view.payload())
+                        .map_err(|_| format!("cannot move the key {}", view.key().escape_ascii()))?;
+                    let command =
+                        OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &payload[..], b"ABSTTL"]);
+                    moved.push(MovedKey { db, command });
+                }
+            }
+        }
+        for (db, name) in names {
+            self.select(db.0)?;
+            self.execute(OwnedArgs::from_slices(&[b"DEL", &name[..]]).as_args())?;
+        }
+        Ok(moved)
+    }
+
+    /// Adds a key, unless it exists: during `MIGRATE` the source's value counts.
+    pub fn add(&mut self, key: &MovedKey) -> Result<(), String> {
+        self.select(key.db.0)?;
+        match self.replay.execute(&mut self.executor, key.command.as_args()) {
+            Err(Refused::Failed(error)) if error.starts_with(b"BUSYKEY") => Ok(()),
+            result => result.map_err(|refusal| refused(key.command.as_args(), refusal)),
+        }
+    }
+
+    /// Writes the data to the server's `dbfilename`.
+    pub fn save(&mut self) -> Result<(), String> {
+        let server = self.executor.server;
+        server.persistence.save_now(&mut self.executor.dataset()).map_err(|error| error.to_string())
+    }
+
+    fn select(&mut self, db: u16) -> Result<(), String> {
+        self.execute(OwnedArgs::from_slices(&[b"SELECT", db.to_string().as_bytes()]).as_args())
+    }
+
+    fn execute(&mut self, args: Args<'_>) -> Result<(), String> {
+        self.replay.execute(&mut self.executor, args).map_err(|refusal| refused(args, refusal))
+    }
+}
+
+impl Drop for Restore<'_> {
+    fn drop(&mut self) {
+        self.executor.lease.release();
+    }
+}
+
+fn refused(args: Args<'_>, refusal: Refused) -> String {
+    let (Refused::Unknown(error) | Refused::Failed(error)) = refusal;
+    format!("cannot replay {}: {}", args.get(0).unwrap_or_default().escape_ascii(), error.escape_ascii())
+}
+
+impl Target for Restore<'_> {
+    fn snapshot(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let (server, Some(loader)) = (self.executor.server, &mut self.loader) else { return Ok(()) };
+        let fed = loader.feed(&Loading(server), &mut self.executor.lease.space(DbIndex(0)), bytes);
+        fed.map_err(|error| error.to_string())
+    }
+
+    fn begin_stream(&mut self, info: &BaseInfo, offset: u64) -> Result<(), String> {
+        self.end_snapshot()?;
+        self.scanner = Scanner::new(offset);
+        self.select(info.stream_db)
+    }
+
+    fn stream(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let Restore { executor, replay, scanner, transaction, .. } = self;
+        scanner.feed(bytes);
+        loop {
+            let offset = scanner.good_up_to();
+            let mut execute = |args: Args<'_>| {
+                replay
+                    .execute(executor, args)
+                    .map_err(|refusal| format!("at offset {offset}: {}", refused(args, refusal)))
+            };
+            match scanner.next().map_err(|_| format!("the stream has no valid command at offset {offset}"))? {
+                Some(Item::Command(args, Place::Alone)) => execute(args)?,
+                Some(Item::Command(args, Place::Inside)) => transaction.push(args.to_owned_args()),
+                Some(Item::Command(_, Place::Closes)) => {
+                    transaction.drain(..).try_for_each(|it| execute(it.as_args()))?
+                }
+                Some(Item::Command(_, Place::Opens) | Item::Annotation(_)) => {}
+                None => return Ok(()),
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Starts the archive's threads, and gives them time for a last upload.
+
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+
+use archive::Store;
+use config::Config;
+use node::drive::{archive as threads, assemble};
+use node::server::Server;
+use runtime::{crash, log};
+
+/// The longest that a shutdown waits for the store.
+const LAST_UPLOAD: Duration = Duration::from_secs(10);
+
+/// Receives whether the archive is complete.
+pub struct Running(Option<Receiver<bool>>);
+
+/// The threads are not joined, because one may be stuck in a request.
+pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Result<Running, String> {
+    let Some(url) = config.archive.url.as_ref().filter(|_| server.archive.is_some()) else { return Ok(Running(None)) };
+    let store =
+        archive_store::open(&String::from_utf8_lossy(url)).map_err(|error| format!("Invalid archive-url: {error}"))?;
+    let store: Arc<dyn Store> = store.into();
+    let (sender, receiver) = mpsc::channel();
+    let bases = store.clone();
+    spawn("archive-bases", move || threads::run_bases(server, io_threads + assemble::ARCHIVE, &*bases))?;
+    spawn("archive-logs", move || {
+        let _ = sender.send(threads::run_logs(server, &*store));
+    })?;
+    Ok(Running(Some(receiver)))
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
+    let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        let _ = crash::arm_thread();
+        work();
+    });
+    thread.map(drop).map_err(|error| format!("Fatal: cannot start the archive's threads: {error}"))
+}
+
+impl Running {
+    /// Call it after the server has stopped.
+    pub fn finish(self) {
+        if self.0.is_some_and(|receiver| receiver.recv_timeout(LAST_UPLOAD) != Ok(true)) {
+            log::warning("Archive: exiting although the latest writes are not archived");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! A server without threads, sockets or a log, into which `rubellite restore` loads data.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::{Arc, Once};
+
+use command::registry::{Mode, Registry};
+use config::Config;
+use newtypes::LogLevel;
+use node::drive::assemble::{self, Parts};
+use node::server::Server;
+use platform::Platform;
+use runtime::{Reactor, entropy, log};
+
+use super::disk::SystemDisk;
+use super::host::{ProcessHost, SystemClock};
+use super::settings;
+
+/// An empty server that saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
+pub fn offline(databases: u16, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
+    static SEED: Once = Once::new();
+    SEED.call_once(|| structures::hash::seed(entropy::seed(), entropy::seed()));
+    let mut config = Config::default();
+    config.general.loglevel = LogLevel::Nothing;
+    (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
+    config.clients.proto_max_bulk_len = i64::MAX as u64;
+    config.snapshot.save.clear();
+    config.snapshot.dbfilename = dump.as_os_str().as_bytes().to_vec();
+    if let Some(scratch) = scratch {
+        config.cluster.enabled = true;
+        config.cluster.config_file = scratch.join("nodes.conf").as_os_str().as_bytes().to_vec();
+    }
+    log::set(settings::log_settings(&config));
+    let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
+    let host = Arc::new(ProcessHost::new(waker, Arc::default(), None));
+    let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
+    let registry = Registry::new(Mode::Server);
+    assemble::assemble(
+        Parts { config: Arc::new(config), declared: Vec::new(), registry, threads: 1, shards: 1 },
+        platform,
+    )
+}
