@@ -9,6 +9,7 @@
 //! line in [`TARGETS`], a file in `fuzz/fuzz_targets` and at least one seed.
 #![forbid(unsafe_code)]
 
+mod archives;
 mod data;
 mod files;
 mod manager;
@@ -31,6 +32,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "acl_file", run: texts::acl_file },
     Target { name: "aof_manifest", run: files::aof_manifest },
     Target { name: "aof_scan", run: files::aof_scan },
+    Target { name: "archive", run: archives::archive },
     Target { name: "bus", run: wire::bus },
     Target { name: "certificate", run: tls::hostile::certificate },
     Target { name: "check_aof", run: files::check_aof },

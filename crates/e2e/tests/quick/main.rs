@@ -7,6 +7,7 @@
 mod support;
 
 mod advisories;
+mod archive;
 mod backup;
 mod bad_input;
 mod benchmark;

@@ -1,4 +1,5 @@
-//! RDB and AOF files.
+//! RDB and AOF files, and archives.
 
+mod archive;
 mod backup;
 mod files;

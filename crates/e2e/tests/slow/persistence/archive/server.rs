@@ -1,0 +1,128 @@
+//! One server: mistakes, random histories, and a store that fails.
+
+use std::time::{Duration, Instant};
+
+use e2e::workload::{Workload, foundation};
+use e2e::{Program, Server, dataset, wait};
+
+use super::load::{under_load, writer};
+use super::s3::{self, ACCESS_KEY, SECRET};
+use crate::support::archive::{Archive, flush, instant};
+
+fn undo_a_flush(archive: &Archive) {
+    let nodes = [archive.start(&["--io-threads", "2"])];
+    flush(&nodes[0]);
+    let before = under_load(writer(&nodes), |load| {
+        let before = load.moment();
+        nodes[0].connect().expect("FLUSHALL", "OK");
+        load.wait_for(100);
+        before
+    });
+    flush(&nodes[0]);
+    before.check(archive);
+    before.check_on(&archive.restore_for(&Program::valkey(), &["--to-time", &before.time]));
+    assert!(archive.run(&["archive", "list", &archive.url]).stdout.contains("FLUSHALL"));
+    assert!(archive.run(&["archive", "verify", &archive.url]).status.success());
+}
+
+#[test]
+fn a_flush_is_undone_from_a_directory() {
+    undo_a_flush(&Archive::in_directory());
+}
+
+#[test]
+fn a_flush_is_undone_from_s3() {
+    let (archive, _s3) = s3::bucket();
+    undo_a_flush(&archive);
+}
+
+/// What a digest lacks.
+fn state(server: &Server) -> [String; 3] {
+    let expiry = server.run("PEXPIRETIME expiring").to_string();
+    [dataset::digest(server), server.run("FUNCTION LIST WITHCODE").to_string(), expiry]
+}
+
+#[test]
+fn random_histories_are_restored_across_bases_and_restarts() {
+    let archive = Archive::in_directory();
+    let mut server = archive.start(&["--io-threads", "4", "--appendonly", "yes", "--databases", "64"]);
+    let mut moments = Vec::new();
+    flush(&server);
+    for round in 0..8 {
+        let mut client = server.connect();
+        let library = format!("#!lua name=lib\nredis.register_function('f', function() return {round} end)");
+        assert!(!client.call(&["FUNCTION", "LOAD", "REPLACE", &library]).unwrap().is_error());
+        std::thread::scope(|scope| {
+            for (db, mut client) in [0, 0, 63, round].map(|db| (db, server.connect())) {
+                scope.spawn(move || {
+                    let mut workload = Workload::strict(round * 100 + db, |_| true).only(|form| !form.blocks());
+                    client.expect(&format!("SELECT {db}"), "OK");
+                    client.pipeline(&if round == 0 { foundation() } else { Vec::new() }).unwrap();
+                    client.pipeline(&(0..300).map(|_| workload.any().words).collect::<Vec<_>>()).unwrap();
+                });
+            }
+            match round {
+                1 => client.expect("SETRANGE large 20000000 x", "(integer) 20000001"),
+                2 | 6 => client.expect("ARCHIVE BASE", "OK"),
+                3 => client.expect("COPY large large2 DB 40", "(integer) 1"),
+                4 => assert!(!client.call(&["SET", "large", &"y".repeat(20_000_000)]).unwrap().is_error()),
+                _ => client.expect("BGREWRITEAOF", "Background append only file rewriting started"),
+            }
+        });
+        client.expect(&format!("SET expiring value EX {}", 100_000 + round), "OK");
+        moments.push((instant(), state(&server)));
+        server.wait_for_info("aof_rewrite_in_progress", "0");
+        if round == 4 {
+            flush(&server);
+            server.kill_and_restart();
+            flush(&server);
+        }
+    }
+    flush(&server);
+    for (round, (time, expected)) in moments.iter().enumerate() {
+        assert_eq!(state(&archive.restore(&["--to-time", time])[0]), *expected, "round {round}");
+    }
+}
+
+#[test]
+fn clients_go_on_while_the_store_hangs_for_a_minute() {
+    const VALUE: usize = 100_000;
+    const WRITES: usize = 2000;
+    let (archive, s3) = s3::bucket();
+    let nodes = [archive.start(&[])];
+    let number = |field: &str| nodes[0].info(field).parse::<usize>().unwrap();
+    flush(&nodes[0]);
+    s3.signal("STOP");
+    let (began, mut client) = (Instant::now(), nodes[0].connect());
+    let during = under_load(writer(&nodes), |load| load.moment());
+    let (mut writes, value) = (0, "v".repeat(VALUE));
+    wait::until("a minute of writes", || {
+        for _ in 0..2.min(WRITES - writes) {
+            assert!(!client.call(&["SET", "large", &value]).unwrap().is_error());
+            writes += 1;
+        }
+        writes == WRITES && began.elapsed() > Duration::from_secs(60)
+    });
+    assert!(number("archive_lag_bytes") > VALUE * WRITES && number("archive_lag_seconds") >= 59);
+    assert!(number("used_memory_peak") < VALUE * WRITES / 2, "the backlog is on disk");
+    assert_eq!(number("repl_throttled_ms"), 0);
+    s3.signal("CONT");
+    flush(&nodes[0]);
+    assert!(!archive.run(&["archive", "list", &archive.url]).stdout.contains("gap"));
+    during.check(&archive);
+    assert_eq!(dataset::digest(&archive.restore(&[])[0]), dataset::digest(&nodes[0]));
+}
+
+#[test]
+fn refused_credentials_are_reported_and_never_shown() {
+    let (mut archive, _s3) = s3::bucket();
+    archive.environment.push(("AWS_SECRET_ACCESS_KEY", format!("{SECRET}-either")));
+    let server = archive.start(&[]);
+    let (reply, listed) = (server.run("ARCHIVE FLUSH").to_string(), archive.run(&["archive", "list", &archive.url]));
+    assert!([&reply, &listed.stderr].iter().all(|text| text.contains("refuses the credentials")), "{reply}");
+    server.wait_for_log("refuses the credentials");
+    let (info, config) = (server.run("INFO everything").text(), server.run("CONFIG GET *").to_string());
+    for text in [reply, listed.stderr, server.log(), info, config] {
+        assert!(!text.contains(SECRET) && !text.contains(ACCESS_KEY), "{text}");
+    }
+}
