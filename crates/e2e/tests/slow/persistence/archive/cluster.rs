@@ -98,7 +98,8 @@ fn undo_a_flush_across_resharding(archive: &Archive) {
     moment.check_on(&cluster.nodes);
     let mut client = e2e::cluster::Client::of(&cluster.nodes).patient();
     (0..moment.acknowledged).step_by(7).for_each(|key| client.expect(&key.to_string(), "value", wait::PATIENCE));
-    cluster.nodes.iter().for_each(flush);
+    // The first round waits for the bases. Only then can every shard cover the same time.
+    cluster.nodes.iter().chain(&cluster.nodes).for_each(flush);
     moment.check_on(&archive.restore(&[]));
 }
 
