@@ -440,6 +440,8 @@ impl World<'_> {
             .iter()
             .filter(|process| process.is_up())
             .filter_map(|process| Some((process.pid, process.server().filter(|server| server.is_primary())?)))
+            // A primary is paused during a manual failover, and until that times out.
+            .filter(|(_, server)| server.server.control.load().pause == node::control::Pause::None)
             .filter_map(|(pid, server)| Some((pid, view_of(server)?)))
             .filter(|(_, view)| view.is_ok() && view.me().is_primary)
             .collect();
