@@ -9,7 +9,7 @@
 //!     XGROUP CREATECONSUMER key group consumer                          if there is none
 //! ```
 //!
-//! An XCLAIM makes nothing pending whose entry is gone, as with the peers. A stream with such deliveries is written as one `RESTORE`.
+//! As in Redis, XCLAIM cannot make a deleted entry pending. A stream with such pending entries is written as one `RESTORE`.
 
 use rdb::encode::Pieces;
 use resp::encode;
