@@ -74,6 +74,9 @@ pub struct BaseInfo {
     pub stream_db: u16,
     /// How many databases the server has.
     pub databases: u16,
+    /// Whether the server is a node of an active-active site, whose metadata a restore must keep.
+    #[serde(default)]
+    pub is_site: bool,
 }
 
 /// A shard's place in its cluster.

@@ -206,6 +206,8 @@ impl<'c, 't> Check<'c, 't> {
             Event::Header(header) if header.version.is_foreign() => {
                 return Some(format!("Foreign RDB version {} detected", header.version.0));
             }
+            // An active-active site writes one for each key.
+            Event::Aux { name: b"site", .. } => {}
             Event::Aux { name, value } => {
                 self.counts.scripts += u64::from(name.eq_ignore_ascii_case(b"lua"));
                 return Some(format!("AUX FIELD {} = '{}'", shown(name), shown(value)));

@@ -21,6 +21,8 @@
 //!
 //! A handler that answers an error has changed nothing: it looks before it changes.
 
+use std::sync::Arc;
+
 use keyspace::{DbIndex, Deletion, Expiry, Key, Note, Space, Typed, UnixMillis, Wanted};
 use resp::args::Args;
 use resp::error::Error;
@@ -51,6 +53,13 @@ pub type Done = Result<(), Stop>;
 
 /// The handler of a data command.
 pub type Handler = fn(&mut Context<'_, '_>) -> Done;
+
+/// Runs the handlers of a server's clients, and may refuse a command or add to its effects. An active-active site records its
+/// metadata this way.
+pub trait Interceptor: std::fmt::Debug + Send + Sync {
+    /// Takes the place of `handler(context)`.
+    fn call(&self, handler: Handler, context: &mut Context<'_, '_>) -> Done;
+}
 
 /// A wait for keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -119,6 +128,8 @@ pub struct Env {
     pub skip_checksum: bool,
     /// What RESTORE would make of its payload, if that has been done already.
     pub unpacked: Option<Unpacked>,
+    /// What runs the handler, if it is not called directly.
+    pub interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 impl Default for Env {
@@ -145,6 +156,7 @@ impl Default for Env {
             rdb_relaxed: false,
             skip_checksum: false,
             unpacked: None,
+            interceptor: None,
         }
     }
 }

@@ -27,6 +27,7 @@ mod script;
 mod sentinel;
 mod server;
 mod set;
+mod site;
 mod stream;
 mod stream_group;
 mod string;
@@ -65,6 +66,7 @@ static SUBJECTS: &[&[Row]] = &[
     observe::ROWS,
     server::ROWS,
     replication::ROWS,
+    site::ROWS,
     cluster::ROWS,
     cluster_slots::ROWS,
     sentinel::ROWS,

@@ -207,6 +207,14 @@ const OWN: &[&str] = &[
     "durability|help",
     "durability|status",
     "durability|witness",
+    "site",
+    "site|beat",
+    "site|flush",
+    "site|hello",
+    "site|help",
+    "site|merge",
+    "site|resync",
+    "site|wait",
 ];
 
 /// Releases of Redis whose commands and options Valkey does not have. No release of Valkey has one of these numbers.

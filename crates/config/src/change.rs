@@ -110,6 +110,8 @@ pub fn set(config: &Config, pairs: &[(&[u8], &[u8])], origin: Origin) -> Result<
             update.changed.push(directive);
         }
     }
+    let refuse = |(name, reason): (&str, _)| SetError::Refused(Refusal::Argument { name: name.into(), reason });
+    update.config.check_site().map_err(refuse)?;
     Ok(update)
 }
 

@@ -60,6 +60,8 @@ sections! {
     replication: Replication,
     /// Slots, gossip, failover.
     cluster: Cluster,
+    /// Active-active replication.
+    site: Site,
     /// What `rubellite proxy` forwards to, and how.
     proxy: Proxy,
     /// EVAL and FUNCTION.

@@ -15,16 +15,19 @@
 mod choice;
 mod lists;
 mod number;
+mod peers;
 mod text;
 
 pub(crate) use choice::{Choice, choice, shutdown_flags, slot_stats};
 pub(crate) use lists::{addresses, buffer_limits, events, oom_scores, percentiles, primary, save_points, seeds};
 pub(crate) use number::{hertz, int, memory, octal, optional_int, share, signed_memory};
+pub(crate) use peers::{check_site_name, peers};
 pub(crate) use text::{YES_NO, anything, directory, optional_text, text};
 
 pub use choice::ShutdownFlags;
 pub use lists::{Endpoint, OutputBufferLimit, OutputBufferLimits, SavePoint, Seed};
 pub use number::{Share, parse_bytes};
+pub use peers::Peer;
 
 use crate::reason::Reason;
 use crate::words;

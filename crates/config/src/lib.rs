@@ -51,7 +51,9 @@ pub use command_line::CommandLine;
 pub use directive::{Directive, Flags};
 pub use directives::{Config, in_vain, pending_restart};
 pub use effect::Effect;
-pub use kind::{Endpoint, OutputBufferLimit, OutputBufferLimits, SavePoint, Seed, Share, ShutdownFlags, parse_bytes};
+pub use kind::{
+    Endpoint, OutputBufferLimit, OutputBufferLimits, Peer, SavePoint, Seed, Share, ShutdownFlags, parse_bytes,
+};
 pub use line::{Line, LineError, Place};
 pub use load::{Included, Loaded, Mode, Surroundings, load, load_all};
 pub use notify::Notify;

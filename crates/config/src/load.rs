@@ -102,6 +102,7 @@ pub fn load_all(
     if loaded.config.cluster.enabled && loaded.config.replication.replicaof.is_some() {
         return Err(LineError::whole(reason::REPLICAOF_IN_CLUSTER));
     }
+    loaded.config.check_site().map_err(|(_, reason)| LineError::whole(reason))?;
     loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel]);
     loaded.users = outermost(loaded.users, |line| line.words.iter().take(2).cloned().collect());
     loaded.sentinel = outermost(loaded.sentinel, |line| {

@@ -285,7 +285,10 @@ impl<'u> Unit<'u> {
             env: call.env,
             random: self.random,
         };
-        let done: Done = (call.handler)(&mut context);
+        let done: Done = match &call.env.interceptor {
+            None => (call.handler)(&mut context),
+            Some(interceptor) => interceptor.call(call.handler, &mut context),
+        };
         context.gather_notes();
         let first = effects.settle(self.space.db, call.row, &call.args);
         if !self.space.expired.is_empty() {

@@ -158,6 +158,11 @@ impl Counter {
             self.publish_one(DbIndex(at), dbs);
         }
         while let Some(at) = self.far.pop() {
+            if at.index() >= dbs.count() {
+                // A hidden database is not counted, and stays when it is empty.
+                dbs.settle(at);
+                continue;
+            }
             self.publish_one(at, dbs);
             dbs.tidy(at);
         }

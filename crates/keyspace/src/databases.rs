@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
+use crate::shadow::MAX_DATABASES;
 use crate::tables::Hidden;
 use crate::{Db, DbIndex, ShardMap};
 
@@ -89,15 +90,19 @@ impl Databases {
         self.far.retain(|_, db| !db.is_nothing());
     }
 
+    fn exists(&self, at: usize) -> bool {
+        at < self.count || self.count <= MAX_DATABASES && at % MAX_DATABASES < self.count
+    }
+
     #[cold]
     fn far(&self, at: usize) -> &Db {
-        assert!(at < self.count, "there is no database {at}");
+        assert!(self.exists(at), "there is no database {at}");
         self.far.get(&(at as u16)).unwrap_or(&self.none)
     }
 
     #[cold]
     fn far_mut(&mut self, at: usize) -> &mut Db {
-        assert!(at < self.count, "there is no database {at}");
+        assert!(self.exists(at), "there is no database {at}");
         self.far.entry(at as u16).or_insert_with(|| Db::new(self.map))
     }
 }

@@ -14,6 +14,7 @@ use structures::table::{FoundMut, Probe};
 use value::{RawString, Value};
 
 use crate::rdb_features::RdbFeatures;
+use crate::shadow;
 use crate::snapshot::Observers;
 use crate::tables::KeyTable;
 use crate::timed::first_due;
@@ -575,6 +576,11 @@ impl Space<'_> {
         self.all_changed();
         let mut removed = 0;
         for (_, shard) in &mut self.shards {
+            for hidden in shadow::hidden_of(db, shard.databases()) {
+                if !shard.db(hidden).is_empty() {
+                    self.detached.extend(shard.take_db(hidden));
+                }
+            }
             let part = &shard.dbs[db.index()];
             removed += part.len();
             if part.is_empty() {

@@ -19,6 +19,7 @@
 //! 3. An empty collection is never stored: removing the last element removes the key.
 //! 4. A table slot's flag is set exactly when its entry has a TTL.
 //! 5. Each database has an index of the hashes that have fields with a TTL (`timed.rs`).
+//! 6. Databases beyond the configured number are hidden ([`shadow`]). They are not counted.
 //!
 //! The crate does no I/O, reads no clock and knows no client: the caller passes `now` and the policy.
 #![forbid(unsafe_code)]
@@ -33,6 +34,7 @@ mod key;
 mod offsets;
 mod rdb_features;
 mod sample;
+pub mod shadow;
 mod shard;
 mod slots;
 mod snapshot;

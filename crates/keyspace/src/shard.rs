@@ -67,7 +67,7 @@ impl Shard {
         self.dbs.count()
     }
 
-    /// The databases that may hold something, by number.
+    /// The databases that may hold something, by number. Hidden ones are among them.
     pub fn present(&self) -> impl Iterator<Item = (DbIndex, &Db)> {
         self.dbs.iter()
     }

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use acl::Users;
-use command::context::Env;
+use command::context::{Env, Interceptor};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use config::directives::replication::Durability;
@@ -191,7 +191,15 @@ impl Control {
         let env_obeying = Arc::new(Env { obey: true, ..(*env_no_block).clone() });
         let mut control = Control { config, env, env_no_block, env_obeying, ..self.clone() };
         control.skip_checksums(self.env.skip_checksum);
+        control.intercept(self.env.interceptor.clone());
         control
+    }
+
+    /// Sets what runs the commands of clients. Those of a primary or a file are not intercepted.
+    pub fn intercept(&mut self, interceptor: Option<Arc<dyn Interceptor>>) {
+        for env in [&mut self.env, &mut self.env_no_block] {
+            Arc::make_mut(env).interceptor.clone_from(&interceptor);
+        }
     }
 
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION.

@@ -49,6 +49,8 @@ pub(crate) struct Migration {
     pub(crate) db: DbIndex,
     pub(crate) names: Vec<Box<[u8]>>,
     pub(crate) copies: bool,
+    /// They move within an active-active site, and leave no tombstones.
+    pub(crate) stays_in_site: bool,
     pub(crate) sent: OnceLock<Sent>,
 }
 

@@ -97,7 +97,7 @@ impl Handlers {
 /// The handler of one row.
 pub(crate) fn bind(row: &'static Row, commands: &Commands) -> Bound {
     let full = row.fullname;
-    if let Some(b) = ::commands::find(full) {
+    if let Some(b) = ::commands::find(full).or((full == site::MERGE.name).then_some(&site::MERGE)) {
         return Bound::Data(b.handler, b.class);
     }
     match (commands.find)(full) {

@@ -27,6 +27,7 @@
 //! | [`archive`](crate::archive) | Progress and errors of continuous backups |
 //! | [`watched`] | The Sentinels that monitor this server |
 //! | [`sentinel`](crate::sentinel) | Sentinel mode |
+//! | [`sites`] | Tells an active-active site of the role, the slots and the configuration |
 //! | [`handlers`] | Which handler serves each command, and what it locks |
 //! | **Core** | |
 //! | [`server`] | Composes the subsystems |
@@ -41,6 +42,7 @@
 //! | [`cluster_bus`] | The links of the cluster bus, and the actions of its state machine |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
+//! | [`site_links`] | The links of an active-active site |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
 //! | **Top** | |
@@ -79,6 +81,8 @@ pub mod run;
 pub mod sentinel;
 pub mod server;
 pub mod shutdown;
+pub mod site_links;
+pub mod sites;
 pub mod takeover;
 pub mod testing;
 pub mod users;

@@ -19,6 +19,7 @@ use replication::Replication;
 use replication::durability::Durability;
 use script::{Product, Scripts};
 use session::Letter;
+use site::Site;
 
 use self::replicas::NoLog;
 use crate::archive::Archive;
@@ -110,6 +111,8 @@ pub struct Server {
     pub sentinel: OnceLock<SentinelHost>,
     /// The node of a cluster that this server is, if it is one; put in before the server is shared.
     pub cluster: Option<ClusterNode>,
+    /// Its part in an active-active site, if `site-name` is set.
+    pub site: Option<Arc<Site>>,
 }
 
 impl Server {
@@ -134,6 +137,14 @@ impl Server {
             control.start_guard(keyspace::UnixMillis(started), false);
         }
         control.is_harmless = commands.is_harmless;
+        let site = control.config.site.name.as_deref().map(|name| {
+            let name = String::from_utf8_lossy(name).into_owned();
+            Arc::new(Site::new(name, control.env.databases, map, clock.clone(), host.entropy()))
+        });
+        if let Some(site) = &site {
+            control.intercept(Some(site.clone()));
+            crate::sites::follow(site, None, &control);
+        }
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);
         let scripting = Arc::new(script::Engine::new(&Product {
@@ -177,6 +188,7 @@ impl Server {
             host,
             sentinel: OnceLock::new(),
             cluster: None,
+            site,
         };
         server.clients.memory.configure(&config);
         server.stats.configure(&config);

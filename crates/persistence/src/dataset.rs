@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::Config;
-use keyspace::{AccessClock, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
+use keyspace::{AccessClock, Db, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
 use rdb::{Form, Version};
 
 use crate::records::{Accesses, Records};
@@ -31,6 +31,8 @@ pub struct Dataset<'a> {
     pub times_put_back: u64,
     /// The atomic slot migrations whose keys are among the data.
     pub slot_imports: SlotImports,
+    /// The note with what an active-active site knows of its peers.
+    pub site_state: Option<Vec<u8>>,
 }
 
 /// The open imports of atomic slot migrations, in each encoding that a snapshot may need.
@@ -81,12 +83,30 @@ impl Dataset<'_> {
     /// The number of keys, and of keys with a TTL, in each database that has any.
     pub(crate) fn sizes(&self) -> Vec<(DbIndex, (u64, u64))> {
         let mut sizes = BTreeMap::<_, (u64, u64)>::new();
-        for (db, part) in self.shards.iter().flat_map(|shard| shard.present()).filter(|(_, part)| !part.is_empty()) {
+        for (db, part) in self.parts().filter(|(db, _)| db.index() < self.databases()) {
             let (keys, expires) = sizes.entry(db).or_default();
             *keys += part.len() as u64;
             *expires += part.expires() as u64;
         }
         sizes.into_iter().collect()
+    }
+
+    /// The parts of all databases that have keys, shard by shard. Hidden databases are among them.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (DbIndex, &Db)> {
+        self.shards.iter().flat_map(|shard| shard.present()).filter(|(_, part)| !part.is_empty())
+    }
+
+    /// How many databases clients have.
+    pub(crate) fn databases(&self) -> usize {
+        self.shards.first().map_or(0, |shard| shard.databases())
+    }
+
+    /// Appends what a snapshot says about the server, after its function libraries.
+    pub(crate) fn write_state(&self, form: Records, out: &mut Vec<u8>) {
+        self.slot_imports.write(form, out);
+        if let Some(note) = &self.site_state {
+            form.note(out, note);
+        }
     }
 
     pub(crate) fn seconds(&self) -> i64 {

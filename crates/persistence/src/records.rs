@@ -12,6 +12,7 @@
 
 mod stream;
 
+use keyspace::shadow::{self, Shadow};
 use keyspace::{AccessClock, BigHead};
 use rdb::encode::{FieldTimes, Form, Meta, Pieces};
 use rdb::{Version, dump};
@@ -87,6 +88,19 @@ impl Records {
             Records::Rdb(_) => Form::select_db(out, db),
             Records::Commands => encode::command(out, &[&b"SELECT"[..], number::int(db as i64).as_bytes()]),
         }
+    }
+
+    /// Appends a note of an active-active site.
+    pub fn note(self, out: &mut Vec<u8>, note: &[u8]) {
+        match self {
+            Records::Rdb(form) => form.aux(out, shadow::AUX_FIELD, note),
+            Records::Commands => encode::command(out, &[b"PING", note]),
+        }
+    }
+
+    /// Appends the shadow of a key.
+    pub(crate) fn shadow(self, out: &mut Vec<u8>, key: &[u8], content: Payload<'_, Value>) {
+        Shadow(content).notes(key).iter().for_each(|note| self.note(out, note));
     }
 
     /// Appends a key with its whole value. Nothing is appended if the value cannot be written. O(value).

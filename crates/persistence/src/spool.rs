@@ -18,6 +18,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
+use keyspace::shadow::{Layer, NoteWriter};
 use keyspace::{BigHead, BigSink, Db, DbIndex, HandOver, RdbFeatures};
 use parking_lot::Mutex;
 use rdb::encode::Meta;
@@ -39,6 +40,8 @@ pub struct Spool {
     accesses: Accesses,
     /// Values of these types count as missing.
     refused: RdbFeatures,
+    /// How many databases clients have.
+    databases: usize,
     queue: Mutex<Queue>,
     waiting: AtomicUsize,
     /// Bytes of values and databases that left the keyspace before they were written.
@@ -98,11 +101,12 @@ impl Drop for Drained {
 
 impl Spool {
     /// An empty spool.
-    pub fn new(form: Records, accesses: Accesses, refused: RdbFeatures) -> Arc<Self> {
+    pub fn new(form: Records, accesses: Accesses, refused: RdbFeatures, databases: usize) -> Arc<Self> {
         Arc::new(Spool {
             form,
             accesses,
             refused,
+            databases,
             queue: Mutex::default(),
             waiting: AtomicUsize::new(0),
             changes: AtomicUsize::new(0),
@@ -208,6 +212,16 @@ impl Sink {
         }
     }
 
+    fn add_key(&mut self, db: DbIndex, entry: &Entry<Value>, access: u32) {
+        if matches!(entry.payload(), Payload::Value(value) if self.spool.refuses(value)) {
+            return self.spool.note(db, entry.key(), false);
+        }
+        self.select(db);
+        let meta = self.spool.accesses.meta(entry.expire(), access);
+        let written = self.spool.form.record(&mut self.chunk, entry.key(), &meta, entry.payload());
+        self.spool.note(db, entry.key(), written.is_ok());
+    }
+
     fn flush(&mut self) {
         if !self.chunk.is_empty() {
             self.spool.push(std::mem::take(&mut self.chunk));
@@ -221,13 +235,14 @@ impl HandOver for Sink {
         if self.is_closed() {
             return;
         }
-        if matches!(entry.payload(), Payload::Value(value) if self.spool.refuses(value)) {
-            return self.spool.note(db, entry.key(), false);
+        match Layer::of(db, self.spool.databases) {
+            Layer::Keys => self.add_key(db, entry, access),
+            Layer::Shadows(db) => {
+                self.select(db);
+                self.spool.form.shadow(&mut self.chunk, entry.key(), entry.payload());
+            }
+            Layer::Indexes => {}
         }
-        self.select(db);
-        let meta = self.spool.accesses.meta(entry.expire(), access);
-        let written = self.spool.form.record(&mut self.chunk, entry.key(), &meta, entry.payload());
-        self.spool.note(db, entry.key(), written.is_ok());
         if self.chunk.len() >= CHUNK {
             self.flush();
         }
@@ -277,12 +292,14 @@ pub struct BigRecords {
     pub open: bool,
     /// A value that shares its memory and is to be written when no lock is held.
     shared: Option<(Vec<u8>, Meta, Value)>,
+    /// The notes of a shadow that is in progress.
+    shadow: Option<NoteWriter>,
 }
 
 impl BigRecords {
     /// Nothing begun yet.
     pub fn new(spool: Arc<Spool>) -> Self {
-        BigRecords { spool, progress: None, bytes: Vec::new(), incomplete: 0, open: false, shared: None }
+        BigRecords { spool, progress: None, bytes: Vec::new(), incomplete: 0, open: false, shared: None, shadow: None }
     }
 
     /// Gives away what was encoded, and the shared value that was begun. No lock is held. `out` answers false to give the snapshot up.
@@ -310,16 +327,21 @@ impl BigRecords {
 impl BigSink for BigRecords {
     fn begin(&mut self, db: DbIndex, key: &[u8], head: &BigHead, value: &Value) {
         let form = self.spool.form;
-        form.select_db(&mut self.bytes, u64::from(db.0));
-        self.open = true;
+        (self.open, self.progress) = (true, None);
+        match Layer::of(db, self.spool.databases) {
+            Layer::Keys => form.select_db(&mut self.bytes, u64::from(db.0)),
+            Layer::Shadows(db) => {
+                self.shadow = Some(NoteWriter::new(key));
+                return form.select_db(&mut self.bytes, u64::from(db.0));
+            }
+            Layer::Indexes => return,
+        }
         let meta = self.spool.accesses.meta(head.expire, head.access);
         if self.spool.refuses(value) {
-            self.progress = None;
             return self.spool.note(db, key, false);
         }
         if !matches!(value, Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_)) {
             self.shared = Some((key.to_vec(), meta, value.clone()));
-            self.progress = None;
             return self.spool.note(db, key, true);
         }
         let begun = form.begin(&mut self.bytes, key, &meta, head, value);
@@ -328,6 +350,10 @@ impl BigSink for BigRecords {
     }
 
     fn element(&mut self, element: Element<'_>) {
+        if let (Some(writer), Element::Field(field)) = (&mut self.shadow, &element) {
+            writer.add(&field.field.text(), Some(&field.value.text()));
+            writer.take_full().iter().for_each(|note| self.spool.form.note(&mut self.bytes, note));
+        }
         if let Some(progress) = &mut self.progress {
             let start = self.bytes.len() - self.incomplete;
             self.spool.form.element(&mut self.bytes, element, progress);
@@ -336,6 +362,9 @@ impl BigSink for BigRecords {
     }
 
     fn end(&mut self) {
+        for note in self.shadow.take().into_iter().flat_map(NoteWriter::finish) {
+            self.spool.form.note(&mut self.bytes, &note);
+        }
         if let Some(progress) = &mut self.progress {
             self.spool.form.end(&mut self.bytes, progress);
         }

@@ -31,6 +31,7 @@ pub mod script;
 pub mod sentinel;
 pub mod server;
 pub mod set;
+pub mod site;
 pub mod stream;
 pub mod string;
 pub mod vector_set;

@@ -60,6 +60,13 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
+    /// SITE WAIT: until all peers have acknowledged the changes before a stamp.
+    Sites {
+        /// The stamp.
+        stamp: u64,
+        /// When to answer anyway.
+        deadline: Option<UnixMillis>,
+    },
     /// A command that is carried out when so many replicas have it (CLUSTER SETSLOT): it is run again then.
     Replicated {
         /// The command.

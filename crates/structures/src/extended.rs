@@ -86,6 +86,19 @@ impl Extended {
         Self { negative, significand, exponent: if significand == 0 { 0 } else { exponent }, infinite: false }
     }
 
+    /// The sign, exponent and significand of a finite number, without loss. Zero has no bits set.
+    pub fn to_bits(self) -> u128 {
+        match self.significand {
+            0 => 0,
+            bits => u128::from(self.negative) << 80 | u128::from(self.exponent as u16) << 64 | u128::from(bits),
+        }
+    }
+
+    /// The inverse of [`Extended::to_bits`]. Any bits are a number, but it may be infinite.
+    pub fn from_bits(bits: u128) -> Self {
+        Self::round(bits >> 80 != 0, u128::from(bits as u64), i32::from((bits >> 64) as i16), false)
+    }
+
     /// Whether the number is not infinite.
     pub fn is_finite(&self) -> bool {
         !self.infinite

@@ -20,6 +20,7 @@
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
 //! - [`trim`]: releases the spare capacity of standard collections after a burst.
 //! - [`undo`]: the interface of structures that record their own changes for a rollback.
+//! - [`varint`]: numbers of variable length.
 //! - [`vector`]: dot products that are bit-identical on every platform.
 //!
 //! This crate is one of two that hold `unsafe` code. What it exports is safe, apart from the traits and constructors that say
@@ -53,4 +54,5 @@ mod shortest;
 pub mod table;
 pub mod trim;
 pub mod undo;
+pub mod varint;
 pub mod vector;

@@ -281,6 +281,18 @@ impl List {
         }
     }
 
+    /// Inserts an element so that it has this index, which is below the length. O(nodes).
+    pub fn insert_at(&mut self, index: usize, element: &[u8], limits: &Limits) {
+        self.grow(element.len(), 1, limits);
+        match self.get_mut() {
+            DualMut::Small(pack) => {
+                let pos = isize::try_from(index).ok().and_then(|index| pack.seek(index));
+                pack.insert_before(pos.expect("the index is below the length"), element);
+            }
+            DualMut::Big(list) => list.insert(index, element, limits.list()),
+        }
+    }
+
     /// Puts an element before the first that equals `pivot`, or behind it if `after`; answers whether there is such a pivot.
     /// O(n).
     pub fn insert(&mut self, pivot: &[u8], after: bool, element: &[u8], limits: &Limits) -> bool {

@@ -30,6 +30,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cluster",
             "sentinel",
             "discovery",
+            "crdt",
+            "site",
             "cluster-admin",
             "proxy",
             "node",

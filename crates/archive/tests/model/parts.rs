@@ -90,8 +90,14 @@ impl Node {
         let Some(timeline) = self.archiver.status().timeline else { return };
         let mut checksum = Checksum::default();
         checksum.update(bytes);
-        let info =
-            BaseInfo { size: bytes.len() as u64, checksum: checksum.finish(), keys: 1, stream_db: 0, databases: 1 };
+        let info = BaseInfo {
+            size: bytes.len() as u64,
+            checksum: checksum.finish(),
+            keys: 1,
+            stream_db: 0,
+            databases: 1,
+            is_site: false,
+        };
         let base = Base { offset: self.journal.end().0, time };
         let _ = self.archiver.store_base(store, &timeline, (base, &info), &mut &bytes[..]);
     }

@@ -136,9 +136,23 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
     panic!("no other value for {}", directive.name);
 }
 
+/// The directives that are valid without another.
+fn independent() -> impl Iterator<Item = &'static Directive> {
+    all().filter(|directive| directive.name != "site-peers")
+}
+
+#[test]
+fn site_peers_need_a_site_name_and_are_read_back() {
+    let peers = "site-peers us=a:1,b:2 asia=c:3";
+    assert!(load(peers.as_bytes(), Mode::Server, &mut Nowhere).is_err());
+    let config = load(format!("site-name eu\n{peers}").as_bytes(), Mode::Server, &mut Nowhere).unwrap().config;
+    let written = crate::rewrite(b"", &config, &[], Mode::Server, false);
+    assert_eq!(load(&written, Mode::Server, &mut Nowhere).unwrap().config, config);
+}
+
 #[test]
 fn what_is_shown_sets_the_same_value_again() {
-    for directive in all() {
+    for directive in independent() {
         for config in [Config::default(), other_value(directive).0] {
             let shown = directive.show(&config);
             if directive.flags.immutable {
@@ -155,7 +169,7 @@ fn what_is_shown_sets_the_same_value_again() {
 
 #[test]
 fn what_is_set_is_written_and_read_back() {
-    for directive in all() {
+    for directive in independent() {
         let (config, text) = other_value(directive);
         let written = crate::rewrite(b"", &config, &[], Mode::Server, false);
         let read = load(&written, Mode::Server, &mut Nowhere).unwrap_or_else(|why| panic!("{}: {why}", directive.name));

@@ -36,6 +36,8 @@ mod replicas;
 mod replicated;
 mod saved_files;
 mod sentinel_process;
+mod sites;
+mod sites_bad_input;
 mod slot_migration;
 mod smoke;
 mod start;

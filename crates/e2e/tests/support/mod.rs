@@ -11,6 +11,7 @@ pub mod http;
 pub mod migrate;
 pub mod redis_8_8;
 pub mod sentinel;
+pub mod sites;
 pub mod slot_migration;
 pub mod terminal;
 pub mod tls;

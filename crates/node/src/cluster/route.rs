@@ -212,9 +212,11 @@ pub fn open_slot(
             several |= *first.get_or_insert(name) != name;
             let mut space = lease.space(db);
             space.on_expired = OnExpired::Hide;
-            match space.glance(&space.key(name)) {
-                Some(_) => present = true,
-                None => missing = true,
+            let key = space.key(name);
+            // On an active-active site a key is here for as long as its metadata are.
+            match space.glance(&key).is_some() || control.config.site.name.is_some() && space.shadow(&key).is_some() {
+                true => present = true,
+                false => missing = true,
             }
         }
     }

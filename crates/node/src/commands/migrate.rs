@@ -96,12 +96,28 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
     let control = call.executor.control();
     let form = Form { version: Version(control.env.rdb_version as u16), compress: true };
     let verb: &[u8] = if control.config.cluster.enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
+    let server = call.executor.server;
+    let is_resharding = |view: &::cluster::View| {
+        let is_leaving = |slot| !view.is_mine(slot) || view.migrating_to(slot).is_some();
+        !options.copy && options.names.iter().all(|name| is_leaving(::cluster::Slot::of(name)))
+    };
+    let site = server.site.as_ref().filter(|_| control.cluster.as_deref().is_some_and(is_resharding));
     let mut space = call.executor.lease.space(call.client.db);
     prepare(&mut space, &control, &control.env, call.client, call.row.has(command::row::Flags::WRITE));
     let now = space.now;
     let (mut restores, mut names): (Vec<u8>, Vec<Box<[u8]>>) = (Vec::new(), Vec::new());
     let mut payload = Vec::new();
     for name in &options.names {
+        if let Some(delta) = site.and_then(|site| {
+            let key = space.key(name);
+            site.export(&mut space, &key, &control.env.limits)
+        }) {
+            // The target refuses the merge if it has no such database.
+            let db = keyspace::DbIndex(u16::try_from(options.db).unwrap_or(u16::MAX));
+            site::encode_merge(&mut restores, db, name, &delta);
+            names.push((*name).into());
+            continue;
+        }
         let Some(view) = space.glance(&space.key(name)).filter(|view| !view.is_expired(now)) else { continue };
         payload.clear();
         if dump::write(form, &mut payload, view.payload()).is_err() {
@@ -132,5 +148,5 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
         keys: names.len(),
         asks_position: call.executor.server.archive.is_some() && control.config.cluster.enabled && !options.copy,
     };
-    Some(Prepared { order, names, copies: options.copy })
+    Some(Prepared { order, names, copies: options.copy, stays_in_site: site.is_some() })
 }

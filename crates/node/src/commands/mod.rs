@@ -35,6 +35,7 @@ pub mod replication;
 pub mod scripting;
 pub mod sentinel;
 pub mod server;
+mod site;
 
 /// All control commands.
 pub const TABLE: &[&[ControlBinding]] = &[
@@ -64,6 +65,7 @@ pub const TABLE: &[&[ControlBinding]] = &[
     scripting::script::TABLE,
     sentinel::TABLE,
     server::TABLE,
+    site::TABLE,
 ];
 
 /// All of them, for who puts a server together.

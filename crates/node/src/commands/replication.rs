@@ -361,6 +361,12 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     }
     let who = call.executor.server.describe(&call.client.card);
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
+        // Its primary may have been a plain server.
+        if server.site.is_some()
+            && let Some((_, key, what)) = call.executor.lease.all_shards().find_map(site::find_unmergeable)
+        {
+            return Err(error::site::unsupported_key(&key, what));
+        }
         let is_decided = takeover::request(server, false)?;
         if control.is_replica() && is_decided {
             change_role(call.executor, Role::Primary);
@@ -466,7 +472,7 @@ fn waitaof(call: &mut Call<'_, '_>) -> Done {
 }
 
 /// When a wait ends whose timeout in ms is argument `at`; 0 is never.
-fn deadline(call: &Call<'_, '_>, at: usize) -> Result<Option<UnixMillis>, Error> {
+pub(super) fn deadline(call: &Call<'_, '_>, at: usize) -> Result<Option<UnixMillis>, Error> {
     let timeout = number::parse_i64(call.args.at(at)).ok_or(error::common::TIMEOUT_NOT_INTEGER)?;
     if timeout < 0 {
         return Err(error::common::TIMEOUT_NEGATIVE);

@@ -21,7 +21,9 @@ pub const LINK: usize = 2;
 pub const SNAPSHOTS: usize = 3;
 /// The thread that takes the archive's bases.
 pub const ARCHIVE: usize = 4;
-/// How many there are.
+/// The thread for the links of an active-active site, which other servers do not have.
+pub const SITE: usize = 5;
+/// How many there are without it.
 const EXECUTORS: usize = 5;
 
 /// What is known of a server before there is one.
@@ -57,7 +59,8 @@ pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
         control.role = Role::Replica { host, port: primary.port, online: false };
     }
     control.cluster = member.as_ref().map(ClusterNode::view);
-    let mut server = Server::new(control, threads, threads + EXECUTORS, shards, platform, registry, &commands::ALL);
+    let executors = threads + EXECUTORS + usize::from(config.site.name.is_some());
+    let mut server = Server::new(control, threads, executors, shards, platform, registry, &commands::ALL);
     server.cluster = member;
     Ok(server)
 }

@@ -26,6 +26,15 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
             server.durability.withdraw_proof(&server.control.load().config);
         }
     })?;
+    if server.site.is_some()
+        && let Some((db, key, what)) = executor.lease.all_shards().find_map(site::find_unmergeable)
+    {
+        return Err(LoadError::Unmergeable { db: db.0, key, what });
+    }
+    if executor.op.has_skipped_site_note && server.persistence.aof.is_on() {
+        // The metadata would not describe later writes, should this server become a site again.
+        server.persistence.schedule_rewrite();
+    }
     let offset = server.journal.end().0;
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());

@@ -5,7 +5,8 @@ use ::archive::read::Target;
 use ::cluster::Slot;
 use aof::{Item, Place, Scanner};
 use engine::lease::Taken;
-use keyspace::DbIndex;
+use keyspace::shadow::{Layer, Note, Shadow};
+use keyspace::{DbIndex, Shard, Space, View};
 use persistence::load::{Loader, Options, Refused};
 use rdb::encode::Form;
 use resp::args::{Args, OwnedArgs};
@@ -18,8 +19,9 @@ use crate::server::Server;
 /// A key that belongs to another shard's data.
 pub struct MovedKey {
     db: DbIndex,
-    /// The `RESTORE` that creates it.
-    command: OwnedArgs,
+    name: Vec<u8>,
+    /// The `RESTORE` that creates it, or on an active-active site the notes that create its shadow.
+    commands: Vec<OwnedArgs>,
 }
 
 /// Holds the server's global lock for as long as it lives.
@@ -53,7 +55,11 @@ impl<'s> Restore<'s> {
     pub fn end_snapshot(&mut self) -> Result<(), String> {
         let Some(loader) = self.loader.take() else { return Ok(()) };
         let summary = loader.finish(&Loading(self.executor.server), &mut self.executor.lease.space(DbIndex(0)));
-        inherit_origin(&mut self.executor, summary.map_err(|error| error.to_string())?.writer);
+        let summary = summary.map_err(|error| error.to_string())?;
+        if let Some(site) = &self.executor.server.site {
+            site.restore(summary.site_state.as_deref());
+        }
+        inherit_origin(&mut self.executor, summary.writer);
         Ok(())
     }
 
@@ -64,42 +70,59 @@ impl<'s> Restore<'s> {
 
     /// The number of keys.
     pub fn keys(&mut self) -> u64 {
-        let shards = self.executor.lease.all_shards();
-        shards.map(|shard| shard.present().map(|(_, db)| db.len() as u64).sum::<u64>()).sum()
+        let count = |shard: &mut Shard| {
+            let visible = shard.present().filter(|(db, _)| Layer::of(*db, shard.databases()) == Layer::Keys);
+            visible.map(|(_, keys)| keys.len() as u64).sum::<u64>()
+        };
+        self.executor.lease.all_shards().map(count).sum()
     }
 
     /// Deletes the keys of a slot. Returns them if they are `wanted`.
     pub fn remove_slot(&mut self, slot: Slot, wanted: bool) -> Result<Vec<MovedKey>, String> {
-        let (mut moved, mut names) = (Vec::new(), Vec::new());
-        let (map, form) = (self.executor.server.engine.map, Form { version: rdb::Version::REDIS_8_8, compress: true });
+        let (mut moved, mut removals) = (Vec::new(), Vec::new());
+        let map = self.executor.server.engine.map;
         let Some(shard) = self.executor.lease.shard_mut(map.of_slot(slot.number())) else { return Ok(moved) };
         for (db, keys) in shard.present() {
             for view in keys.slot_views(slot.number()) {
-                names.push((db, view.key().to_vec()));
-                if wanted {
-                    let (mut payload, expiry) = (Vec::new(), view.expire().map_or(0, |at| at.0).to_string());
-                    rdb::dump::write(form, &mut payload, view.payload())
-                        .map_err(|_| format!("cannot move the key {}", view.key().escape_ascii()))?;
-                    let command =
-                        OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &payload[..], b"ABSTTL"]);
-                    moved.push(MovedKey { db, command });
+                let name = view.key();
+                match Layer::of(db, shard.databases()) {
+                    Layer::Keys => {
+                        removals.push((db, OwnedArgs::from_slices(&[b"DEL", name])));
+                        if wanted {
+                            moved.push(MovedKey { db, name: name.to_vec(), commands: vec![restore_command(&view)?] });
+                        }
+                    }
+                    Layer::Shadows(db) => {
+                        removals.push((db, note_command(&Note::removal(name))));
+                        if wanted {
+                            let commands =
+                                Shadow(view.payload()).notes(name).iter().map(|it| note_command(it)).collect();
+                            moved.push(MovedKey { db, name: name.to_vec(), commands });
+                        }
+                    }
+                    Layer::Indexes => {}
                 }
             }
         }
-        for (db, name) in names {
+        for (db, command) in removals {
             self.select(db.0)?;
-            self.execute(OwnedArgs::from_slices(&[b"DEL", &name[..]]).as_args())?;
+            self.execute(command.as_args())?;
         }
         Ok(moved)
     }
 
-    /// Adds a key, unless it exists: during `MIGRATE` the source's value counts.
+    /// Adds a key, unless it exists: during `MIGRATE` the source's value counts. On an active-active site a key that has a shadow
+    /// exists, even if it is deleted. That is why [`Restore::remove_slot`] returns the shadows after the keys.
     pub fn add(&mut self, key: &MovedKey) -> Result<(), String> {
-        self.select(key.db.0)?;
-        match self.replay.execute(&mut self.executor, key.command.as_args()) {
-            Err(Refused::Failed(error)) if error.starts_with(b"BUSYKEY") => Ok(()),
-            result => result.map_err(|refusal| refused(key.command.as_args(), refusal)),
+        let has_shadow = |space: Space<'_>| space.shadow(&space.key(&key.name)).is_some();
+        if self.executor.server.site.is_some() && has_shadow(self.executor.lease.space(key.db)) {
+            return Ok(());
         }
+        self.select(key.db.0)?;
+        key.commands.iter().try_for_each(|command| match self.replay.execute(&mut self.executor, command.as_args()) {
+            Err(Refused::Failed(error)) if error.starts_with(b"BUSYKEY") => Ok(()),
+            result => result.map_err(|refusal| refused(command.as_args(), refusal)),
+        })
     }
 
     /// Writes the data to the server's `dbfilename`.
@@ -121,6 +144,18 @@ impl Drop for Restore<'_> {
     fn drop(&mut self) {
         self.executor.lease.release();
     }
+}
+
+fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
+    let form = Form { version: rdb::Version::REDIS_8_8, compress: true };
+    let (mut payload, expiry) = (Vec::new(), view.expire().map_or(0, |at| at.0).to_string());
+    rdb::dump::write(form, &mut payload, view.payload())
+        .map_err(|_| format!("cannot move the key {}", view.key().escape_ascii()))?;
+    Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &payload[..], b"ABSTTL"]))
+}
+
+fn note_command(note: &[u8]) -> OwnedArgs {
+    OwnedArgs::from_slices(&[b"PING", note])
 }
 
 fn refused(args: Args<'_>, refusal: Refused) -> String {

@@ -18,8 +18,10 @@ use command::context::Random;
 use engine::background::Background;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Taken};
-use engine::unit::{Scratch, Unit};
+use engine::unit::{Call, Scratch, Unit};
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
+use resp::args::OwnedArgs;
+use resp::reply::{Proto, Reply};
 use smallvec::smallvec;
 
 use crate::run::Executor;
@@ -155,8 +157,9 @@ impl Sweep {
         let Position { table: (db, what), cursor, .. } = self.at;
         let (id, db, now) = (ShardId(self.at.shard as u16), DbIndex(db), server.engine.now());
         let mut due = Vec::new();
+        let horizon = server.site.as_ref().map_or(now, |site| now.min(site.expiry_horizon()));
         self.at.cursor = match what {
-            What::Keys => shard.due(db, now, cursor, PER_HOLD, &mut due),
+            What::Keys => shard.due(db, horizon, cursor, PER_HOLD, &mut due),
             What::Fields => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
         };
         if due.is_empty() {
@@ -165,13 +168,26 @@ impl Sweep {
         let mut space = Space::new(server.engine.map, smallvec![(id, shard)], db, now);
         space.tells_all = server.engine.tells_all();
         let mut unit = Unit::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
-        unit.unframed();
+        // On a site each deletion must stay together with its tombstone.
+        let del =
+            server.site.as_ref().and_then(|_| server.registry.by_fullname(b"del")).map(|id| server.registry.row(id));
+        if del.is_none() {
+            unit.unframed();
+        }
         let mut left = FIELDS_PER_HOLD;
         let mut more = false;
         for key in &due {
             let key = unit.space.key(key);
             match what {
-                What::Keys => _ = unit.expire(&key, &control.env),
+                What::Keys => match del {
+                    None => _ = unit.expire(&key, &control.env),
+                    // A site expires the keys of a write before it calls the handler.
+                    Some(row) => {
+                        let args = OwnedArgs::from_slices(&[b"DEL", key.bytes]);
+                        let call = Call { row, handler: |_| Ok(()), args: args.as_args(), env: &control.env };
+                        _ = unit.call(&call, &mut Reply::new(Proto::Resp2));
+                    }
+                },
                 What::Fields => more |= unit.expire_fields(&key, &control.env, &mut left),
             }
         }

@@ -130,6 +130,14 @@ impl Importer for Files<'_, '_> {
         }
     }
 
+    fn restore_site(&mut self, state: Option<&[u8]>) {
+        match &self.executor.server.site {
+            Some(site) => site.restore(state),
+            None if state.is_some() => super::skip_site_note(self.executor),
+            None => {}
+        }
+    }
+
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
         if let Lock::Held(_) = self.lock {
             return Ok(());

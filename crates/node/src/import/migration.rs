@@ -70,7 +70,11 @@ struct Batch<'a> {
 impl<'a> Batch<'a> {
     fn new(server: &Server, first: Args<'a>, following: impl Iterator<Item = Args<'a>>) -> Self {
         let slot_of_last = |operation: &Operation<'_>| {
-            let (Step::Run(id), args) = operation.steps.last()? else { return None };
+            let (id, args) = match operation.steps.last()? {
+                (Step::Run(id), args) => (id, args),
+                (Step::Shadow(_), args) => return super::noted_key(args).map(Slot::of),
+                _ => return None,
+            };
             let is_keyed = matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns);
             route::slot_of(server.registry.row(*id), args).ok()?.and_then(Slot::new).filter(|_| is_keyed)
         };
@@ -119,13 +123,14 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     // An import can still fail, so it must not cost the target a key of its own.
     let room = executor.spare_room(control);
     for &(ref step, args) in &batch.operation.steps {
-        let Step::Run(id) = *step else { continue };
+        let (Step::Run(id) | Step::Shadow(id)) = *step else { continue };
         let row = server.registry.row(id);
         show_command(client, id, &args);
         if !is_inside {
             return Err(failed(args, b"it is not limited to the imported slots"));
         }
-        if !control.users.is_free(client.user)
+        if matches!(step, Step::Run(_))
+            && !control.users.is_free(client.user)
             && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
         {
             return Err(failed(args, denials::note(executor, client, row, &args, denied).text()));

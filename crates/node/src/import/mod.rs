@@ -21,6 +21,7 @@ use command::binding::Class;
 use command::registry::{Lookup, RowId};
 use command::row::Row;
 use engine::lease::Taken;
+use keyspace::shadow;
 pub use persistence::load::Refused;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -36,7 +37,7 @@ use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::busy::Meanwhile;
 use crate::run::{Executor, Purpose, Shards};
-use crate::server::Server;
+use crate::server::{LogLevel, Server};
 
 /// Where imported commands come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -91,6 +92,7 @@ impl<'a> Operation<'a> {
                 Lookup::Found(id) if server.registry.row(id).accepts(args.len()) => {
                     match server.handlers.bound[id.index()] {
                         Bound::Data(_, Class::Keys) => Some(Step::Run(id)),
+                        _ if shadow::Note::of_command(&args).is_some() => Some(Step::Shadow(id)),
                         _ => matches!(server.registry.row(id).fullname, "multi" | "exec").then_some(Step::Frame(id)),
                     }
                 }
@@ -133,6 +135,9 @@ impl<'a> Operation<'a> {
         for &(ref step, args) in &self.steps {
             let planned = match *step {
                 Step::Note(..) => None,
+                Step::Shadow(_) => {
+                    Some(noted_key(&args).map(|key| server.engine.map.of_key(key)).into_iter().collect())
+                }
                 Step::Run(id) => {
                     commands.push((server.registry.row(id), args));
                     executor.plan_part(id, args)
@@ -204,6 +209,11 @@ impl<'a> Operation<'a> {
                     report(executor, Event::Ran(*id, args));
                     None
                 }
+                Step::Shadow(id) => {
+                    apply_site_note(executor, &control, client.db, args);
+                    report(executor, Event::Ran(*id, args));
+                    None
+                }
                 Step::Select => select(client, &control, args).err().map(|e| Refused::Failed(e.text().to_vec())),
                 Step::Skip => None,
                 Step::Unknown(error) => Some(Refused::Unknown(error.text().to_vec())),
@@ -234,6 +244,29 @@ fn perform(
     let refusal = client.out.error_at(start).map(|error| Refused::Failed(error.to_vec()));
     client.out.truncate(mark);
     refusal
+}
+
+/// The key that a note of an active-active site is about.
+fn noted_key<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
+    shadow::Note::of_command(args)?.key()
+}
+
+/// A server that is no site has met a site's metadata. It warns the first time.
+fn skip_site_note(executor: &mut Executor<'_>) {
+    if !std::mem::replace(&mut executor.op.has_skipped_site_note, true) {
+        let text = "These data are from an active-active site, but site-name is not set. Their metadata are dropped. Empty \
+                    this server before it becomes a site again, or counters and lists will be doubled at all sites";
+        executor.server.host.log(LogLevel::Warning, text);
+    }
+}
+
+fn apply_site_note(executor: &mut Executor<'_>, control: &Control, db: keyspace::DbIndex, args: Args<'_>) {
+    let (Some(site), Some(note)) = (&executor.server.site, shadow::Note::of_command(&args)) else {
+        return skip_site_note(executor);
+    };
+    site.apply_note(&mut executor.lease.space_for(db, note.key()), &note, &control.env.limits);
+    executor.scratch.count_dirty(u64::from(note.key().is_some() && executor.op.purpose != Purpose::Replay));
+    executor.log(db, &[b"PING", args.at(1)], false);
 }
 
 fn select(client: &mut Client, control: &Control, args: Args<'_>) -> Result<(), Error> {

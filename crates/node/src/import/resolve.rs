@@ -3,6 +3,7 @@
 use command::registry::{Lookup, Registry, RowId};
 use command::row::Flags;
 use command::traits::Traits;
+use keyspace::shadow;
 use resp::args::Args;
 use resp::error::{self, Error};
 
@@ -20,6 +21,8 @@ pub(super) enum Step {
     Frame(RowId),
     /// A `PING` or `CLUSTER SYNCSLOTS` that carries a note about slots. It needs the global lock.
     Note(RowId, Note),
+    /// A `PING` that carries a note of an active-active site. It needs the shard of the note's key.
+    Shadow(RowId),
     /// A `SELECT` that is not run as a command.
     Select,
     /// It cannot change the data.
@@ -39,6 +42,9 @@ pub(super) fn resolve(
     let lookup = registry.lookup_logged(args, original.as_deref());
     if let (Lookup::Found(id), Some(note), false) = (&lookup, Note::of(args), source == Source::Migration) {
         return Step::Note(*id, note);
+    }
+    if let (Lookup::Found(id), Some(_)) = (&lookup, shadow::Note::of_command(args)) {
+        return Step::Shadow(*id);
     }
     if source != Source::Primary {
         let is = |name: &[u8]| original.as_deref().unwrap_or(args.at(0)).eq_ignore_ascii_case(name);

@@ -70,6 +70,11 @@ impl Staged {
         let server = executor.server;
         flush(executor);
         self.staging.install(&mut executor.lease.space(DbIndex(0)));
+        if let Some(site) = &server.site {
+            site.restore(self.told.site_state.as_deref());
+        } else if self.told.site_state.is_some() {
+            super::skip_site_note(executor);
+        }
         server.functions.flush();
         for code in &self.told.functions {
             if let Err(e) = server.functions.adopt(code, true) {
@@ -103,6 +108,9 @@ impl Staged {
 pub(crate) fn flush(executor: &mut Executor<'_>) {
     let (server, control) = (executor.server, executor.control());
     server.persistence.aof.diverge();
+    if let Some(site) = &server.site {
+        site.restore(None);
+    }
     let mut space = executor.lease.space(DbIndex(0));
     for db in 0..control.env.databases {
         space.flush(DbIndex(db));

@@ -255,6 +255,14 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("archive_errors", "Attempts that have failed."),
         ("archive_gaps", "Times that this primary gave up unarchived writes and started from a new base."),
     ]),
+    ("sites", &[
+        ("site_name", "The `site-name` directive. Only an active-active site has this section."),
+        ("site_unsettled", "Primary: strings, elements and keys whose last change is kept for sending again."),
+        ("site_tombstones", "Primary: how many of those are deleted."),
+        ("site_memory", "Estimated bytes of the site's metadata."),
+        ("site_full_exchanges", "How often this process has sent a peer all keys, or all keys of some slots. A first meeting without keys does not count."),
+        ("site_peer_<name>", "`link` is `up` or `down`. `pending` changes are not acknowledged, and the oldest is `lag_ms` old. A link that is down has a `reason`. Only primaries have links."),
+    ]),
     ("keyspace", &[
         ("db<n>", "Keys, keys with a TTL, average TTL in milliseconds, and hashes that have fields with a TTL."),
     ]),

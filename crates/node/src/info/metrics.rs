@@ -182,6 +182,10 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ),
     ("sentinel_masters", "sentinel_masters", Gauge, Same, "Primaries that this Sentinel monitors."),
     ("sentinel_tilt", "sentinel_tilt", Gauge, Same, "Whether this Sentinel is in TILT mode."),
+    ("site_unsettled", "site_unsettled", Gauge, Same, "Changes that an active-active site keeps for sending again."),
+    ("site_tombstones", "site_tombstones", Gauge, Same, "Deleted keys and elements that are not collected yet."),
+    ("site_memory", "site_memory_bytes", Gauge, Same, "Memory of a site's metadata."),
+    ("site_full_exchanges", "site_full_exchanges_total", Counter, Same, "Full exchanges sent to other sites."),
 ];
 
 type Figure = (&'static str, &'static str, Kind, f64, &'static str);
@@ -232,6 +236,21 @@ const FAMILIES: &[(&str, &str, &[Figure])] = &[
             ("status", "sentinel_master_status", Gauge, 1.0, "Whether a monitored primary is up."),
             ("slaves", "sentinel_master_slaves", Gauge, 1.0, "Replicas of a monitored primary."),
             ("sentinels", "sentinel_master_sentinels", Gauge, 1.0, "Sentinels that monitor a primary."),
+        ],
+    ),
+    (
+        "site_peer_",
+        "peer",
+        &[
+            ("link", "site_peer_link_up", Gauge, 1.0, "Whether the link to another site is up."),
+            (
+                "lag_ms",
+                "site_peer_lag_seconds",
+                Gauge,
+                1e3,
+                "Age of the oldest change that a site has not acknowledged.",
+            ),
+            ("pending", "site_peer_pending", Gauge, 1.0, "Changes that a site has not acknowledged."),
         ],
     ),
 ];
@@ -337,6 +356,8 @@ fn number(text: &str) -> Option<f64> {
     match text {
         "ok" => Some(1.0),
         "sdown" | "odown" => Some(0.0),
+        "up" => Some(1.0),
+        "down" => Some(0.0),
         digits => digits.parse().ok(),
     }
 }
@@ -431,7 +452,7 @@ mod tests {
 
     #[test]
     fn every_field_is_one_of_info() {
-        let node = crate::testing::Node::start("");
+        let node = crate::testing::Node::start("site-name eu");
         let info = super::super::everything(node.server);
         // Those that only some servers have.
         let rare = [

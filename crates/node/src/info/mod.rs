@@ -33,6 +33,7 @@ pub mod report;
 mod sentinel;
 mod server;
 mod shown;
+mod sites;
 mod stats;
 mod tls;
 
@@ -81,6 +82,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "aside", title: "Aside", shown: Shown::Default, write: cluster::write_aside },
     Section { name: "durability", title: "Durability", shown: Shown::Default, write: durability::write },
     Section { name: "archive", title: "Archive", shown: Shown::Default, write: archive::write },
+    Section { name: "sites", title: "Sites", shown: Shown::Default, write: sites::write },
     Section { name: "keyspace", title: "Keyspace", shown: Shown::Default, write: keyspace::write },
     Section { name: "sentinel", title: "Sentinel", shown: Shown::Default, write: sentinel::write },
     Section { name: "debug", title: "Debug", shown: Shown::ByName, write: debug::write },
@@ -163,6 +165,7 @@ fn is_there(server: &Server, section: &Section) -> bool {
         "sentinel" => false,
         "archive" => server.archive.is_some(),
         "aside" => server.cluster.is_some(),
+        "sites" => server.site.is_some(),
         _ => true,
     }
 }

@@ -33,6 +33,7 @@ use engine::lease::Taken;
 use engine::unit::Call as UnitCall;
 use journal::ReplOffset;
 use keyspace::DbIndex;
+use keyspace::shadow::Note;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
@@ -53,15 +54,17 @@ pub(crate) struct Prepared {
     pub(crate) names: Vec<Box<[u8]>>,
     /// The keys stay here as well.
     pub(crate) copies: bool,
+    /// They move within an active-active site, and leave no tombstones.
+    pub(crate) stays_in_site: bool,
 }
 
 /// Begins a migration for a client, who waits. The unit has the shards of the keys.
 pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIndex, prepared: Prepared) {
-    let Prepared { order, names, copies } = prepared;
+    let Prepared { order, names, copies, stays_in_site } = prepared;
     if !copies {
         executor.server.frozen.freeze(db, &names);
     }
-    let migration = Arc::new(Migration { client, db, names, copies, sent: OnceLock::new() });
+    let migration = Arc::new(Migration { client, db, names, copies, stays_in_site, sent: OnceLock::new() });
     executor.pending.migrations.push(migration.clone());
     if executor.control().gate == Gate::Off {
         return send(executor, migration, order);
@@ -158,7 +161,7 @@ fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent
             result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
         } else {
             executor.begin(Purpose::Client);
-            delete(executor, migration.db, &migration.names, sent);
+            delete(executor, migration.db, &migration.names, sent, migration.stays_in_site);
             let committed = executor.commit(migration.db);
             executor.flush_up_to(committed.hold);
             offset = committed.end.unwrap_or(0);
@@ -173,13 +176,13 @@ fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent
 pub(crate) fn migrate_now(executor: &mut Executor<'_>, db: DbIndex, prepared: &Prepared) -> Result<(), Error> {
     let sent = executor.server.host.migrate(prepared.order.clone());
     if !prepared.copies {
-        delete(executor, db, &prepared.names, &sent);
+        delete(executor, db, &prepared.names, &sent, prepared.stays_in_site);
     }
     sent.result
 }
 
 /// Deletes the keys that the target has acknowledged as DEL does, as part of the unit in progress.
-fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &Sent) {
+fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &Sent, stays_in_site: bool) {
     let (server, names) = (executor.server, acknowledged(names, sent));
     let Some(id) = server.registry.by_fullname(b"del") else { return };
     let Bound::Data(handler, _) = server.handlers.bound[id.index()] else { return };
@@ -192,9 +195,15 @@ fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &
     let control = executor.control();
     let words: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(names.iter().copied()).collect();
     let args = OwnedArgs::from_slices(&words);
-    let call = UnitCall { row: server.registry.row(id), handler, args: args.as_args(), env: &control.env_no_block };
+    // That environment has no interceptor.
+    let env = if stays_in_site { &control.env_obeying } else { &control.env_no_block };
+    let call = UnitCall { row: server.registry.row(id), handler, args: args.as_args(), env };
     let blocked = executor.within(&control, db, |unit| unit.call(&call, &mut Reply::new(Proto::Resp2)));
     debug_assert!(blocked.is_ok(), "DEL waits for nothing");
+    for name in names.iter().filter(|_| stays_in_site) {
+        executor.within(&control, db, |unit| unit.space.apply_note(&Note::Remove(name), &env.limits));
+        executor.log(db, &[b"PING", &Note::removal(name)], false);
+    }
 }
 
 fn acknowledged<'n>(names: &'n [Box<[u8]>], sent: &Sent) -> Vec<&'n [u8]> {

@@ -1,4 +1,4 @@
-//! Clients that wait for replicas, or for disks (WAIT, WAITAOF).
+//! Clients that wait for replicas, disks or other sites (WAIT, WAITAOF, SITE WAIT).
 
 use resp::error;
 use session::{Client, Flag, Waiting};
@@ -33,6 +33,13 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
                 client.out.integer(here);
                 client.out.integer(there);
             }
+        }
+        Waiting::Sites { stamp, .. } => {
+            let (reached, peers) = server.site.as_ref().map_or((0, 0), |site| site.acknowledged(stamp));
+            if reached < peers && !timed_out {
+                return false;
+            }
+            client.out.length(reached);
         }
         Waiting::Replicated { wanted, offset, .. } => {
             // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.

@@ -151,6 +151,11 @@ pub fn judge(
     if how.out_of_memory && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM)) {
         return Refuse(error::common::OOM);
     }
+    if server.site.is_some()
+        && let Some(error) = site::refusal(row, &args)
+    {
+        return Refuse(error);
+    }
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
         () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_disk(control),

@@ -24,6 +24,7 @@ impl Executor<'_> {
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
             slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
+            site_state: server.site.as_ref().map(|site| site.state_note()),
             shards: self.lease.all_shards().collect(),
         }
     }

@@ -76,6 +76,8 @@ pub(crate) struct Operation {
     pub(super) reply_offset: u64,
     /// The request is not about data, so its reply does not wait for a commit. Sentinels depend on that.
     pub(super) skips_commit: bool,
+    /// An import has met metadata of an active-active site, which this server is not.
+    pub(crate) has_skipped_site_note: bool,
 }
 
 /// Tickets of executors that want to make changes lie above all client ids.
@@ -193,6 +195,9 @@ impl<'s> Executor<'s> {
         control.count_accesses(&self.server.engine);
         if let Some(archive) = &self.server.archive {
             archive.observe(&before, &control);
+        }
+        if let Some(site) = &self.server.site {
+            crate::sites::follow(site, Some(&before), &control);
         }
         self.server.control.publish(world, Arc::new(control));
         if eased {

@@ -408,7 +408,7 @@ pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, clien
     let imports = !replica && control.config.replication.import_mode;
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of
     // slots, the target would not learn of a deletion.
-    let others = !writes && (replica || imports || control.holds_slots());
+    let others = !writes && (replica || imports || env.interceptor.is_some() || control.holds_slots());
     space.on_expired = match imports && client.card.is(Flag::ImportSource) {
         true => OnExpired::Obey,
         false => expiry_policy(env, others, control.keeps_still()),

@@ -9,6 +9,7 @@ use std::cell::RefCell;
 
 use ::cluster::{NodeId, Slot, SlotSet};
 use engine::unit::{Scratch, Unit};
+use keyspace::shadow::{self, Layer};
 use keyspace::{Changed, Changes, DbIndex, Shard, View};
 use rdb::Version;
 use rdb::encode::Form;
@@ -34,9 +35,7 @@ impl ::cluster::Keys for HeldKeys<'_> {
         // A shard that does not have the slot knows no key of it.
         let shards = self.0.borrow();
         let at = slot.index() % shards.len().max(1);
-        shards.get(at).map_or(0, |shard| {
-            (0..shard.databases() as u16).map(|db| shard.db(DbIndex(db)).slot_len(slot.number()) as u64).sum()
-        })
+        shards.get(at).map_or(0, |shard| shard.present().map(|(_, db)| db.slot_len(slot.number()) as u64).sum())
     }
 
     fn is_empty(&self) -> bool {
@@ -72,6 +71,10 @@ impl Executor<'_> {
             }
             self.delete_keys(&control, db, &names);
         }
+        if self.server.site.is_some() {
+            // Their shadows.
+            self.discard_slots(&[slot].into_iter().collect(), false);
+        }
     }
 
     /// Deletes the keys of whole slots, those set aside too, and frees them in the background. The keys are visited only if
@@ -86,6 +89,10 @@ impl Executor<'_> {
         let (mut scratch, mut changes, mut garbage) = (Scratch::default(), Changes::default(), Vec::new());
         scratch.begin();
 
+        if let Some(site) = &server.site {
+            site.forget_slots(slots);
+        }
+        let databases = usize::from(self.control().env.databases);
         let mut by_shard = vec![Vec::new(); server.engine.map.shards()];
         slots.iter().for_each(|slot| by_shard[server.engine.map.of_slot(slot.number()).index()].push(slot.number()));
         for (shard, mut slots) in self.lease.all_shards().zip(by_shard) {
@@ -96,6 +103,15 @@ impl Executor<'_> {
             }
             for db in dbs {
                 garbage.extend(shard.discard_slots(db, &slots, |watched, keys| {
+                    match Layer::of(db, databases) {
+                        Layer::Keys => {}
+                        Layer::Shadows(db) if logs_keys => {
+                            let log =
+                                |view: View<'_>| scratch.log(db, &[b"PING", &shadow::Note::removal(view.key())], false);
+                            return keys.views().for_each(log);
+                        }
+                        Layer::Shadows(_) | Layer::Indexes => return,
+                    }
                     scratch.count_dirty(keys.len() as u64);
                     if logs_keys {
                         keys.views().for_each(|view| scratch.log(db, &[b"UNLINK", view.key()], false));
@@ -146,6 +162,11 @@ impl Executor<'_> {
     /// to serve. `logs`: replicas and the append-only file are told (`notes.rs`). The lease has the world.
     pub(crate) fn set_aside(&mut self, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
         let Some(node) = &self.server.cluster else { return 0 };
+        if self.server.site.is_some() {
+            // If the slot returns, its keys come from the other sites.
+            self.discard_slots(&[slot].into_iter().collect(), logs);
+            return 0;
+        }
         let (map, now) = (self.server.engine.map, self.server.engine.now());
         let (mut count, mut garbage) = (0, Vec::new());
         let mut changes = Changes::default();
@@ -269,13 +290,23 @@ impl Executor<'_> {
         self.commit_moves(scratch);
     }
 
-    /// Up to `most` names of keys that a slot has in one database. The lease holds the slot's shard.
-    pub(crate) fn slot_names(&mut self, db: DbIndex, slot: Slot, most: usize) -> Vec<Box<[u8]>> {
-        let map = self.server.engine.map;
-        match self.lease.shard_mut(map.of_slot(slot.number())) {
-            Some(shard) => shard.db(db).slot_views(slot.number()).take(most).map(|view| view.key().into()).collect(),
-            None => Vec::new(),
+    /// The names of the keys that a slot has in one database. On an active-active site deleted keys are among them until their
+    /// tombstones are collected, so that a resharding moves those too. The lease holds the slot's shard.
+    pub(crate) fn slot_names(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
+        let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
+        let keys = shard.into_iter().flat_map(move |shard| shard.db(db).slot_views(slot.number()));
+        let deleted =
+            shard.filter(|_| self.server.site.is_some()).into_iter().flat_map(move |it| it.deleted_keys(db, slot));
+        keys.map(|view| view.key()).chain(deleted)
+    }
+
+    /// How many those are.
+    pub(crate) fn slot_len(&self, db: DbIndex, slot: Slot) -> usize {
+        if self.server.site.is_some() {
+            return self.slot_names(db, slot).count();
         }
+        let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
+        shard.map_or(0, |shard| shard.db(db).slot_len(slot.number()))
     }
 
     fn delete_keys(&mut self, control: &crate::control::Control, db: DbIndex, names: &[Box<[u8]>]) {

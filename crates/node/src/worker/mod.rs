@@ -560,7 +560,7 @@ impl<'s> Worker<'s> {
     fn end(&mut self, client: &mut Client, who: WaitState) -> bool {
         match client.waiting {
             Waiting::Keys(..) => waiting::end_wait(&mut self.executor, client, who, None),
-            Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Replicated { .. } => {
+            Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. } => {
                 crate::replication::wait::is_over(&self.executor, client, true)
             }
             Waiting::Reader(_) => {

@@ -58,7 +58,10 @@ impl Held {
 
 /// Whether the client waits in `WAIT`, `WAITAOF` or a command that is replicated before it runs.
 pub(super) fn awaits_acks(client: &Client) -> bool {
-    matches!(client.waiting, Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Replicated { .. })
+    matches!(
+        client.waiting,
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. }
+    )
 }
 
 impl<'s> Worker<'s> {

@@ -177,7 +177,8 @@ impl Exports {
         if tail && !self.journal.is_awake() {
             self.journal.wake(replication_id(&*self.platform.host));
         }
-        let (start, spool) = (Position::end_of(&self.journal), self.spool(form, data.accesses(), refused));
+        let (start, spool) =
+            (Position::end_of(&self.journal), self.spool(form, data.accesses(), refused, data.databases()));
         let mut snapshot = Snapshot {
             form,
             map: data.map,
@@ -197,7 +198,7 @@ impl Exports {
                     changes = Some(Changes::All(Tail::resume(&self.journal, start)?));
                 }
                 let head = snapshot.head.insert(head(form, &metadata, &data.functions));
-                data.slot_imports.write(form, head);
+                data.write_state(form, head);
                 for (db, (len, expires)) in data.sizes() {
                     keys += len;
                     if form != Records::Commands {
@@ -221,7 +222,7 @@ impl Exports {
 
     /// Continues the tail of an earlier export of this scope, without a snapshot.
     pub fn resume(&self, scope: Scope, start: Position) -> Result<Export, ExportError> {
-        let spool = self.spool(Records::Commands, Accesses::default(), RdbFeatures::NONE);
+        let spool = self.spool(Records::Commands, Accesses::default(), RdbFeatures::NONE, 0);
         let changes = match scope {
             Scope::Keyspace => Changes::All(Tail::resume(&self.journal, start)?),
             Scope::Slots(filter) => Changes::Slots(SlotChanges::resume(&self.journal, start, filter, &spool)?),
@@ -239,8 +240,8 @@ impl Exports {
         self.is_busy.load(Ordering::Acquire)
     }
 
-    fn spool(&self, form: Records, accesses: Accesses, refused: RdbFeatures) -> Arc<Spool> {
-        let (spool, mut spools) = (Spool::new(form, accesses, refused), self.spools.lock());
+    fn spool(&self, form: Records, accesses: Accesses, refused: RdbFeatures, databases: usize) -> Arc<Spool> {
+        let (spool, mut spools) = (Spool::new(form, accesses, refused, databases), self.spools.lock());
         spools.retain(|spool| spool.strong_count() > 0);
         spools.push(Arc::downgrade(&spool));
         spool

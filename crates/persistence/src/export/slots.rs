@@ -7,7 +7,7 @@
 //! | is complete | queued for the sink |
 //!
 //! Commands are filtered one by one, because a script may write to several slots. `MULTI`, `EXEC` and commands without keys are
-//! dropped, and a renamed command gets its original name back. Each queued chunk starts with its own `SELECT`, so it can follow any
+//! dropped, except the notes of an active-active site about a key, and a renamed command gets its original name back. Each queued chunk starts with its own `SELECT`, so it can follow any
 //! chunk of the snapshot.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -19,6 +19,7 @@ use command::row::Row;
 use journal::renames::original_name;
 use journal::{DbIndex, Journal, ReplOffset};
 use keyspace::RdbFeatures;
+use keyspace::shadow::Note;
 use newtypes::{Slot, SlotSet};
 use resp::args::Args;
 use resp::encode;
@@ -207,7 +208,8 @@ impl Filter {
             _ => {}
         }
         let keys = row.keys_of(args).map_err(|_| unroutable())?;
-        let slots = keys.iter().map(|key| Slot::of(args.at(key.index as usize)));
+        let noted = Note::of_command(args).and_then(|note| note.key());
+        let slots = keys.iter().map(|key| args.at(key.index as usize)).chain(noted).map(Slot::of);
         let Some(slot) = slots.clone().find(|slot| self.slots.contains(*slot)) else { return Ok(()) };
         if keys.len() > 1 && slots.clone().any(|other| other != slot) {
             return Err(unroutable());

@@ -46,6 +46,8 @@ pub enum LoadError {
     Truncated { name: String, good_up_to: u64, is_last: bool },
     /// A file has a command that this server does not have. `error` is the reply that a client would get.
     UnknownCommand { name: String, offset: u64, error: Vec<u8> },
+    /// An active-active site has loaded a key that it cannot merge. `what` describes its value.
+    Unmergeable { db: u16, key: Vec<u8>, what: &'static str },
 }
 
 impl From<DiskError> for LoadError {
@@ -100,6 +102,11 @@ impl fmt::Display for LoadError {
             }
             LoadError::Corrupt { name, error, is_last } => aof::bad_format(name, &error.to_string(), *is_last),
             LoadError::Truncated { name, good_up_to, is_last } => aof::unexpected_end(name, *good_up_to, *is_last),
+            LoadError::Unmergeable { db, key, what } => format!(
+                "Key '{}' is not supported on an active-active site: it is {what}, in database {db}. Start without \
+                 site-name to delete or convert it",
+                key.escape_ascii()
+            ),
             LoadError::UnknownCommand { name, offset, error } => {
                 aof::unreadable(name, *offset, &String::from_utf8_lossy(error))
             }

@@ -89,6 +89,7 @@ impl<'a> Reader<'a> {
         self.importer.inherit(summary.writer);
         if !options.is_trial {
             self.importer.open_slot_imports(&summary.slot_imports);
+            self.importer.restore_site(summary.site_state.as_deref());
         }
         Ok(Some(summary))
     }
@@ -149,6 +150,7 @@ impl<'a> Reader<'a> {
             self.is_incomplete |= loader.summary().left_out > 0;
             self.importer.inherit(loader.summary().writer);
             self.importer.open_slot_imports(&loader.summary().slot_imports);
+            self.importer.restore_site(loader.summary().site_state.as_deref());
             let behind = loader.rest().to_vec();
             scanner = Scanner::new(read - behind.len() as u64);
             rest = Some(behind);

@@ -61,6 +61,9 @@ pub trait Importer {
     fn inherit(&mut self, writer: Writer);
     /// A snapshot has been loaded that has the keys of these imports.
     fn open_slot_imports(&mut self, _imports: &SlotImports) {}
+
+    /// A snapshot has been loaded that has this state of an active-active site, or none.
+    fn restore_site(&mut self, _state: Option<&[u8]>) {}
     /// Called after each piece of a file, which held this many keys or commands. It may release the lock meanwhile.
     fn pause(&mut self, keys: u64) -> Result<(), LoadError>;
     /// Whether the data were flushed during a pause, as when a cluster node joins another shard.

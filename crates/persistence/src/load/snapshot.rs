@@ -6,10 +6,11 @@
 
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
 use journal::{History, ReplId, ReplOffset};
+use keyspace::shadow::{self, Note};
 use keyspace::{AccessClock, DbIndex, Expiry, Space, UnixMillis};
 use platform::{Platform, replication_id};
 use rdb::{Acceptance, Content, Decoder, Event, Header};
-use value::Value;
+use value::{Limits, Value};
 
 use super::{Context, SnapshotError};
 use crate::origin::Writer;
@@ -54,6 +55,8 @@ pub struct Summary {
     pub open_slots: Option<Vec<u8>>,
     /// The open imports of atomic slot migrations.
     pub slot_imports: SlotImports,
+    /// What the active-active site that wrote it knew of its peers.
+    pub site_state: Option<Vec<u8>>,
     /// A primary's function libraries, to be installed together with its keys.
     pub functions: Vec<Vec<u8>>,
     /// Keys and module data that were skipped under `rdb-unsupported-data skip`.
@@ -71,6 +74,8 @@ pub struct Loader {
     /// The journal has taken the snapshot's position.
     adopted: bool,
     lazy_expire: bool,
+    /// On an active-active site, the limits for the shadows that are loaded.
+    shadows: Option<Limits>,
 }
 
 impl Loader {
@@ -87,7 +92,11 @@ impl Loader {
             skip: config.snapshot.rdb_unsupported_data == UnsupportedData::Skip,
         });
         let lazy_expire = config.lazyfree.lazy_expire;
-        Loader { decoder, db: DbIndex(0), summary: Summary::default(), options, adopted: false, lazy_expire }
+        let shadows = config.site.name.is_some().then(|| server.limits());
+        // Another site may have extended a deadline.
+        let options =
+            if shadows.is_some() { Options { keep_expired: true, expire_fields: false, ..options } } else { options };
+        Loader { decoder, db: DbIndex(0), summary: Summary::default(), options, adopted: false, lazy_expire, shadows }
     }
 
     /// Says how long the file is.
@@ -173,6 +182,11 @@ impl Loader {
                     self.db = DbIndex(db as u16);
                     space.select(self.db);
                 }
+                Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::parse(value), &self.shadows) {
+                    (Some(Note::State(state)), _) => self.summary.site_state = Some(state.to_vec()),
+                    (Some(note), Some(limits)) => space.apply_note(&note, limits),
+                    _ => {}
+                },
                 Event::Aux { name, value } => note(persistence, &mut self.summary, name, value),
                 Event::Key(mut record) => {
                     if !self.options.keep_expired && record.expire.is_some_and(|at| at < now.0) {

@@ -379,7 +379,7 @@ mod tests {
 
     fn running(target: Target, is_cancelled: bool) -> State {
         let (spool, cancelled) =
-            (Spool::new(Records::Commands, Accesses::default(), Default::default()), Cancelled::default());
+            (Spool::new(Records::Commands, Accesses::default(), Default::default(), 1), Cancelled::default());
         if is_cancelled {
             cancelled.set();
         }

@@ -1,5 +1,6 @@
 //! Writing the snapshot file under the global lock, for `DEBUG RELOAD` and `FLUSHALL`. Running exports are not disturbed.
 
+use keyspace::shadow::Layer;
 use platform::disk::{self, DiskError, Making};
 use rdb::encode::{Checksum, Form};
 
@@ -24,7 +25,7 @@ impl Persistence {
             file.write(bytes).map(|()| bytes.clear())
         };
         let mut bytes = export::head(form, &self.aux_fields(data, false), &data.functions);
-        data.slot_imports.write(form, &mut bytes);
+        data.write_state(form, &mut bytes);
         let (accesses, mut missing) = (data.accesses(), Missing::default());
         for (db, (keys, expires)) in data.sizes() {
             Form::select_db(&mut bytes, u64::from(db.0));
@@ -34,6 +35,16 @@ impl Persistence {
                 if form.record(&mut bytes, view.key(), &meta, view.payload()).is_err() {
                     missing.note(db, view.key());
                 }
+                if bytes.len() >= WRITE {
+                    write(&mut bytes).map_err(SaveError::Write)?;
+                }
+            }
+        }
+        for (db, part) in data.parts() {
+            let Layer::Shadows(db) = Layer::of(db, data.databases()) else { continue };
+            Form::select_db(&mut bytes, u64::from(db.0));
+            for view in part.views() {
+                form.shadow(&mut bytes, view.key(), view.payload());
                 if bytes.len() >= WRITE {
                     write(&mut bytes).map_err(SaveError::Write)?;
                 }

@@ -115,8 +115,7 @@ fn restore_shards(
     let with_server = |index: usize, job: &mut dyn FnMut(&mut Restore<'_>) -> Result<(), Error>| {
         let scratch = tempfile::tempdir_in(work).map_err(failed(work))?;
         let scratch = Some(scratch.path()).filter(|_| catalog.format.cluster);
-        let server =
-            offline(infos[index].databases, &work.join(&names[index]).join(DUMP), scratch).map_err(Error::Local)?;
+        let server = offline(&infos[index], &work.join(&names[index]).join(DUMP), scratch).map_err(Error::Local)?;
         job(&mut Restore::new(&server))
     };
     let mut moved: Vec<Vec<MovedKey>> = plan.shards.iter().map(|_| Vec::new()).collect();

@@ -23,6 +23,7 @@ pub mod page;
 mod replica;
 mod sentinel;
 pub mod settings;
+mod site;
 pub mod start;
 mod thread;
 pub mod tls;

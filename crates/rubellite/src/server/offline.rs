@@ -4,6 +4,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::{Arc, Once};
 
+use archive::format::BaseInfo;
 use command::registry::{Mode, Registry};
 use config::Config;
 use newtypes::LogLevel;
@@ -16,14 +17,20 @@ use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
 use super::settings;
 
-/// An empty server that saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
-pub fn offline(databases: u16, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
+/// An empty server that can hold this base, and saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
+pub fn offline(
+    &BaseInfo { databases, is_site, .. }: &BaseInfo,
+    dump: &Path,
+    scratch: Option<&Path>,
+) -> Result<Server, String> {
     static SEED: Once = Once::new();
     SEED.call_once(|| structures::hash::seed(entropy::seed(), entropy::seed()));
     let mut config = Config::default();
     config.general.loglevel = LogLevel::Nothing;
     (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
     config.clients.proto_max_bulk_len = i64::MAX as u64;
+    // The name is not stored.
+    config.site.name = is_site.then(|| b"restored".to_vec());
     config.snapshot.save.clear();
     config.snapshot.dbfilename = dump.as_os_str().as_bytes().to_vec();
     if let Some(scratch) = scratch {

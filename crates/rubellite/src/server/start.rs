@@ -28,7 +28,7 @@ use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
 use super::settings::{self, Outside, Title};
-use super::{console, control, page, replica, sentinel, thread, traces};
+use super::{console, control, page, replica, sentinel, site, thread, traces};
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -413,6 +413,15 @@ fn serve(
                 snapshot::run(server, executor);
             }
         })?;
+        if server.site.is_some() {
+            std::thread::Builder::new().name("site".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+                arm();
+                if let Err(e) = site::run(server, threads + assemble::SITE, &mut watcher) {
+                    log::warning(format!("The thread of the site's links has failed: {e}"));
+                    server.stop(1);
+                }
+            })?;
+        }
         std::thread::Builder::new().name("aof-flush".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
             arm();
             flush::run(server);

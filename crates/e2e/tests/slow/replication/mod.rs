@@ -7,6 +7,7 @@ mod newer;
 mod peers;
 mod redis_8_8;
 mod replicated;
+mod sites;
 mod slow_link;
 mod vectors;
 mod way_back;

@@ -105,10 +105,7 @@ pub(super) fn countkeysinslot(call: &mut Call<'_, '_>) -> Done {
     require_current_keys(call)?;
     let slot = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT)?;
-    let map = call.executor.server.engine.map;
-    let db = call.client.db;
-    let shard = call.executor.lease.shard_mut(map.of_slot(slot.number()));
-    let count = shard.map_or(0, |shard| shard.db(db).slot_len(slot.number()));
+    let count = call.executor.slot_len(call.client.db, slot);
     call.client.out.integer(count as i64);
     Ok(())
 }
@@ -119,7 +116,7 @@ pub(super) fn getkeysinslot(call: &mut Call<'_, '_>) -> Done {
     let most = number::parse_i64(call.args.at(3)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT_OR_COUNT)?;
     let most = usize::try_from(most).map_err(|_| error::cluster::INVALID_SLOT_OR_COUNT)?;
-    let names = call.executor.slot_names(call.client.db, slot, most);
+    let names: Vec<&[u8]> = call.executor.slot_names(call.client.db, slot).take(most).collect();
     call.client.out.array(names.len());
     names.iter().for_each(|name| call.client.out.bulk(name));
     Ok(())

@@ -150,6 +150,9 @@ fn populate(call: &mut Call<'_, '_>) -> Done {
         space.touch(&key);
     }
     drop(space);
+    if let Some(site) = &call.executor.server.site {
+        site.adopt_keys();
+    }
     call.client.out.ok();
     Ok(())
 }

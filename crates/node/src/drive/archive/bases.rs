@@ -161,8 +161,14 @@ fn take_snapshot(server: &Server, me: usize, timeline: &Timeline) -> Result<Opti
         return Err(failed(&format_args!("its RDB version cannot store {}", export.missing())));
     }
     let (start, checksum) = (export.start(), sink.checksum.finish());
-    let info =
-        BaseInfo { size: sink.len, checksum, keys: export.keys(), stream_db: start.db.map_or(0, |db| db.0), databases };
+    let info = BaseInfo {
+        size: sink.len,
+        checksum,
+        keys: export.keys(),
+        stream_db: start.db.map_or(0, |db| db.0),
+        databases,
+        is_site: server.site.is_some(),
+    };
     Ok(Some(Snapshot {
         timeline: timeline.clone(),
         base: Base { offset: start.offset.0, time },

@@ -1,0 +1,47 @@
+//! The directives of active-active replication.
+
+use super::Config;
+use super::memory::MaxmemoryPolicy;
+use crate::kind::{Peer, anything, check_site_name, int, optional_text, peers};
+use crate::reason::Reason;
+
+/// The databases above this number hold a site's metadata.
+const MAX_DATABASES: u32 = 0x4000;
+
+section! {
+    /// Active-active replication.
+    Site in site;
+
+    /// Makes this server a node of the active-active site with this name. Every node of a site has the same name.
+    name: Option<Vec<u8>> = None => "site-name", optional_text(check_site_name), [immutable, restatable];
+    /// Every other site, each as `name=host:port[,host:port...]`. List all servers of a Sentinel group, and some nodes of a
+    /// cluster.
+    peers: Vec<Peer> = Vec::new() => "site-peers", peers();
+    /// The ACL user that logs in at the peers. Links use TLS if `tls-replication` is on.
+    user: Option<Vec<u8>> = None => "site-user", optional_text(anything), [sensitive];
+    /// The password of `site-user`, or of the peers' default user.
+    auth: Option<Vec<u8>> = None => "site-auth", optional_text(anything), [sensitive];
+    /// Seconds for which delivered changes and tombstones are kept, so that they can be sent again after a failover.
+    settle_time: u32 = 10 => "site-settle-time", int(0, 86_400 * 365);
+}
+
+impl Config {
+    /// Checks the directives that must fit `site-name`. The error names the one at fault.
+    pub(crate) fn check_site(&self) -> Result<(), (&'static str, Reason)> {
+        let refuse = |directive, text| Err((directive, Reason::fixed(text)));
+        let Some(name) = &self.site.name else {
+            return if self.site.peers.is_empty() { Ok(()) } else { refuse("site-peers", "site-peers needs site-name") };
+        };
+        if self.site.peers.iter().any(|peer| peer.name.as_bytes() == name) {
+            return refuse("site-peers", "duplicate site name: site-peers must not contain this site's own site-name");
+        }
+        if self.memory.maxmemory_policy != MaxmemoryPolicy::Noeviction {
+            let text = "'maxmemory-policy' is not supported on an active-active site, unless it is noeviction";
+            return refuse("maxmemory-policy", text);
+        }
+        if !self.cluster.enabled && self.general.databases > MAX_DATABASES {
+            return refuse("databases", "'databases' is not supported on an active-active site above 16384");
+        }
+        Ok(())
+    }
+}

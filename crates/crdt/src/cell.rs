@@ -1,0 +1,178 @@
+//! A cell: one string, hash field, set member, sorted set member or list element.
+//!
+//! | Kind | A write holds | Increments |
+//! |---|---|---|
+//! | string, hash, list | the bytes | except in lists |
+//! | set | nothing | no |
+//! | sorted set | the score ([`score_bytes`]) | yes |
+
+use std::borrow::Cow;
+
+use structures::{hyperloglog, varint};
+
+use crate::codec::{self, Codec, Malformed, require};
+use crate::counter::Counter;
+use crate::register::{Content, Register, Write};
+use crate::{Amount, Dot, Kind, Stamp};
+
+/// The size up to which a union of HyperLogLogs stays sparse. It is fixed, because all sites must get the same bytes.
+const SPARSE_UNION: usize = 3000;
+
+impl Content for Vec<u8> {
+    fn discard(&mut self) {
+        *self = Vec::new();
+    }
+}
+
+/// A score as the value of a cell. A sorted set does not tell the two zeros apart.
+pub fn score_bytes(score: f64) -> [u8; 8] {
+    (score + 0.0).to_le_bytes()
+}
+
+/// The inverse of [`score_bytes`].
+pub fn score_of(value: &[u8]) -> Option<f64> {
+    let score = f64::from_le_bytes(value.try_into().ok()?);
+    (!score.is_nan() && score_bytes(score) == value).then_some(score)
+}
+
+/// The writes and increments of one place. One without a live entry is a tombstone.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Cell {
+    pub(crate) writes: Register<Vec<u8>>,
+    pub(crate) counter: Counter,
+}
+
+impl Cell {
+    /// Whether it has no entry at all.
+    pub fn is_empty(&self) -> bool {
+        self.writes.all().is_empty() && self.counter.is_empty()
+    }
+
+    /// Whether it shows a value.
+    pub fn is_live(&self) -> bool {
+        self.writes.live().next().is_some() || self.counter.is_live()
+    }
+
+    /// Whether [`Cell::collect`] would change it.
+    pub fn has_cancelled(&self) -> bool {
+        self.writes.all().iter().any(|write| write.is_cancelled) || self.counter.has_cancelled()
+    }
+
+    /// Whether all that is live is one write. Its value is the one shown, so a shadow does not store it again.
+    pub fn is_plain(&self) -> bool {
+        self.writes.live().count() == 1 && !self.counter.is_live()
+    }
+
+    /// Gives a plain cell that was read from a shadow its value back.
+    pub fn fill(&mut self, value: Vec<u8>) {
+        debug_assert!(self.is_plain());
+        if let Some(content) = self.writes.live_mut().next() {
+            *content = value;
+        }
+    }
+
+    /// Cancels all entries, and adds a write.
+    pub fn write(&mut self, dot: Dot, value: Vec<u8>) {
+        self.counter.cancel();
+        self.writes.write(dot, value);
+    }
+
+    /// Adds an increment.
+    pub fn increment(&mut self, dot: Dot, amount: Amount) {
+        self.counter.increment(dot, amount);
+    }
+
+    /// Cancels all entries.
+    pub fn cancel(&mut self) {
+        self.writes.cancel_if(|_| true);
+        self.counter.cancel();
+    }
+
+    /// Cancels the entries before `horizon` that `known` lacks: it once had them, so they were deleted and collected.
+    pub fn cancel_unknown(&mut self, known: &Cell, horizon: Stamp) {
+        self.writes.cancel_unknown(&known.writes, horizon);
+        self.counter.cancel_unknown(&known.counter, horizon);
+    }
+
+    /// Adds what the other cell knows.
+    pub fn merge(&mut self, other: &Cell) {
+        self.writes.merge(&other.writes);
+        self.counter.merge(&other.counter);
+    }
+
+    /// Drops the cancelled entries. All sites must have them by then.
+    pub fn collect(&mut self) {
+        self.writes.retain(|write| !write.is_cancelled);
+        self.counter.collect();
+    }
+
+    /// The stamp of its latest write.
+    pub fn latest(&self) -> Stamp {
+        self.writes.all().iter().map(|write| write.dot.born).max().unwrap_or_default()
+    }
+
+    /// Whether the value that it shows includes increments.
+    pub fn is_counter(&self) -> bool {
+        self.counter.is_live()
+    }
+
+    /// The value that clients see; `None` for a tombstone.
+    pub fn shown(&self, kind: Kind) -> Option<Cow<'_, [u8]>> {
+        let latest = self.writes.live().max_by_key(|write| write.dot).map(|write| &write.content[..]);
+        let base = || latest.map_or(Some(Amount::default()), |value| Amount::of_value(kind, value));
+        if let Some(base) = self.counter.is_live().then(base).flatten() {
+            let sum = self.counter.add_to(base);
+            return Some(Cow::Owned(match kind {
+                Kind::SortedSet => score_bytes(sum.sum().to_f64()).to_vec(),
+                _ => sum.to_text(),
+            }));
+        }
+        let latest = latest?;
+        let may_unite = kind == Kind::String && self.writes.live().count() > 1 && hyperloglog::is_one(latest);
+        Some(may_unite.then(|| self.union(latest)).flatten().map_or(Cow::Borrowed(latest), Cow::Owned))
+    }
+
+    /// The union of the live writes that are HyperLogLogs; `None` if one is corrupt.
+    fn union(&self, latest: &[u8]) -> Option<Vec<u8>> {
+        let mut registers = Box::new([0; hyperloglog::REGISTERS]);
+        for write in self.writes.live().filter(|write| hyperloglog::is_one(&write.content)) {
+            hyperloglog::merge(&write.content, &mut registers).ok()?;
+        }
+        let mut union = latest.to_vec();
+        hyperloglog::store(&mut union, &registers, SPARSE_UNION).ok().map(|()| union)
+    }
+
+    /// Fails if a key of this kind cannot have this cell.
+    pub(crate) fn check(&self, kind: Kind) -> Result<(), Malformed> {
+        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List))?;
+        require(self.writes.live().all(|write| match kind {
+            Kind::Set => write.content.is_empty(),
+            Kind::SortedSet => score_of(&write.content).is_some(),
+            Kind::String | Kind::Hash | Kind::List => true,
+        }))
+    }
+
+    /// Appends the cell, with or without the values of its live writes.
+    pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        self.writes.encode(out, |Write { is_cancelled, content, .. }, out| {
+            if !is_cancelled {
+                varint::write_bytes(out, if has_values { content } else { &[] });
+            }
+        });
+        self.counter.encode(out);
+    }
+}
+
+impl Codec for Cell {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with(out, true);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let writes = Register::decode(input, |is_cancelled, input| match is_cancelled {
+            true => Ok(Vec::new()),
+            false => codec::bytes(input).map(<[u8]>::to_vec),
+        })?;
+        Ok(Cell { writes, counter: Counter::decode(input)? })
+    }
+}

@@ -1,0 +1,6 @@
+//! Property tests of the conflict rules.
+
+mod history;
+mod laws;
+mod oracle;
+mod positions;

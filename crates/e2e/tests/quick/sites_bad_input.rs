@@ -1,0 +1,121 @@
+//! What an active-active site refuses.
+
+use std::io::Write;
+use std::net::TcpListener;
+
+use e2e::{Program, Server, wait};
+
+use crate::support::sites::{Sites, words};
+
+const UNSUPPORTED: &str = "is not supported on an active-active site";
+
+#[test]
+fn what_cannot_be_merged_is_refused_by_name() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let (server, plain) = (&sites.servers[0], Server::start(&[]));
+    server.run("HSET h f v");
+    for line in [
+        "XADD s * f v",
+        "ARSET a 0 v",
+        "VADD v VALUES 1 1 e",
+        "HEXPIRE h 9 FIELDS 1 f",
+        "HSETEX h EX 9 FIELDS 1 f v",
+        "SWAPDB 0 1",
+    ] {
+        let name = line.split(' ').next().unwrap().to_lowercase();
+        server.connect().expect(line, &format!("(error) ERR '{name}' {UNSUPPORTED}"));
+    }
+    server.connect().expect("FLUSHALL", &format!("(error) ERR 'flushall' {UNSUPPORTED}; use SITE FLUSH"));
+    plain.run("XADD s * f v");
+    let payload = plain.run("DUMP s");
+    let restored = server.connect().call(&[&b"RESTORE"[..], b"s", b"0", payload.bytes().unwrap()]).unwrap();
+    for reply in [
+        restored,
+        server.run("EVAL \"redis.call('FLUSHDB')\" 0"),
+        server.run("CONFIG SET maxmemory-policy allkeys-lru"),
+    ] {
+        assert!(format!("{reply}").contains(UNSUPPORTED), "{reply}");
+    }
+    for line in ["SITE MERGE k 0 garbage", "SITE MERGE k 0 \"\"", "SITE BEAT s1 garbage"] {
+        server.connect().expect(line, "(error) ERR Malformed site message");
+    }
+    assert_eq!(words(server, "KEYS *"), "h");
+}
+
+#[test]
+fn a_link_to_the_wrong_server_stays_down_with_its_reason() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let eu = &sites.servers[0];
+    let peers = format!("s0=127.0.0.1:{}", eu.port());
+    let nowhere = TcpListener::bind("127.0.0.1:0").unwrap();
+    let unreachable = format!("s0={}", nowhere.local_addr().unwrap());
+    let cases: [(&[&str], &str); 4] = [
+        (&[], "not an active-active site"),
+        (&["--site-name", "other", "--site-peers", &peers], "name of this site is 'other'"),
+        (&["--site-name", "s1"], "does not have 's0' in its site-peers"),
+        (&["--site-name", "s1", "--site-peers", &unreachable, "--databases", "4"], "4 databases"),
+    ];
+    sites.cut();
+    eu.run("SET mine v");
+    for (arguments, reason) in cases {
+        let peer = Server::start(arguments);
+        peer.run("SET theirs v");
+        eu.connect().expect(&format!("CONFIG SET site-peers s1=127.0.0.1:{}", peer.port()), "OK");
+        wait::until(reason, || eu.info("site_peer_s1").contains(reason));
+        assert_eq!([words(eu, "SITE WAIT 1"), words(eu, "KEYS *"), words(&peer, "KEYS *")], ["0", "mine", "theirs"]);
+    }
+}
+
+#[test]
+fn a_link_to_a_site_with_a_wrong_clock_stays_down() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let mut status = sites.servers[1].run("SITE HELLO s0 s1").bytes().unwrap().to_vec();
+    // The name takes three bytes, and the time follows with seven bits in each. This bit is worth two days.
+    status[7] ^= 1;
+    let reply = [format!("${}\r\n", status.len()).as_bytes(), &status, b"\r\n"].concat();
+    let (eu, peer) = (&sites.servers[0], TcpListener::bind("127.0.0.1:0").unwrap());
+    eu.connect().expect(&format!("CONFIG SET site-peers s1={}", peer.local_addr().unwrap()), "OK");
+    let (mut link, _) = peer.accept().unwrap();
+    link.write_all(&reply).unwrap();
+    wait::until("a refused clock", || eu.info("site_peer_s1").contains("more than a minute off"));
+}
+
+#[test]
+fn a_replica_with_a_stream_is_not_promoted_to_a_site() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let (site, plain) = (&sites.servers[0], Server::start(&["--repl-diskless-sync-delay", "0"]));
+    plain.run("XADD events * f v");
+    site.run(&format!("REPLICAOF 127.0.0.1 {}", plain.port()));
+    site.wait_for_info("master_link_status", "up");
+    site.connect().expect("REPLICAOF NO ONE", &format!("(error) ERR Key 'events' {UNSUPPORTED}: it is a stream"));
+}
+
+#[test]
+fn a_start_without_the_site_name_warns() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let path = sites.servers[0].run("CONFIG GET dir").items()[1].text();
+    sites.servers[0].run("SAVE");
+    Server::start(&["--dir", &path, "--save", ""]).wait_for_log("site-name is not set");
+}
+
+#[test]
+fn a_start_is_refused_with_its_reason() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("active-active replication");
+    }
+    let mut server = Server::start(&[]);
+    server.run("XADD events * f v");
+    server.shut_down("SAVE");
+    server.add_arguments(&["--site-name", "eu"]);
+    server.spawn();
+    assert_eq!(server.wait_for_end().code(), Some(1));
+    server.wait_for_log(&format!("'events' {UNSUPPORTED}"));
+    for (directive, value, reason) in
+        [("--site-peers", "eu=a:1", "duplicate site name"), ("--maxmemory-policy", "allkeys-lru", UNSUPPORTED)]
+    {
+        let mut server = Server::prepare(&Program::ours(), &["--site-name", "eu", directive, value]);
+        server.spawn();
+        assert_eq!(server.wait_for_end().code(), Some(1));
+        server.wait_for_log(reason);
+    }
+}

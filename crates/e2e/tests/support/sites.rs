@@ -1,0 +1,78 @@
+//! Active-active sites of one server each, whose links can be cut.
+
+use std::net::TcpListener;
+
+use e2e::{Program, Server, dataset, wait};
+
+pub struct Sites {
+    pub servers: Vec<Server>,
+    /// Answers nobody. A link is cut by pointing it here.
+    nowhere: TcpListener,
+}
+
+impl Sites {
+    /// Sites named `s0`, `s1` and so on, with their links up. `None` if the server under test is not Rubellite.
+    pub fn start(count: usize, arguments: &[&str]) -> Option<Sites> {
+        if !Program::ours().is_rubellite() {
+            e2e::absent("active-active replication");
+            return None;
+        }
+        let servers = (0..count).map(|_| Server::prepare(&Program::ours(), arguments)).collect();
+        let mut sites = Sites { servers, nowhere: TcpListener::bind("127.0.0.1:0").unwrap() };
+        for at in 0..count {
+            let peers = sites.peers(at, |_| false);
+            sites.servers[at].add_arguments(&["--site-name", &format!("s{at}"), "--site-peers", &peers]);
+        }
+        sites.servers.iter_mut().for_each(Server::boot);
+        sites.sync();
+        Some(sites)
+    }
+
+    fn peers(&self, of: usize, is_cut: impl Fn(usize) -> bool) -> String {
+        let port =
+            |at: usize| if is_cut(at) { self.nowhere.local_addr().unwrap().port() } else { self.servers[at].port() };
+        let peers = (0..self.servers.len()).filter(|at| *at != of).map(|at| format!("s{at}=127.0.0.1:{}", port(at)));
+        peers.collect::<Vec<_>>().join(" ")
+    }
+
+    /// Cuts the links from one site to those for which `is_cut` holds, and heals the others.
+    pub fn route(&self, from: usize, is_cut: impl Fn(usize) -> bool) {
+        let server = &self.servers[from];
+        server.connect().expect(&format!("CONFIG SET site-peers \"{}\"", self.peers(from, &is_cut)), "OK");
+        for to in (0..self.servers.len()).filter(|to| *to != from && is_cut(*to)) {
+            wait::until("a cut link", || server.info(&format!("site_peer_s{to}")).starts_with("link=down"));
+        }
+    }
+
+    pub fn cut(&self) {
+        (0..self.servers.len()).for_each(|from| self.route(from, |_| true));
+    }
+
+    pub fn heal(&self) {
+        (0..self.servers.len()).for_each(|from| self.route(from, |_| false));
+        self.sync();
+    }
+
+    /// Waits until every site has everything, and checks that they are equal.
+    pub fn sync(&self) {
+        // The second round delivers what the merges of the first have cancelled.
+        for server in self.servers.iter().chain(&self.servers) {
+            assert_eq!(server.run("SITE WAIT 0").integer(), self.servers.len() as i64 - 1);
+        }
+        self.servers[1..].iter().for_each(|other| dataset::assert_equal(&self.servers[0], other));
+    }
+
+    /// Waits until nothing is left in the change lists.
+    pub fn settle(&self) {
+        wait::until("settled sites", || self.servers.iter().all(|server| server.info("site_unsettled") == "0"));
+    }
+}
+
+/// The text of a reply; the items of an array are joined by spaces.
+pub fn words(server: &Server, line: &str) -> String {
+    match server.run(line) {
+        e2e::Reply::Array(items) => items.iter().map(|item| item.text()).collect::<Vec<_>>().join(" "),
+        e2e::Reply::Integer(number) => number.to_string(),
+        reply => reply.text(),
+    }
+}

@@ -1,0 +1,208 @@
+//! Hidden databases for the metadata of an active-active site.
+//!
+//! ```text
+//!   db 3            cart ─► {apple, pear}          what clients see
+//!   db 3 + 0x4000   cart ─► {field ─► bytes, …}    its shadow: saved, replicated and migrated with it
+//!   db 3 + 0x8000   queue ─► sorted set            an index that is derived from the shadow, and never leaves the server
+//! ```
+//!
+//! A key's shard and slot do not depend on its database, so a key and its shadow share a lock. Shadows are ordinary entries, so
+//! snapshots, rollbacks, slot tables and defragmentation handle them like any other. This module does not interpret them; crate
+//! `site` does. A shadow that has only its [`ROOT`] field is stored as a string, any other as a hash.
+//!
+//! Costs: nothing on a server that is not a site.
+
+mod note;
+
+use newtypes::Slot;
+use structures::entry::Payload;
+use value::{Hash, Item, Limits, Value, Zset};
+
+pub use self::note::{AUX_FIELD, Fields, Note, NoteWriter};
+use crate::{DbIndex, Deletion, Expiry, Key, Shard, Space, View};
+
+/// How many databases a server with shadows can have.
+pub const MAX_DATABASES: usize = 0x4000;
+
+/// The name of the field that every shadow has.
+pub const ROOT: &[u8] = b"";
+
+/// What a database holds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Layer {
+    /// Keys that clients see.
+    Keys,
+    /// The shadows of this database.
+    Shadows(DbIndex),
+    /// Derived indexes.
+    Indexes,
+}
+
+impl Layer {
+    /// The layer of a database, on a server whose clients have so many.
+    pub fn of(db: DbIndex, databases: usize) -> Layer {
+        match db.index() {
+            index if index < databases => Layer::Keys,
+            index if index < 2 * MAX_DATABASES => Layer::Shadows(DbIndex(db.0 % MAX_DATABASES as u16)),
+            _ => Layer::Indexes,
+        }
+    }
+}
+
+/// The database that has the shadows of this one.
+pub fn shadows_of(db: DbIndex) -> DbIndex {
+    DbIndex(db.0 + MAX_DATABASES as u16)
+}
+
+fn indexes_of(db: DbIndex) -> DbIndex {
+    DbIndex(db.0 + 2 * MAX_DATABASES as u16)
+}
+
+/// The hidden databases that belong to one of `databases`.
+pub fn hidden_of(db: DbIndex, databases: usize) -> impl Iterator<Item = DbIndex> {
+    (databases <= MAX_DATABASES).then(|| [shadows_of(db), indexes_of(db)]).into_iter().flatten()
+}
+
+/// The fields of one shadow.
+#[derive(Clone, Copy)]
+pub struct Shadow<'s>(pub Payload<'s, Value>);
+
+impl<'s> Shadow<'s> {
+    /// One field.
+    pub fn get(self, name: &[u8]) -> Option<&'s [u8]> {
+        match self.0 {
+            Payload::Value(Value::Hash(hash)) => bytes_of(hash.get(name)?),
+            _ if name != ROOT => None,
+            Payload::Bytes { bytes, .. } => Some(bytes),
+            Payload::Value(Value::Raw(raw)) => Some(raw.as_bytes()),
+            Payload::Int(_) | Payload::Value(_) => None,
+        }
+    }
+
+    /// The names and values of all fields but the root.
+    pub fn elements(self) -> impl Iterator<Item = (&'s [u8], &'s [u8])> {
+        let hash = if let Payload::Value(Value::Hash(hash)) = self.0 { Some(hash) } else { None };
+        let fields = hash.into_iter().flat_map(Hash::iter);
+        fields.filter_map(|it| bytes_of(it.field).zip(bytes_of(it.value))).filter(|(name, _)| *name != ROOT)
+    }
+
+    /// The notes that recreate it.
+    pub fn notes(self, key: &[u8]) -> Vec<Vec<u8>> {
+        let mut writer = NoteWriter::new(key);
+        let fields = self.get(ROOT).map(|root| (ROOT, root)).into_iter().chain(self.elements());
+        fields.for_each(|(name, value)| writer.add(name, Some(value)));
+        writer.finish().collect()
+    }
+}
+
+/// Names and values never look like integers, so an item that is one is no field.
+fn bytes_of(item: Item<'_>) -> Option<&[u8]> {
+    if let Item::Bytes(bytes) = item { Some(bytes) } else { None }
+}
+
+impl Shard {
+    /// The keys of a cluster slot that have only a shadow.
+    pub fn deleted_keys(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
+        let names = self.db(shadows_of(db)).slot_views(slot.number()).map(|view| view.key());
+        names.filter(move |name| self.db(db).tables.find(&self.map.key(name)).is_none())
+    }
+}
+
+impl Space<'_> {
+    /// The entry of a key, even if it has expired. It leaves no trace.
+    pub fn stored(&self, key: &Key<'_>) -> Option<View<'_>> {
+        self.stored_in(self.db, key)
+    }
+
+    fn stored_in(&self, db: DbIndex, key: &Key<'_>) -> Option<View<'_>> {
+        self.shard_ref(self.map.of(key.hash))?.db(db).tables.find(key).map(View)
+    }
+
+    /// The shadow of a key.
+    pub fn shadow(&self, key: &Key<'_>) -> Option<Shadow<'_>> {
+        self.stored_in(shadows_of(self.db), key).map(|view| Shadow(view.payload()))
+    }
+
+    /// Sets or removes one field of a key's shadow.
+    pub fn set_shadow_field(&mut self, key: &Key<'_>, name: &[u8], value: Option<&[u8]>, limits: &Limits) {
+        let shadow = self.shadow(key);
+        let is_hash = matches!(shadow, Some(Shadow(Payload::Value(Value::Hash(_)))));
+        let root = shadow.filter(|_| !is_hash && name != ROOT).and_then(|it| it.get(ROOT)).map(<[u8]>::to_vec);
+        self.in_hidden(shadows_of(self.db), |space| match value {
+            _ if is_hash => space.edit_fields(key, name, value, limits),
+            Some(value) if name == ROOT => space.set_string(key, value, Expiry::None),
+            Some(value) => {
+                let mut hash = Hash::new();
+                if let Some(root) = root {
+                    hash.set(ROOT, &root, limits);
+                }
+                hash.set(name, value, limits);
+                space.insert_value(key, Value::Hash(hash), Expiry::None);
+            }
+            None if name == ROOT => drop(space.remove(key, Deletion::Sync)),
+            None => {}
+        });
+    }
+
+    fn edit_fields(&mut self, key: &Key<'_>, name: &[u8], value: Option<&[u8]>, limits: &Limits) {
+        let Ok(Some(hash)) = self.edit::<Hash>(key) else { return };
+        if let Some(value) = value {
+            hash.set(name, value, limits);
+            return;
+        }
+        hash.remove(name);
+        match (hash.len(), hash.get(ROOT)) {
+            (0, _) => drop(self.remove(key, Deletion::Sync)),
+            (1, Some(root)) => {
+                let root = root.to_vec();
+                self.set_string(key, &root, Expiry::None);
+            }
+            _ => {}
+        }
+    }
+
+    /// The index of a key.
+    pub fn index(&self, key: &Key<'_>) -> Option<&Zset> {
+        self.stored_in(indexes_of(self.db), key)?.collection().ok()
+    }
+
+    /// Changes the index of a key. An empty index is not stored.
+    pub fn edit_index<R>(&mut self, key: &Key<'_>, edit: impl FnOnce(&mut Zset) -> R) -> R {
+        self.in_hidden(indexes_of(self.db), |space| {
+            let index = space.edit_or_create::<Zset>(key).expect("an index is a sorted set");
+            let result = edit(index);
+            if index.is_empty() {
+                space.remove(key, Deletion::Sync);
+            }
+            result
+        })
+    }
+
+    /// Removes the index of a key.
+    pub fn remove_index(&mut self, key: &Key<'_>) {
+        if self.index(key).is_some() {
+            self.in_hidden(indexes_of(self.db), |space| space.remove(key, Deletion::Lazy));
+        }
+    }
+
+    /// Applies a note about a key of the selected database.
+    pub fn apply_note(&mut self, note: &Note<'_>, limits: &Limits) {
+        let Some(key) = note.key().map(|name| self.key(name)) else { return };
+        self.remove_index(&key);
+        match note {
+            Note::Update(_, fields) => {
+                fields.clone().for_each(|(name, value)| self.set_shadow_field(&key, name, value, limits));
+            }
+            Note::Remove(_) => drop(self.in_hidden(shadows_of(self.db), |space| space.remove(&key, Deletion::Lazy))),
+            Note::State(_) => {}
+        }
+    }
+
+    /// Runs `work` in a hidden database, where it causes no keyspace events.
+    fn in_hidden<R>(&mut self, db: DbIndex, work: impl FnOnce(&mut Self) -> R) -> R {
+        let (selected, wanted) = (self.select(db), std::mem::take(&mut self.wanted));
+        let result = work(self);
+        (self.db, self.wanted) = (selected, wanted);
+        result
+    }
+}

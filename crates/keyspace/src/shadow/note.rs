@@ -1,0 +1,159 @@
+//! How shadows are written to the journal and to snapshots: as notes that Redis and Valkey pass over.
+//!
+//! A note is the argument of a `PING` in a stream of commands, and an auxiliary field in an RDB file. It is about the selected
+//! database.
+//!
+//! ```text
+//!   "site " 'u' key (name 0 | name 1 value)…      sets and removes fields of a shadow
+//!   "site " 'r' key                               removes a shadow
+//!   "site " 's' bytes                             what the server knows of its peers
+//! ```
+//!
+//! Keys, names and values follow their lengths ([`structures::varint`]).
+
+use resp::args::Args;
+use structures::varint;
+
+/// The name of the auxiliary field.
+pub const AUX_FIELD: &[u8] = b"site";
+
+const PREFIX: &[u8] = b"site ";
+
+/// An update is continued in another note when it has reached this size.
+const PIECE: usize = 16 * 1024;
+
+/// One note.
+#[derive(Clone, Debug)]
+pub enum Note<'a> {
+    /// Fields of this key's shadow have changed.
+    Update(&'a [u8], Fields<'a>),
+    /// This key has moved to another node of the site, with its shadow.
+    Remove(&'a [u8]),
+    /// The server's state, which belongs to no key.
+    State(&'a [u8]),
+}
+
+impl<'a> Note<'a> {
+    /// `None` if the bytes are no note, or a damaged one.
+    pub fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (kind, mut rest) = bytes.strip_prefix(PREFIX)?.split_first()?;
+        match kind {
+            b's' => Some(Note::State(rest)),
+            b'r' => Some(Note::Remove(rest)),
+            b'u' => {
+                let key = varint::read_bytes(&mut rest)?;
+                let mut fields = Fields(rest);
+                while !fields.0.is_empty() {
+                    fields.next()?;
+                }
+                Some(Note::Update(key, Fields(rest)))
+            }
+            _ => None,
+        }
+    }
+
+    /// The note that a command carries, if it is such a `PING`.
+    #[inline]
+    pub fn of_command(args: &Args<'a>) -> Option<Self> {
+        let is_ping = args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping");
+        if is_ping { Note::parse(args.at(1)) } else { None }
+    }
+
+    /// The key that it is about.
+    pub fn key(&self) -> Option<&'a [u8]> {
+        match *self {
+            Note::Update(key, _) | Note::Remove(key) => Some(key),
+            Note::State(_) => None,
+        }
+    }
+
+    /// Encodes a [`Note::Remove`].
+    pub fn removal(key: &[u8]) -> Vec<u8> {
+        [PREFIX, b"r", key].concat()
+    }
+
+    /// Encodes a [`Note::State`].
+    pub fn state(state: &[u8]) -> Vec<u8> {
+        [PREFIX, b"s", state].concat()
+    }
+}
+
+/// The fields of an update: each name with its value, or with `None` if it is removed.
+#[derive(Clone, Debug)]
+pub struct Fields<'a>(&'a [u8]);
+
+impl<'a> Iterator for Fields<'a> {
+    type Item = (&'a [u8], Option<&'a [u8]>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let name = varint::read_bytes(&mut self.0)?;
+        match self.0.split_off_first()? {
+            0 => Some((name, None)),
+            1 => Some((name, Some(varint::read_bytes(&mut self.0)?))),
+            _ => None,
+        }
+    }
+}
+
+/// Encodes an update, as one note or several.
+#[derive(Debug)]
+pub struct NoteWriter {
+    full: Vec<Vec<u8>>,
+    open: Vec<u8>,
+    /// The length of what each note begins with.
+    header: usize,
+}
+
+impl NoteWriter {
+    /// An update of this key's shadow, without fields yet.
+    pub fn new(key: &[u8]) -> Self {
+        let mut open = Vec::with_capacity(key.len() + 64);
+        open.extend_from_slice(PREFIX);
+        open.push(b'u');
+        varint::write_bytes(&mut open, key);
+        NoteWriter { full: Vec::new(), header: open.len(), open }
+    }
+
+    /// Sets or removes a field.
+    pub fn add(&mut self, name: &[u8], value: Option<&[u8]>) {
+        varint::write_bytes(&mut self.open, name);
+        self.open.push(u8::from(value.is_some()));
+        if let Some(value) = value {
+            varint::write_bytes(&mut self.open, value);
+        }
+        if self.open.len() - self.header >= PIECE.max(self.header) {
+            let next = self.open[..self.header].to_vec();
+            self.full.push(std::mem::replace(&mut self.open, next));
+        }
+    }
+
+    /// Takes the notes that are complete.
+    pub fn take_full(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.full)
+    }
+
+    /// The remaining notes; none if no field was added.
+    pub fn finish(self) -> impl Iterator<Item = Vec<u8>> {
+        self.full.into_iter().chain((self.open.len() > self.header).then_some(self.open))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_update_is_split_and_a_damaged_one_is_refused() {
+        let names: Vec<String> = (0..5000).map(|n| format!("field {n}")).collect();
+        let mut writer = NoteWriter::new(b"key");
+        names.iter().for_each(|name| writer.add(name.as_bytes(), name.ends_with('0').then_some(b"value")));
+        let notes: Vec<_> = writer.finish().collect();
+        assert!(notes.len() > 1);
+        let fields = notes.iter().flat_map(|note| match Note::parse(note) {
+            Some(Note::Update(b"key", fields)) => fields,
+            other => panic!("{other:?}"),
+        });
+        assert!(fields.eq(names.iter().map(|it| (it.as_bytes(), it.ends_with('0').then_some(&b"value"[..])))));
+        assert!(Note::parse(&notes[0][..notes[0].len() - 1]).is_none());
+    }
+}

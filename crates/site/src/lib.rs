@@ -1,0 +1,53 @@
+//! One node of an active-active site, without I/O. Crate `crdt` has the conflict rules; `docs/internals/active-active.md` explains
+//! the protocol.
+//!
+//! ```text
+//!   client's write ─► handler ─► record ─┐                       ┌─► journal: notes for replicas and the AOF
+//!                                        ├─► Editor ─► shadow ───┤
+//!   SITE MERGE ─────► merge ─► key ──────┘                       └─► change list ─► Links ─► SITE MERGE at each peer
+//! ```
+//!
+//! A server uses it through three things:
+//!
+//! | | Used by | For |
+//! |---|---|---|
+//! | [`Site`] as the [`Interceptor`](command::context::Interceptor) | every data command | recording, merging, refusals |
+//! | the other methods of [`Site`] | control commands, loading, role changes | what is known of the peers |
+//! | [`Links`] | one background thread | sending, heartbeats, collecting tombstones |
+//!
+//! Invariants
+//! 1. On a primary, a key's value and deadline are what its shadow shows. A key without a shadow gets one before it is changed.
+//! 2. Replicas copy shadows from notes. They never merge, and have no change lists.
+//! 3. A change stays in its list, and a tombstone in its shadow, until every peer has reported that it has it.
+//! 4. A shard is locked before its change list or the ledger, never after.
+
+#![forbid(unsafe_code)]
+
+mod by_slot;
+mod changes;
+mod clock;
+mod editor;
+mod ledger;
+mod link;
+mod merge;
+mod message;
+mod record;
+mod refusal;
+mod report;
+mod settings;
+mod shadow;
+mod site;
+mod upkeep;
+mod visible;
+mod walk;
+
+pub use by_slot::BySlot;
+pub use editor::Notes;
+pub use link::{Action, LinkId, Links};
+pub use merge::{MERGE, encode_merge};
+pub use message::Role;
+pub use refusal::{find_unmergeable, refusal};
+pub use report::{PeerReport, Report};
+pub use settings::{Address, Layout, Settings};
+pub use site::Site;
+pub use upkeep::Keyspace;

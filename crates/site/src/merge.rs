@@ -1,0 +1,116 @@
+//! `SITE MERGE key db delta…`: merges a peer's cells into a shadow, and changes the key to what the shadow then shows.
+//!
+//! A cell is listed if the result differs from what was here, or from what came. The first passes changes on around a broken
+//! link, and returns writes that their site has lost. The second corrects a sender that is behind. An equal merge lists nothing,
+//! so no change circulates for ever.
+
+pub(crate) mod apply;
+mod list;
+
+use std::borrow::Cow;
+
+use command::binding::{self, Binding};
+use command::context::{Context, Done};
+use command::effects::Propagate;
+use crdt::{Cell, Delta, Kind, Root, Stored, Writer};
+use keyspace::shadow::ROOT;
+use keyspace::{DbIndex, OnExpired};
+use resp::{encode, error};
+use smallvec::SmallVec;
+use structures::number;
+
+use self::apply::Difference;
+use crate::editor::{Editor, Notes};
+use crate::{Site, record, shadow, visible};
+
+/// The binding of the command. A site intercepts it, so the handler runs only on other servers.
+pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
+
+/// A longer delta is split over several arguments. No server's `proto-max-bulk-len` is below this.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// Appends the request that merges a delta into a key.
+pub fn encode_merge(out: &mut Vec<u8>, db: DbIndex, key: &[u8], delta: &[u8]) {
+    let db = number::int(db.0.into());
+    let head = [&b"SITE"[..], b"MERGE", key, &db];
+    encode::command(out, &head.into_iter().chain(delta.chunks(PIECE_BYTES)).collect::<SmallVec<[_; 5]>>());
+}
+
+pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
+    // The sender does not wait for the reply to its SELECT, which may have failed.
+    let is_selected = number::parse_u64(ctx.args.at(3)) == Some(ctx.space.db.0.into());
+    let bytes = match ctx.args.len() {
+        5 => Cow::Borrowed(ctx.args.at(4)),
+        len => Cow::Owned((4..len).map(|at| ctx.args.at(at)).collect::<Vec<_>>().concat()),
+    };
+    let delta = Delta::parse(&bytes).ok().filter(|_| is_selected).ok_or(error::site::MALFORMED)?;
+    site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));
+    ctx.effects.propagate = Propagate::Rewritten;
+    // An expired key is merged like any other: the message may extend its deadline.
+    let policy = std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey);
+    let mut editor = Editor::open(site, ctx.space, ctx.key(2), &ctx.env.limits);
+    editor.adopt(ctx.space);
+    merge_key(&mut editor, ctx, &delta);
+    let mut notes = Notes::new();
+    editor.finish(ctx.space, &mut notes);
+    ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
+    record::journal(ctx, &notes);
+    ctx.space.on_expired = policy;
+    ctx.reply.ok();
+    Ok(())
+}
+
+fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'_>) {
+    let key = editor.key;
+    let mut mine = editor.root().state.clone();
+    shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
+    let mut root = delta.root.clone();
+    delta.horizon.into_iter().for_each(|horizon| root.cancel_unknown(&mine, horizon));
+    root.merge(&mine);
+    root.cancel_other_kinds();
+    let Some(kind) = root.head.kind() else { return };
+    if ctx.space.stored(&key).is_some_and(|view| visible::kind(&view) != Some(kind)) {
+        apply::delete(ctx, &key);
+        editor.cancel_elements(ctx.space);
+    }
+    let deadline = root.head.deadline();
+    apply_string(ctx, editor, &mine, &root);
+    if let Some(origin) = origin(&root, &mine, &delta.root, delta.sender) {
+        *editor.edit_root_from(origin) = root;
+    }
+    let mut difference = Difference::default();
+    for (name, theirs) in &delta.elements {
+        let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
+        shadow::fill(ctx.space, &key, name, &mut mine);
+        let mut cell = theirs.clone();
+        delta.horizon.into_iter().for_each(|horizon| cell.cancel_unknown(&mine, horizon));
+        cell.merge(&mine);
+        match Kind::split_name(name) {
+            Some((its_kind, element)) if its_kind == kind => {
+                difference.add(element, mine.shown(kind), cell.shown(kind))
+            }
+            _ => cell.cancel(),
+        }
+        if let Some(origin) = origin(&cell, &mine, theirs, delta.sender) {
+            editor.change_cell(ctx.space, name, Stored { state: cell, listed }, origin);
+        }
+    }
+    difference.apply(ctx, &key, kind);
+    apply::set_deadline(ctx, &key, deadline);
+}
+
+fn apply_string(ctx: &mut Context<'_, '_>, editor: &Editor<'_>, mine: &Root, merged: &Root) {
+    if merged.head.kind() != Some(Kind::String) || merged.string == mine.string {
+        return;
+    }
+    match merged.string.shown(Kind::String) {
+        None => apply::delete(ctx, &editor.key),
+        shown if shown == mine.string.shown(Kind::String) => {}
+        Some(value) => apply::set_string(ctx, &editor.key, Cow::into_owned(value), merged.string.is_counter()),
+    }
+}
+
+/// If a merged state must be listed: the node that has it already, if any.
+fn origin<T: PartialEq>(merged: &T, mine: &T, theirs: &T, sender: Writer) -> Option<Writer> {
+    if merged != theirs { Some(Writer::NONE) } else { (merged != mine).then_some(sender) }
+}

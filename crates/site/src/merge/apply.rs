@@ -1,0 +1,161 @@
+//! Changes keys as a merge has decided. The journal gets ordinary commands, and subscribers the events of those.
+
+use std::borrow::Cow;
+
+use command::context::Context;
+use command::effects::class;
+use crdt::{Kind, score_of};
+use keyspace::{Expiry, Key, UnixMillis};
+use structures::number;
+use value::{Hash, Set, Zset};
+
+use super::list;
+
+const KIND_FITS: &str = "a key of another kind is deleted first";
+
+/// The elements of one key that change.
+#[derive(Default)]
+pub(super) struct Difference<'d> {
+    written: Vec<(&'d [u8], Vec<u8>)>,
+    removed: Vec<&'d [u8]>,
+}
+
+impl<'d> Difference<'d> {
+    pub fn add(&mut self, element: &'d [u8], old: Option<Cow<'_, [u8]>>, new: Option<Cow<'_, [u8]>>) {
+        match new {
+            _ if new == old => {}
+            Some(value) => self.written.push((element, value.into_owned())),
+            None => self.removed.push(element),
+        }
+    }
+
+    /// Writes come first, so that the key does not lose its deadline by being empty in between.
+    pub fn apply(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind) {
+        let Difference { written, removed } = self;
+        let (class, write_event, remove_event) = match kind {
+            Kind::String => return,
+            Kind::Hash => (class::HASH, "hset", "hdel"),
+            Kind::Set => (class::SET, "sadd", "srem"),
+            Kind::SortedSet => (class::ZSET, "zadd", "zrem"),
+            Kind::List => return list::apply(ctx, key, written, removed),
+        };
+        if !written.is_empty() {
+            put(ctx, key, kind, &written);
+            ctx.changed(key, class, write_event, written.len() as u64);
+            if kind == Kind::Hash {
+                ctx.name_fields(written.iter().map(|(field, _)| field));
+            }
+        }
+        if !removed.is_empty() {
+            let is_empty = remove(ctx, key, kind, &removed);
+            journal(ctx, remove_event, key, removed.iter().copied());
+            ctx.changed(key, class, remove_event, removed.len() as u64);
+            if kind == Kind::Hash {
+                ctx.name_fields(&removed);
+            }
+            if is_empty {
+                drop_key(ctx, key);
+            }
+        }
+    }
+}
+
+/// Journals a command about a key.
+pub(super) fn journal<'w>(
+    ctx: &mut Context<'_, '_>,
+    command: &'w str,
+    key: &Key<'w>,
+    rest: impl IntoIterator<Item = &'w [u8]>,
+) {
+    if ctx.effects.is_logged() {
+        let words: smallvec::SmallVec<[&[u8]; 6]> = [command.as_bytes(), key.bytes].into_iter().chain(rest).collect();
+        ctx.effects.rewrite(ctx.space.db, &words);
+    }
+}
+
+/// Stores and journals a string, or elements of a hash, set or sorted set. It raises no event.
+pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: &[(&[u8], Vec<u8>)]) {
+    let limits = &ctx.env.limits;
+    match kind {
+        Kind::String => {
+            for (_, value) in values {
+                ctx.space.set_string(key, value, Expiry::Keep);
+                journal(ctx, "set", key, [&value[..], b"keepttl"]);
+            }
+        }
+        Kind::Hash => {
+            let hash = ctx.space.edit_or_create::<Hash>(key).expect(KIND_FITS);
+            values.iter().for_each(|(field, value)| _ = hash.set(field, value, limits));
+            journal(ctx, "hset", key, values.iter().flat_map(|(field, value)| [*field, value]));
+        }
+        Kind::Set => {
+            let set = ctx.space.edit_or_create::<Set>(key).expect(KIND_FITS);
+            set.prepare(values[0].0, values.len(), limits);
+            values.iter().for_each(|(member, _)| _ = set.add(member, limits));
+            journal(ctx, "sadd", key, values.iter().map(|(member, _)| *member));
+        }
+        Kind::SortedSet => {
+            let zset = ctx.space.edit_or_create::<Zset>(key).expect(KIND_FITS);
+            let scores = values.iter().map(|(member, value)| (*member, score_of(value).unwrap_or(0.0)));
+            let scores = scores.inspect(|(member, score)| _ = zset.insert(member, *score, limits));
+            let words: Vec<_> = scores.map(|(member, score)| (number::double(score), member)).collect();
+            journal(ctx, "zadd", key, words.iter().flat_map(|(score, member)| [score.as_bytes(), member]));
+        }
+        Kind::List => unreachable!("list elements have positions"),
+    }
+}
+
+/// Returns whether the collection is empty now.
+fn remove(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, elements: &[&[u8]]) -> bool {
+    let remaining = match kind {
+        Kind::Hash => ctx.space.edit::<Hash>(key).expect(KIND_FITS).map(|hash| {
+            elements.iter().for_each(|field| _ = hash.remove(field));
+            hash.len()
+        }),
+        Kind::Set => ctx.space.edit::<Set>(key).expect(KIND_FITS).map(|set| {
+            elements.iter().for_each(|member| _ = set.remove(member));
+            set.len()
+        }),
+        _ => ctx.space.edit::<Zset>(key).expect(KIND_FITS).map(|zset| {
+            elements.iter().for_each(|member| _ = zset.remove(member));
+            zset.len()
+        }),
+    };
+    remaining == Some(0)
+}
+
+pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8>, is_counter: bool) {
+    put(ctx, key, Kind::String, &[(b"", value)]);
+    ctx.changed(key, class::STRING, if is_counter { "incrby" } else { "set" }, 1);
+}
+
+pub(super) fn delete(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
+    if drop_key(ctx, key) {
+        journal(ctx, "del", key, []);
+    }
+}
+
+/// Removes a key without journaling that. If its deadline has passed, the peer has merely been the first to expire it.
+pub(super) fn drop_key(ctx: &mut Context<'_, '_>, key: &Key<'_>) -> bool {
+    let has_expired = ctx.space.is_expired(key);
+    let existed = ctx.space.remove(key, ctx.deletion());
+    if existed {
+        let (class, event) = if has_expired { (class::EXPIRED, "expired") } else { (class::GENERIC, "del") };
+        ctx.space.stats.expired += u64::from(has_expired);
+        ctx.changed(key, class, event, 1);
+    }
+    existed
+}
+
+pub(super) fn set_deadline(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadline: Option<i64>) {
+    let deadline = deadline.map(|at| UnixMillis(at.max(0)));
+    if ctx.space.stored(key).is_none_or(|view| view.expire() == deadline) {
+        return;
+    }
+    ctx.space.set_expire(key, deadline);
+    match deadline {
+        Some(at) => journal(ctx, "pexpireat", key, [number::int(at.0).as_bytes()]),
+        None => journal(ctx, "persist", key, []),
+    }
+    ctx.changed(key, class::GENERIC, if deadline.is_some() { "expire" } else { "persist" }, 1);
+}

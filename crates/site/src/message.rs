@@ -1,0 +1,117 @@
+//! The messages that keep track of what has been delivered.
+//!
+//! ```text
+//!   SITE HELLO from to   ─►  Status
+//!   SITE MERGE …         ─►  OK          any number of them
+//!   SITE BEAT from Beat  ─►  Status      sent only when all earlier merges are acknowledged
+//! ```
+
+use crdt::codec::Codec;
+use crdt::{Dot, Malformed, Stamp, Writer, codec};
+
+use crate::{Address, BySlot};
+
+/// What a primary is to a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Role {
+    /// It has no keys of it that clients could see.
+    #[default]
+    Elsewhere = 0,
+    /// `MIGRATE` is bringing the keys here.
+    Importing = 1,
+    /// It owns the slot, and `MIGRATE` is taking the keys away.
+    Migrating = 2,
+    /// It owns the slot and has all of its keys.
+    Stable = 3,
+}
+
+impl Role {
+    /// Whether it may have keys of the slot.
+    pub(crate) fn holds(self) -> bool {
+        self != Role::Elsewhere
+    }
+
+    /// Whether merges for the slot go to it.
+    pub(crate) fn owns(self) -> bool {
+        matches!(self, Role::Migrating | Role::Stable)
+    }
+}
+
+impl Codec for Role {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (*self as u8).encode(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let roles = [Role::Elsewhere, Role::Importing, Role::Migrating, Role::Stable];
+        roles.get(usize::decode(input)?).copied().ok_or(Malformed)
+    }
+}
+
+/// How a node stands with one peer, in one slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Standing {
+    pub role: Role,
+    /// Changes before this have left its change list, and their tombstones may be gone.
+    pub settled: Stamp,
+    /// The last heartbeat that it has accepted from the peer.
+    pub heard: Dot,
+    /// Its last heartbeat that the peer has accepted.
+    pub pushed: Dot,
+    /// The least [`Standing::met`] over all of its peers. They all have had the entries that were born before this.
+    pub horizon: Stamp,
+    /// All of this was forgotten after the generation that was asked about.
+    pub is_reset: bool,
+}
+
+codec!(Standing { role, settled, heard, pushed, horizon, is_reset });
+
+impl Standing {
+    /// Up to when heartbeats have passed in both directions.
+    pub fn met(self) -> Stamp {
+        self.heard.born.min(self.pushed.born)
+    }
+}
+
+/// The reply to `SITE HELLO` and `SITE BEAT`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Status {
+    pub name: String,
+    pub unix_ms: i64,
+    pub databases: u16,
+    /// [`Writer::NONE`] unless it is a primary.
+    pub writer: Writer,
+    /// Counts its resets.
+    pub generation: u64,
+    pub slots: BySlot<Standing>,
+    /// The primaries of its cluster.
+    pub primaries: Vec<Address>,
+}
+
+codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries });
+
+/// What a heartbeat says about one slot: "you have all that I listed before this heartbeat".
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Claim {
+    /// It follows a full exchange of the slot.
+    pub is_fresh: bool,
+    /// The sender's [`Standing::settled`].
+    pub settled: Stamp,
+    /// The sender's [`Standing::met`].
+    pub met: Stamp,
+}
+
+codec!(Claim { is_fresh, settled, met });
+
+/// A heartbeat.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Beat {
+    /// Its stamp and its sender.
+    pub dot: Dot,
+    /// The writer and the generation in the last status. Claims are void for slots that were reset since.
+    pub receiver: Writer,
+    pub basis: u64,
+    pub claims: BySlot<Option<Claim>>,
+}
+
+codec!(Beat { dot, receiver, basis, claims });

@@ -1,0 +1,141 @@
+//! Records what a client's write has done, in the shadows of its keys.
+//!
+//! ```text
+//!   expired keys are deleted ─► intent: what may happen to each key ─► handler ─► edit: the shadow follows the key ─► notes
+//! ```
+//!
+//! Handlers do not know of sites. Shadows and notes are changed within the command's atomic operation, so a script that is rolled
+//! back takes them along.
+
+mod edit;
+pub(crate) mod intent;
+mod list;
+
+use command::context::{Context, Done, Handler};
+use command::effects::Propagate;
+use command::keyspec::KeyFlags;
+use keyspace::{DbIndex, Key, OnExpired};
+use resp::args::{Args, OwnedArgs};
+use resp::error;
+use resp::reply::Reply;
+use resp::value::{Decoder, Limits, Value};
+use smallvec::SmallVec;
+
+use self::edit::{Before, Edit};
+use self::intent::{Intent, Request};
+use crate::Site;
+use crate::editor::{Editor, Notes};
+
+/// A key that the command may write.
+struct Target<'a> {
+    db: DbIndex,
+    key: Key<'a>,
+    before: Option<Before>,
+    edit: Edit<'a>,
+}
+
+/// Runs a command that is not flagged as a write.
+pub(crate) fn read(handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
+    if ctx.row.fullname != "pfcount" || ctx.args.len() != 2 {
+        return handler(ctx);
+    }
+    // The count of one key would be cached in its value. The count of a union is not.
+    let args = OwnedArgs::from_slices(&[ctx.args.at(0), ctx.args.at(1), ctx.args.at(1)]);
+    call_with(handler, ctx, args.as_args(), None)
+}
+
+/// Runs a write.
+pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
+    let Some(intent) = intent::of(ctx.row.fullname) else {
+        return Err(error::site::unsupported(ctx.row.fullname).into());
+    };
+    if ctx.space.on_expired == OnExpired::Hide {
+        ctx.space.on_expired = OnExpired::Delete;
+    }
+    let (mut notes, expired) = (Notes::new(), ctx.space.expired.len());
+    let targets = plan(intent, ctx);
+    let expired = record_expired(site, ctx, expired, &mut notes);
+    // Without a key to write, as in SORT, it is a read. Otherwise expired sources are deleted too, or replicas would use them.
+    if targets.is_empty() && ctx.space.on_expired == OnExpired::Delete {
+        ctx.space.on_expired = OnExpired::Hide;
+    }
+    let (done, reply) = match targets.iter().any(|target| target.edit.needs_reply()) {
+        true => call_and_read_reply(handler, ctx),
+        false => (handler(ctx), Value::Null),
+    };
+    debug_assert!(ctx.effects.dirty == 0 || !targets.is_empty(), "{} has written unseen", ctx.row.fullname);
+    // What follows comes after the command in the journal.
+    ctx.effects.settle(ctx.space.db, ctx.row, &ctx.args);
+    ctx.effects.propagate = Propagate::Rewritten;
+    record_expired(site, ctx, expired, &mut notes);
+    if done.is_ok() && (ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname)) {
+        let limits = &ctx.env.limits;
+        for Target { db, key, before, edit } in targets {
+            ctx.in_db(db, |ctx| {
+                let mut editor = Editor::open(site, ctx.space, key, limits);
+                edit.record(&mut editor, ctx, before, &reply);
+                editor.finish(ctx.space, &mut notes);
+            });
+        }
+        ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
+    }
+    journal(ctx, &notes);
+    done
+}
+
+/// Adds notes to the command's effects.
+pub(crate) fn journal(ctx: &mut Context<'_, '_>, notes: &Notes) {
+    notes.iter().for_each(|(db, note)| ctx.effects.rewrite(*db, &[b"PING", note]));
+}
+
+/// Looks at each key that the command may write, and deletes it if it has expired.
+fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>) -> SmallVec<[Target<'a>; 1]> {
+    let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
+    let written = row.keys_of(&args).into_iter().flatten().filter(|at| !at.flags.contains(KeyFlags::RO));
+    // The key specs of PFMERGE demand a source, but the command does not.
+    let lone_destination = (row.fullname == "pfmerge" && args.len() == 2).then_some(1);
+    let written = written.map(|at| at.index as usize).chain(lone_destination);
+    let other_db = row.databases.among(&args, ctx.env.databases.into()).last().map(|db| DbIndex(*db as u16));
+    // MOVE writes its key in two databases, COPY only in the one that it names.
+    let first_db = other_db.filter(|_| row.fullname == "copy").unwrap_or(selected);
+    let moved = other_db.filter(|_| row.fullname == "move").map(|db| (db, 1));
+    let places = written.map(|index| (first_db, index)).chain(moved);
+    let mut targets = SmallVec::new();
+    for (nth, (db, index)) in places.enumerate() {
+        let key = ctx.key(index);
+        ctx.in_db(db, |ctx| {
+            let view = ctx.space.peek(&key);
+            let before = view.as_ref().map(Before::of);
+            targets.push(Target { db, key, before, edit: intent(&Request { args, nth, view: view.as_ref() }) });
+        });
+    }
+    targets
+}
+
+/// Records the deletion of the expired keys from index `from` on, and returns how many there are.
+fn record_expired(site: &Site, ctx: &mut Context<'_, '_>, from: usize, notes: &mut Notes) -> usize {
+    let limits = &ctx.env.limits;
+    for at in from..ctx.space.expired.len() {
+        let (db, name) = ctx.space.expired[at].clone();
+        ctx.in_db(db, |ctx| {
+            let mut editor = Editor::open(site, ctx.space, ctx.space.key(&name), limits);
+            editor.cancel_elements(ctx.space);
+            editor.cancel_root();
+            editor.finish(ctx.space, notes);
+        });
+    }
+    ctx.space.expired.len()
+}
+
+fn call_and_read_reply(handler: Handler, ctx: &mut Context<'_, '_>) -> (Done, Value) {
+    let mut reply = Reply::new(ctx.reply.proto);
+    let done = call_with(handler, ctx, ctx.args, Some(&mut reply));
+    let decoded = Decoder::new(Limits::default()).decode(&reply.bytes.copy_from(0));
+    ctx.reply.append(reply);
+    (done, decoded.ok().and_then(|(_, value)| value).unwrap_or(Value::Null))
+}
+
+fn call_with(handler: Handler, ctx: &mut Context<'_, '_>, args: Args<'_>, reply: Option<&mut Reply>) -> Done {
+    let Context { row, space, effects, env, random, .. } = ctx;
+    handler(&mut Context { row, args, space, reply: reply.unwrap_or(ctx.reply), effects, env, random })
+}

@@ -1,0 +1,54 @@
+//! The values that clients see, read as the values of cells.
+
+use crdt::{Kind, score_bytes};
+use keyspace::{Key, Space, View};
+use structures::entry::Payload;
+use value::{List, Value};
+
+/// The kind of a value; `None` if it cannot be merged.
+pub(crate) fn kind(view: &View<'_>) -> Option<Kind> {
+    match view.payload() {
+        Payload::Int(_) | Payload::Bytes { .. } | Payload::Value(Value::Raw(_)) => Some(Kind::String),
+        Payload::Value(Value::Hash(_)) => Some(Kind::Hash),
+        Payload::Value(Value::Set(_)) => Some(Kind::Set),
+        Payload::Value(Value::Zset(_)) => Some(Kind::SortedSet),
+        Payload::Value(Value::List(_)) => Some(Kind::List),
+        Payload::Value(Value::Stream(_) | Value::VectorSet(_) | Value::Array(_)) => None,
+    }
+}
+
+/// The value of a string, or of an element of a hash, set or sorted set. It is absent if the key has another kind.
+pub(crate) fn value(view: &View<'_>, kind: Kind, element: &[u8]) -> Option<Vec<u8>> {
+    match (kind, view.payload()) {
+        (Kind::String, _) => view.string().ok().map(|string| string.to_vec()),
+        (Kind::Hash, Payload::Value(Value::Hash(hash))) => hash.get(element).map(|value| value.to_vec()),
+        (Kind::Set, Payload::Value(Value::Set(set))) => set.contains(element).then(Vec::new),
+        (Kind::SortedSet, Payload::Value(Value::Zset(zset))) => zset.score(element).map(|it| score_bytes(it).to_vec()),
+        _ => None,
+    }
+}
+
+/// Whether a hash, set or sorted set has an element.
+pub(crate) fn contains(view: &View<'_>, element: &[u8]) -> bool {
+    match view.payload() {
+        Payload::Value(Value::Hash(hash)) => hash.contains(element),
+        Payload::Value(Value::Set(set)) => set.contains(element),
+        Payload::Value(Value::Zset(zset)) => zset.score(element).is_some(),
+        _ => false,
+    }
+}
+
+/// The cell names of all elements of a hash, set or sorted set.
+pub(crate) fn cell_names(view: &View<'_>) -> Vec<Vec<u8>> {
+    match view.payload() {
+        Payload::Value(Value::Hash(hash)) => hash.iter().map(|it| Kind::Hash.cell_name(&it.field.text())).collect(),
+        Payload::Value(Value::Set(set)) => set.iter().map(|member| Kind::Set.cell_name(&member.text())).collect(),
+        Payload::Value(Value::Zset(zset)) => zset.iter().map(|it| Kind::SortedSet.cell_name(&it.0.text())).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The list under a key.
+pub(crate) fn list<'s>(space: &'s Space<'_>, key: &Key<'_>) -> Option<&'s List> {
+    space.stored(key)?.collection().ok()
+}
