@@ -6,6 +6,7 @@
 //!   tags       12            clients of a cluster have their keys in so many slots
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, migrate, failover, force
 //!   rest-ms    600           how long it rests in between
+//!   site       cluster 2 1   one line for each active-active site: single, sentinel, or a cluster's shards and replicas
 //!   clients    1..3
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
@@ -47,6 +48,37 @@ impl Span {
     }
 }
 
+/// The topology of one active-active site.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SiteShape {
+    /// One server.
+    Single,
+    /// A primary, a replica and three Sentinels.
+    Sentinel,
+    /// So many shards, each with so many replicas.
+    Cluster(usize, usize),
+}
+
+impl SiteShape {
+    fn parse(text: &str) -> Option<Self> {
+        Some(match text.split_whitespace().collect::<Vec<_>>()[..] {
+            ["single"] => SiteShape::Single,
+            ["sentinel"] => SiteShape::Sentinel,
+            ["cluster", shards, replicas] => SiteShape::Cluster(shards.parse().ok()?, replicas.parse().ok()?),
+            _ => return None,
+        })
+    }
+
+    /// How many servers it has.
+    pub fn servers(self) -> usize {
+        match self {
+            SiteShape::Single => 1,
+            SiteShape::Sentinel => 2,
+            SiteShape::Cluster(shards, replicas) => shards * (1 + replicas),
+        }
+    }
+}
+
 /// See the head of this file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Scenario {
@@ -54,6 +86,8 @@ pub struct Scenario {
     pub name: String,
     /// Primaries of a cluster; none: the servers are no cluster.
     pub shards: Span,
+    /// Active-active sites. With any, they are the whole deployment.
+    pub sites: Vec<SiteShape>,
     /// What the operator of a cluster does.
     pub chores: Chores,
     /// How long the operator rests between two chores, on average, in ms.
@@ -116,6 +150,7 @@ impl Scenario {
         let mut scenario = Scenario {
             name: name.to_owned(),
             shards: one(0),
+            sites: Vec::new(),
             chores: Chores::default(),
             rest_ms: 600,
             tags: 12,
@@ -151,6 +186,7 @@ impl Scenario {
         let value = value.trim();
         match key {
             "shards" => self.shards = Span::parse(value)?,
+            "site" => self.sites.push(SiteShape::parse(value)?),
             "chore" => {
                 let (name, weight) = value.split_once(char::is_whitespace)?;
                 let weight = weight.trim().parse().ok()?;

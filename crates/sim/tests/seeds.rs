@@ -47,6 +47,11 @@ scenarios! {
     sentinel: "sentinel.txt",
     sentinel_addresses: "sentinel-addresses.txt",
     sentinel_durable: "sentinel-durable.txt",
+    sites: "sites.txt",
+    sites_cluster: "sites-cluster.txt",
+    sites_cluster_failover: "sites-cluster-failover.txt",
+    sites_restore: "sites-restore.txt",
+    sites_sentinel: "sites-sentinel.txt",
     threads: "threads.txt",
 }
 

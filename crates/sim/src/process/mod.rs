@@ -24,6 +24,8 @@ pub mod roamer;
 pub mod script;
 pub mod sentinel;
 pub mod server;
+pub mod site_client;
+mod site_links;
 mod threads;
 mod wire;
 

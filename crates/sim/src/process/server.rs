@@ -39,6 +39,7 @@ use super::bus::{BUS_PORT, BusSide};
 use super::host::{self, Desk, Ended};
 use super::migrator::Migrator;
 use super::sentinel::Watcher;
+use super::site_links::SiteSide;
 use super::threads::{self, Threads};
 use super::wire::Wire;
 use crate::disk::SimDisk;
@@ -109,6 +110,8 @@ pub struct ServerProgram<'s> {
     bus: Option<BusSide<'s>>,
     /// The links to those whom it watches, in a Sentinel.
     watcher: Option<Watcher<'s>>,
+    /// The links to other sites, in an active-active site.
+    site: Option<SiteSide<'s>>,
     migrator: Migrator,
     /// When the primary was last heard.
     heard: Micros,
@@ -159,6 +162,7 @@ impl<'s> ServerProgram<'s> {
         let mut program = ServerProgram {
             bus: server.cluster.as_ref().map(|_| BusSide::new(pid, server, disk.clone())),
             watcher: Watcher::of(pid, server, clock.clone()),
+            site: SiteSide::of(pid, server, background(server, assemble::SITE), disk.clone()),
             migrator: Migrator::default(),
             heard: 0,
             pid,
@@ -238,6 +242,9 @@ impl<'s> ServerProgram<'s> {
         if let Some(watcher) = &mut self.watcher {
             watcher.connected(conn);
         }
+        if let Some(site) = &mut self.site {
+            site.connected(conn);
+        }
         self.migrator.connected(conn, u);
         self.settle(u);
     }
@@ -259,7 +266,9 @@ impl<'s> ServerProgram<'s> {
                     self.linked(went, u);
                 } else if let Some(watcher) = &mut self.watcher {
                     watcher.received(conn, bytes, u);
-                } else if !self.bus.as_mut().is_some_and(|bus| bus.received(conn, bytes)) {
+                } else if !self.bus.as_mut().is_some_and(|bus| bus.received(conn, bytes))
+                    && !self.site.as_mut().is_some_and(|site| site.received(conn, bytes))
+                {
                     self.migrator.received(conn, bytes, u);
                 }
             }
@@ -309,6 +318,9 @@ impl<'s> ServerProgram<'s> {
         if let Some(bus) = &mut self.bus {
             bus.closed(conn);
         }
+        if let Some(site) = &mut self.site {
+            site.closed(conn);
+        }
         self.migrator.closed(self.pid, conn, u);
         self.settle(u);
     }
@@ -328,7 +340,7 @@ impl<'s> ServerProgram<'s> {
         let node = node.map(|at| at.0).into_iter().chain(self.bus.as_ref().and_then(BusSide::deadline)).min();
         let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at));
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
-        let tick = self.cron.next_tick() * 1000;
+        let tick = (self.cron.next_tick() * 1000).min(self.site.as_ref().map_or(Micros::MAX, SiteSide::deadline));
         tick.min(watcher).min(worker).min(link).min(job).min(node).min(self.migrator.deadline())
     }
 
@@ -395,6 +407,9 @@ impl<'s> ServerProgram<'s> {
             }
             if self.threads.is_calm() {
                 self.look_after_link(u);
+                if let Some(site) = self.site.as_mut().filter(|_| self.threads.is_calm()) {
+                    site.turn(u);
+                }
             }
             if self.job.is_none()
                 && let Some(job) = self.server.persistence.jobs.take()

@@ -84,7 +84,9 @@ impl World<'_> {
             Name::Slow => self.u.net.slow(who, fault.amount as u64, begins),
             Name::Reset if begins => self.reset(who),
             Name::Clock if begins => {
-                self.processes[who.index()].clock.jump(fault.amount);
+                // Sites whose clocks are a minute apart refuse to link, and so would never converge.
+                let ms = if self.scenario.sites.is_empty() { fault.amount } else { fault.amount % 15_000 };
+                self.processes[who.index()].clock.jump(ms);
                 self.processes[who.index()].rearm(&mut self.u);
             }
             Name::Failover | Name::ForceFailover if begins && self.sentinels > 0 => {

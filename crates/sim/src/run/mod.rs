@@ -12,6 +12,7 @@ mod happen;
 mod neighbor;
 mod operator;
 mod proxy;
+mod sites;
 mod watch;
 
 use std::cell::OnceCell;
@@ -168,6 +169,7 @@ impl<'s> World<'s> {
         let mut shape = u.random.fork();
         let shards = scenario.shards.draw(&mut shape) as usize;
         let servers = shards.max(1) * (1 + scenario.replicas.draw(&mut shape) as usize);
+        let servers = scenario.sites.iter().map(|site| site.servers()).reduce(|sum, n| sum + n).unwrap_or(servers);
         let sentinels = scenario.sentinels.draw(&mut shape) as usize;
         let clients = scenario.clients.draw(&mut shape) as usize;
         let think = scenario.think_ms.draw(&mut shape) * 1000;
@@ -205,7 +207,7 @@ impl<'s> World<'s> {
             servers,
             faults,
         };
-        for n in 0..servers {
+        for n in (0..servers).filter(|_| scenario.sites.is_empty()) {
             world.prepare_files(Pid(n as u16));
             world.start_server(Pid(n as u16), (n > 0 && shards == 0).then_some(Pid(0)));
             if sentinels > 0 {
@@ -243,7 +245,7 @@ impl<'s> World<'s> {
             Err(why) => panic!("server {} cannot start: {why}", pid.0),
         };
         process.start(Program::Server(Box::new(program)), &mut self.u);
-        if pid.index() >= self.servers {
+        if pid.index() >= self.servers || !self.scenario.sites.is_empty() {
             return;
         }
         if self.sentinels > 0 {
@@ -289,6 +291,9 @@ impl<'s> World<'s> {
     }
 
     fn live(&mut self) -> Result<(), String> {
+        if !self.scenario.sites.is_empty() {
+            return self.live_as_sites();
+        }
         let run = self.scenario.run_ms * 1000;
         if self.cluster.is_some() {
             self.form()?;

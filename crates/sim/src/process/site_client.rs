@@ -1,0 +1,126 @@
+//! A client of one active-active site. All sites write the same few keys, so that they conflict.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use discovery::Refusal;
+
+use super::script::Hand;
+use super::server::pid_of;
+use crate::random::Random;
+use crate::world::{Micros, Pid};
+
+/// A counter and a list that are only added to.
+pub const TOTAL: &str = "{0}total";
+/// See [`TOTAL`].
+pub const LOG: &str = "{1}log";
+
+const PATIENCE: Micros = 500_000;
+
+/// `K` is a key of the command's usual type or, now and then, of any; `J` is another of that slot; `N` is a small number.
+#[rustfmt::skip]
+const COMMANDS: &[(char, &[&str])] = &[
+    ('s', &["SET K N", "SET K text PX N00", "APPEND K N", "INCRBY K N", "INCRBY K -N", "INCRBYFLOAT K 0.N", "GETDEL K"]),
+    ('p', &["PFADD K N N", "PFCOUNT K"]),
+    ('h', &["HSET K N N N text", "HINCRBY K N N", "HDEL K N N"]),
+    ('m', &["SADD K N N", "SREM K N N", "SPOP K", "SMOVE K J N", "SUNIONSTORE J K J"]),
+    ('z', &["ZADD K N N N N", "ZINCRBY K N.5 N", "ZREM K N", "ZPOPMIN K", "ZREMRANGEBYSCORE K N 9"]),
+    ('l', &["RPUSH K N N", "LPUSH K N N", "LPOP K", "RPOP K N", "LINSERT K AFTER N N", "LSET K 1 N", "LREM K 0 N", "LMOVE K J LEFT RIGHT"]),
+];
+
+const ON_ANY_TYPE: &[&str] =
+    &["DEL K", "PEXPIRE K N00", "EXPIRE K N000", "PERSIST K", "RENAME K J", "COPY K J REPLACE"];
+
+/// What the clients of all sites have done to [`TOTAL`] and to [`LOG`].
+#[derive(Default)]
+pub struct Tally {
+    /// Additions that were acknowledged.
+    pub acknowledged: [usize; 2],
+    /// Those and the ones without an answer.
+    pub possible: [usize; 2],
+    /// The clients are to stop.
+    pub is_quiet: bool,
+}
+
+/// One client.
+pub struct SiteClient {
+    /// The servers of its site.
+    pub nodes: Vec<Pid>,
+    /// Keys have the hash tags from 0 up to this.
+    pub tags: u64,
+    /// The average pause between two commands.
+    pub think: Micros,
+    /// Its source of randomness.
+    pub random: Random,
+    /// Shared by all clients.
+    pub tally: Rc<RefCell<Tally>>,
+}
+
+impl SiteClient {
+    /// Writes until it is told to stop.
+    pub async fn work(mut self, hand: Hand) {
+        let mut node = self.nodes[0];
+        loop {
+            hand.sleep(self.random.between(1, 2 * self.think)).await;
+            if self.tally.borrow().is_quiet {
+                return;
+            }
+            let counted = self.random.chance(200).then(|| self.random.below(2) as usize);
+            let line = match counted {
+                Some(0) => format!("INCR {TOTAL}"),
+                Some(_) => format!("RPUSH {LOG} {}", hand.now()),
+                None => self.command(),
+            };
+            counted.into_iter().for_each(|at| self.tally.borrow_mut().possible[at] += 1);
+            let outcome = self.run(&hand, &mut node, &line).await;
+            hand.note(format!("{line} at {}: {outcome:?}", node.0));
+            match (counted, outcome) {
+                (Some(at), Some(true)) => self.tally.borrow_mut().acknowledged[at] += 1,
+                (Some(at), Some(false)) => self.tally.borrow_mut().possible[at] -= 1,
+                _ => {}
+            }
+        }
+    }
+
+    fn command(&mut self) -> String {
+        let random = &mut self.random;
+        let (kind, commands) = *random.pick(COMMANDS);
+        let template = if random.chance(200) { random.pick(ON_ANY_TYPE) } else { random.pick(commands) };
+        let (tag, kind) = (random.below(self.tags), if random.chance(150) { 'x' } else { kind });
+        let mut line = String::new();
+        let (name, arguments) = template.split_once(' ').unwrap_or_default();
+        for word in arguments.split(' ') {
+            line.push(' ');
+            match word {
+                "K" | "J" => line.push_str(&format!("{{{tag}}}{kind}{}", u8::from(word == "J" || random.chance(200)))),
+                _ => line
+                    .extend(word.chars().map(|c| if c == 'N' { char::from(b'1' + random.below(4) as u8) } else { c })),
+            }
+        }
+        format!("{name}{line}")
+    }
+
+    /// Whether the command has run; `None` if that is unknown.
+    async fn run(&mut self, hand: &Hand, node: &mut Pid, line: &str) -> Option<bool> {
+        let mut commands = vec![line.split(' ').collect::<Vec<_>>()];
+        for _ in 0..4 {
+            let Ok((replies, _)) = hand.calls(*node, &commands, PATIENCE).await else {
+                *node = *self.random.pick(&self.nodes);
+                return None;
+            };
+            let Some(error) = replies.last()?.as_error() else { return Some(true) };
+            commands.drain(..commands.len() - 1);
+            let to = match Refusal::parse(error) {
+                Some(Refusal::Moved(to)) => to.host,
+                Some(Refusal::Ask(to)) => {
+                    commands.insert(0, vec!["ASKING"]);
+                    to.host
+                }
+                Some(Refusal::ReadOnly) => None,
+                _ => break,
+            };
+            *node = to.and_then(|host| pid_of(host.parse().ok()?)).unwrap_or_else(|| *self.random.pick(&self.nodes));
+        }
+        Some(false)
+    }
+}

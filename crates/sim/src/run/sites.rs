@@ -1,0 +1,201 @@
+//! A universe of active-active sites.
+//!
+//! After healing, all sites must have equal keys, values and deadlines; every replica must equal its primary; every link must be
+//! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter and the list that are
+//! only added to must have every acknowledged addition once.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use cluster_admin::Slot;
+use keyspace::shadow::{Shadow, shadows_of};
+use keyspace::{DbIndex, ShardId};
+
+use super::World;
+use crate::process::host::CONFIG;
+use crate::process::operator::{Bench, Operator};
+use crate::process::script::{Hand, ScriptProgram};
+use crate::process::server::{PORT, address};
+use crate::process::site_client::{LOG, SiteClient, TOTAL, Tally};
+use crate::process::{COMMON, Process, Program};
+use crate::scenario::SiteShape;
+use crate::world::{Micros, Pid};
+
+/// How often convergence is checked.
+const LOOK: Micros = 500_000;
+
+const SENTINELS: usize = 3;
+
+/// The deadline and the digest of each key.
+type Data = BTreeMap<String, (Option<i64>, String)>;
+
+impl World<'_> {
+    pub(super) fn live_as_sites(&mut self) -> Result<(), String> {
+        let (scenario, mut pids) = (self.scenario, (0..).map(Pid));
+        let sites: Vec<Vec<Pid>> = scenario.sites.iter().map(|it| pids.by_ref().take(it.servers()).collect()).collect();
+        (0..sites.len()).for_each(|site| self.start_site(site, &sites));
+        self.pass(LOOK)?;
+        let benches: Vec<_> =
+            sites.iter().zip(&scenario.sites).filter_map(|(nodes, shape)| self.manage(nodes, *shape)).collect();
+        while !benches.iter().all(|bench| bench.borrow().formed) && self.u.now < scenario.run_ms * 1000 {
+            self.pass(self.u.now + LOOK / 5)?;
+        }
+        let tally = Rc::<RefCell<Tally>>::default();
+        for nodes in &sites {
+            let (nodes, random, tally) = (nodes.clone(), self.u.random.fork(), tally.clone());
+            let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
+            self.start_script(|hand| client.work(hand));
+        }
+        self.pass(scenario.run_ms * 1000)?;
+        self.heal()?;
+        tally.borrow_mut().is_quiet = true;
+        benches.iter().for_each(|bench| bench.borrow_mut().mends = true);
+        let began = self.u.now;
+        loop {
+            self.pass(self.u.now + LOOK)?;
+            let is_repaired = benches.iter().all(|bench| bench.borrow().clean);
+            let Err(why) = (if is_repaired { self.compare(&sites) } else { Err("a cluster needs repair".to_owned()) })
+            else {
+                break;
+            };
+            self.u.trace.say(self.u.now, || format!("not yet: {why}"));
+            if self.u.now - began >= scenario.heal_ms * 1000 {
+                return Err(format!("the sites do not converge: {why}"));
+            }
+        }
+        self.healed_in = self.u.now - began;
+        if scenario.nothing_lost { self.check_additions(&sites[0], &tally.borrow()) } else { Ok(()) }
+    }
+
+    fn start_site(&mut self, site: usize, sites: &[Vec<Pid>]) {
+        let (shape, nodes) = (self.scenario.sites[site], &sites[site]);
+        let mut text = format!("{COMMON}{}site-name s{site}\nsite-peers", self.scenario.server);
+        for (peer, nodes) in sites.iter().enumerate().filter(|(peer, _)| *peer != site) {
+            let seeds: Vec<_> = nodes.iter().take(2).map(|pid| format!("{}:{PORT}", address(*pid))).collect();
+            text.push_str(&format!(" s{peer}={}", seeds.join(",")));
+        }
+        for pid in nodes {
+            let role = match shape {
+                SiteShape::Cluster(..) => "cluster-enabled yes".to_owned(),
+                _ if *pid != nodes[0] => format!("replicaof {} {PORT}", address(nodes[0])),
+                _ => String::new(),
+            };
+            self.processes[pid.index()].disk.place(CONFIG, format!("{text}\n{role}\n").into_bytes());
+            self.start_server(*pid, None);
+        }
+    }
+
+    fn add_process(&mut self) -> Pid {
+        let pid = Pid(self.processes.len() as u16);
+        self.processes.push(Process::new(pid, &mut self.u));
+        pid
+    }
+
+    fn start_script<F: Future<Output = ()> + 'static>(&mut self, script: impl FnOnce(Hand) -> F) {
+        let pid = self.add_process();
+        self.processes[pid.index()].start(Program::Script(Box::new(ScriptProgram::new(pid, script))), &mut self.u);
+    }
+
+    /// Starts the Sentinels or the operator of a site.
+    fn manage(&mut self, nodes: &[Pid], shape: SiteShape) -> Option<Rc<RefCell<Bench>>> {
+        for _ in (0..SENTINELS).filter(|_| shape == SiteShape::Sentinel) {
+            let pid = self.add_process();
+            self.processes[pid.index()].disk.place(CONFIG, self.first_paper(nodes[0], SENTINELS));
+            self.start_sentinel(pid);
+        }
+        let SiteShape::Cluster(_, replicas) = shape else { return None };
+        let bench = Rc::<RefCell<Bench>>::default();
+        let operator = Operator {
+            nodes: nodes.to_vec(),
+            replicas,
+            slots: (0..self.scenario.tags).map(|tag| Slot::of(tag.to_string().as_bytes())).collect(),
+            chores: self.scenario.chores,
+            rest: self.scenario.rest_ms * 1000,
+            random: self.u.random.fork(),
+            bench: bench.clone(),
+        };
+        self.start_script(|hand| operator.work(hand));
+        Some(bench)
+    }
+
+    fn compare(&mut self, sites: &[Vec<Pid>]) -> Result<(), String> {
+        sites.iter().flatten().try_for_each(|pid| self.check_quiet(*pid))?;
+        let mut first: Option<Data> = None;
+        for (site, nodes) in sites.iter().enumerate() {
+            let mut data = Data::new();
+            for pid in nodes {
+                let own = self.data_of(*pid)?;
+                match self.processes[pid.index()].server().and_then(|server| server.follows()) {
+                    None => data.extend(own),
+                    Some((primary, _)) => same(&own, &self.data_of(primary)?, &format!("replica {}", pid.0))?,
+                }
+            }
+            same(&data, first.get_or_insert_with(|| data.clone()), &format!("site {site}"))?;
+        }
+        Ok(())
+    }
+
+    fn check_quiet(&self, pid: Pid) -> Result<(), String> {
+        let server = self.processes[pid.index()].server().ok_or(format!("server {} is down", pid.0))?;
+        let report = server.server.site.as_ref().map(|site| site.report()).unwrap_or_default();
+        let is_quiet = match server.follows() {
+            Some((_, is_online)) => is_online,
+            None => report.unsettled == 0 && report.peers.iter().all(|peer| peer.down.is_none() && peer.pending == 0),
+        };
+        if is_quiet { Ok(()) } else { Err(format!("server {} is not quiet: {report:?}", pid.0)) }
+    }
+
+    /// The data of a server, if it has exactly one cell for each element and no shadow without a key.
+    fn data_of(&mut self, pid: Pid) -> Result<Data, String> {
+        let server = self.processes[pid.index()].server_mut().ok_or(format!("server {} is down", pid.0))?;
+        server.ask(&["PING"], &mut self.u);
+        let (engine, mut keys, mut sizes) = (&server.server.engine, Vec::new(), [BTreeMap::new(), BTreeMap::new()]);
+        for id in (0..engine.map.shards() as u16).map(ShardId) {
+            engine.shards.glance(id, |shard| {
+                let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
+                for view in shard.db(DbIndex(0)).views() {
+                    keys.push((name(view.key()), view.expire().map(|at| at.0)));
+                    let structures::entry::Payload::Value(value) = view.payload() else {
+                        sizes[0].insert(name(view.key()), 0);
+                        continue;
+                    };
+                    sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { value.len() });
+                }
+                let shadows = shard.db(shadows_of(DbIndex(0))).views();
+                sizes[1].extend(shadows.map(|view| (name(view.key()), Shadow(view.payload()).elements().count())));
+            });
+        }
+        same(&sizes[1], &sizes[0], &format!("the number of cells at server {}", pid.0))?;
+        let mut digest = |key: &str| server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u);
+        Ok(keys.into_iter().map(|(key, deadline)| (key.clone(), (deadline, digest(&key)))).collect())
+    }
+
+    fn check_additions(&mut self, nodes: &[Pid], tally: &Tally) -> Result<(), String> {
+        for (at, command) in [["GET", TOTAL], ["LLEN", LOG]].iter().enumerate() {
+            let mut count = |pid: &Pid| {
+                let reply = self.processes[pid.index()].server_mut()?.ask(command, &mut self.u);
+                reply.lines().last()?.trim_start_matches(':').parse::<usize>().ok()
+            };
+            let found = nodes.iter().filter_map(&mut count).max().unwrap_or(0);
+            if !(tally.acknowledged[at]..=tally.possible[at]).contains(&found) {
+                return Err(format!(
+                    "{} has {found} additions, not {}..={}",
+                    command[1], tally.acknowledged[at], tally.possible[at]
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn same<V: PartialEq + std::fmt::Debug>(
+    found: &BTreeMap<String, V>,
+    expected: &BTreeMap<String, V>,
+    what: &str,
+) -> Result<(), String> {
+    match found.keys().chain(expected.keys()).find(|key| found.get(*key) != expected.get(*key)) {
+        Some(key) => Err(format!("{what} differs in {key}: {:?}, not {:?}", found.get(key), expected.get(key))),
+        None => Ok(()),
+    }
+}
