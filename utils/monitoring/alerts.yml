@@ -86,6 +86,14 @@ groups:
           summary: "{{ $labels.instance }} cannot commit writes"
           description: Clients get NOREPLICAS or MASTERDOWN. See durability_reason in INFO durability; rubellite doctor gives the remedy.
 
+      - alert: RubelliteSiteLinkDown
+        expr: redis_site_peer_link_up{job="rubellite"} == 0 and on (instance) redis_instance_info{job="rubellite", role="master"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no link to site {{ $labels.peer }}"
+          description: The sites drift apart, and tombstones stay in memory. See the reason in INFO sites.
+
       - alert: RubelliteTooFewCopies
         expr: redis_durability_copies{job="rubellite"} < 2 and redis_durability_leading{job="rubellite"} == 1
         for: 1m

@@ -8,6 +8,7 @@ const EFFECTS: &[(&[&str], &str)] = &[
     (&["flushall"], "deletes every key in all databases"),
     (&["flushdb"], "deletes every key in the selected database"),
     (&["cluster|flushslot"], "deletes every key in the slot"),
+    (&["site|flush"], "deletes the keys of this node at every site"),
     (&["del", "unlink", "delex", "delifeq"], "deletes keys"),
     (&["rename"], "overwrites the destination key if it exists"),
     (&["ltrim", "xtrim", "zremrangebylex", "zremrangebyrank", "zremrangebyscore"], "deletes a range of elements"),

@@ -44,6 +44,7 @@ pub fn findings(board: &Board) -> Vec<Finding> {
         durability(node, &mut add);
         roster::findings(node).into_iter().for_each(|(weight, text, help)| add(weight, text, help));
         replication(board, node, &mut add);
+        sites(node, &mut add);
         memory(node, &mut add);
         time(node, &mut add);
         clients(node, &mut add);
@@ -129,6 +130,20 @@ fn durability(node: &Node, add: &mut Add<'_>) {
     if info.number("loading") == 1 || info.number("async_loading") == 1 {
         let percent = info.real("loading_loaded_perc");
         add(Weight::Warning, format!("Loading the dataset ({percent:.0}%)."), "");
+    }
+}
+
+fn sites(node: &Node, add: &mut Add<'_>) {
+    let help = "Writes go on, and are merged later. Until then, tombstones and expired keys stay in memory.";
+    for (peer, reason) in node.info.absent_sites() {
+        add(Weight::Warning, format!("The link to site {peer} is down: {reason}."), help);
+    }
+    for (peer, link) in node.info.family("site_peer_") {
+        if link.is("link", "up") && link.number("lag_ms") > 5000 {
+            let (seconds, pending) = (link.number("lag_ms") / 1000, link.number("pending"));
+            let text = format!("Site {peer} is {seconds} s behind, with {pending} changes pending.");
+            add(Weight::Warning, text, "The peer or the network cannot keep up with the write rate.");
+        }
     }
 }
 

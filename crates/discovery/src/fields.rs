@@ -102,6 +102,12 @@ impl Fields {
         self.numbered("proxy_upstream").filter_map(|(_, upstream)| upstream.address("host", "port"))
     }
 
+    /// Of a primary in an active-active site: the other sites to which it has no link, each with the reason.
+    pub fn absent_sites(&self) -> impl Iterator<Item = (&str, &str)> {
+        let peers = self.iter().filter(|_| self.is("role", "master"));
+        peers.filter_map(|(name, line)| Some((name.strip_prefix("site_peer_")?, line.split_once(",reason=")?.1)))
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }

@@ -70,6 +70,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
     Target { name: "server", run: server::clients },
+    Target { name: "site_merge", run: server::site_merge },
     Target { name: "vector_filter", run: data::vector_filter },
 ];
 

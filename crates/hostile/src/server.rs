@@ -18,7 +18,7 @@ const MOST_LINES: usize = 48;
 /// byte chooses the number of threads, and whether the server is a node of a cluster.
 pub fn clients(bytes: &[u8]) {
     let Some((&choice, text)) = bytes.split_first() else { return };
-    converse(choice, lines_of_words(text));
+    converse(choice, "", lines_of_words(text));
 }
 
 /// A script whose lines are parted by semicolons, and behind it what is said to its debugger.
@@ -29,12 +29,18 @@ pub fn debugger(bytes: &[u8]) {
     let mode: &[u8] = if choice & 4 == 0 { b"yes" } else { b"sync" };
     let start: [&[&[u8]]; 2] = [&[b"script", b"debug", mode], &[b"eval", &script, b"1", b"k", b"text"]];
     let start = start.iter().map(|words| words.iter().map(|word| word.to_vec()).collect());
-    converse(choice & 1, start.chain(lines_of_words(typed)));
+    converse(choice & 1, "", start.chain(lines_of_words(typed)));
 }
 
-fn converse(choice: u8, lines: impl Iterator<Item = Vec<Vec<u8>>>) {
+/// Commands for an active-active site, as for [`clients`]. Among them are the messages of its peer `us`.
+pub fn site_merge(bytes: &[u8]) {
+    let Some((&choice, text)) = bytes.split_first() else { return };
+    converse(choice & 1, "site-name eu\nsite-peers us=127.0.0.1:1\n", lines_of_words(text));
+}
+
+fn converse(choice: u8, directives: &str, lines: impl Iterator<Item = Vec<Vec<u8>>>) {
     let (threads, shards) = if choice & 1 == 0 { (1, 1) } else { (2, 4) };
-    let config = format!("{BOUNDS}cluster-enabled {}", if choice & 2 == 0 { "no" } else { "yes" });
+    let config = format!("{BOUNDS}{directives}cluster-enabled {}", if choice & 2 == 0 { "no" } else { "yes" });
     Node::lend(&config, threads, shards, |mut node| {
         node.looks_take(1);
         let connect = |node: &mut Node<'_>, at: usize| node.connect_to(at % threads, "127.0.0.1:5000");

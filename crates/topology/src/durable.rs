@@ -37,7 +37,7 @@ impl Standing {
 
 /// Refuses a topology in which the mode would protect nothing.
 pub fn check(shape: Shape, replicas: Option<u16>) -> Result<(), String> {
-    if shape == Shape::PrimaryReplica {
+    if !shape.has_failover() {
         return Err("--durable needs the topology sentinel or cluster, whose nodes are the witnesses".to_owned());
     }
     if replicas == Some(0) {

@@ -66,6 +66,8 @@ pub struct Facts {
     pub loading: Option<u8>,
     /// With `durability replicated`.
     pub durability: Option<Standing>,
+    /// In an active-active site: the other sites to which it has no link.
+    pub absent_peers: Vec<String>,
 }
 
 /// What each node said; `None` is one that did not answer.
@@ -80,6 +82,7 @@ impl Default for Facts {
             cluster_is_ok: None,
             loading: None,
             durability: None,
+            absent_peers: Vec::new(),
         }
     }
 }
@@ -104,7 +107,7 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
 pub fn ask(node: &Node, files: &Files) -> Option<Facts> {
     let mut client = connect(node, files)?;
     let mut text = Vec::new();
-    for section in ["server", "persistence", "replication", "durability", "cluster", "sentinel", "proxy"] {
+    for section in ["server", "persistence", "replication", "durability", "sites", "cluster", "sentinel", "proxy"] {
         text.extend(client.call(&["INFO", section]).ok()?.as_bytes()?);
     }
     let info = Fields::of_lines(&String::from_utf8_lossy(&text));
@@ -142,6 +145,7 @@ fn understand(info: &Fields) -> Option<Facts> {
         cluster_is_ok: None,
         loading: (info.number("loading") != 0).then(|| info.real("loading_loaded_perc") as u8),
         durability: Standing::of(info),
+        absent_peers: info.absent_sites().map(|(name, _)| name.to_owned()).collect(),
     })
 }
 
@@ -171,6 +175,7 @@ mod tests {
             cluster_is_ok: None,
             loading: None,
             durability: None,
+            absent_peers: Vec::new(),
         };
         assert_eq!(understand(&Fields::of_lines(text)), Some(expect));
     }

@@ -112,9 +112,13 @@ fn take(lock: &File, path: &Path) -> Result<(), String> {
 }
 
 fn describe(shape: Shape, sizes: &Sizes) -> String {
-    let Sizes { base_port, primaries, replicas, named_by_role } = sizes;
+    let Sizes { base_port, sites, primaries, replicas, named_by_role } = sizes;
+    let sites = if *sites > 1 { format!("sites {sites}\n") } else { String::new() };
     let names = if *named_by_role { "" } else { BY_NUMBER };
-    format!("{HEAD}shape {}\nbase-port {base_port}\nprimaries {primaries}\nreplicas {replicas}\n{names}", shape.name())
+    format!(
+        "{HEAD}shape {}\nbase-port {base_port}\n{sites}primaries {primaries}\nreplicas {replicas}\n{names}",
+        shape.name()
+    )
 }
 
 /// What the file tells.
@@ -128,7 +132,7 @@ struct Known {
 
 fn understand(text: &str) -> Result<Known, String> {
     let (mut is_formed, mut named_by_role, mut members) = (false, true, None);
-    let (mut shape, mut base_port, mut primaries, mut replicas) = (None, None, None, None);
+    let (mut shape, mut base_port, mut sites, mut primaries, mut replicas) = (None, None, Some(1), None, None);
     for line in text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
         let not_understood = || format!("invalid line {line:?}");
         let (name, value) = line.split_once(' ').ok_or_else(not_understood)?;
@@ -136,6 +140,7 @@ fn understand(text: &str) -> Result<Known, String> {
         match name {
             "shape" => shape = Some(Shape::named(value)?),
             "base-port" => base_port = size()?,
+            "sites" => sites = size()?,
             "primaries" => primaries = size()?,
             "replicas" => replicas = size()?,
             "formed" if value == "yes" => is_formed = true,
@@ -144,8 +149,14 @@ fn understand(text: &str) -> Result<Known, String> {
             _ => return Err(not_understood()),
         }
     }
-    let sizes = base_port.zip(primaries).zip(replicas);
-    let sizes = sizes.map(|((base_port, primaries), replicas)| Sizes { base_port, primaries, replicas, named_by_role });
+    let sizes = base_port.zip(sites).zip(primaries).zip(replicas);
+    let sizes = sizes.map(|(((base_port, sites), primaries), replicas)| Sizes {
+        base_port,
+        sites,
+        primaries,
+        replicas,
+        named_by_role,
+    });
     let known = shape.zip(sizes).map(|(shape, sizes)| Known { shape, sizes, is_formed, members });
     known.ok_or_else(|| "the topology type or node counts are missing".to_owned())
 }
@@ -159,7 +170,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new/t");
         assert!(Folder::open(&path).unwrap().is_none());
-        let sizes = Sizes { base_port: 7000, primaries: 1, replicas: 2, named_by_role: false };
+        let sizes = Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false };
         let folder = Folder::create(&path, Shape::PrimaryReplica, sizes).unwrap();
         assert!(folder.path.is_absolute());
         assert!(Folder::open(&path).unwrap_err().contains("another `up` or `down`"));

@@ -1,5 +1,6 @@
 //! The shapes that a topology can have, each a recipe.
 
+mod active_active;
 mod cluster;
 mod primary_replica;
 mod sentinel;
@@ -13,12 +14,15 @@ pub enum Shape {
     PrimaryReplica,
     Sentinel,
     Cluster,
+    ActiveActive,
 }
 
 /// Where it is and how large.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sizes {
     pub base_port: u16,
+    pub sites: u16,
+    /// Of each site.
     pub primaries: u16,
     /// Of each primary.
     pub replicas: u16,
@@ -30,6 +34,7 @@ pub struct Sizes {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Wish {
     pub base_port: Option<u16>,
+    pub sites: Option<u16>,
     pub primaries: Option<u16>,
     pub replicas: Option<u16>,
 }
@@ -52,8 +57,12 @@ pub struct Recipe {
 }
 
 /// By name, in the order in which they are shown.
-const SHAPES: [(&str, Shape); 3] =
-    [("primary-replica", Shape::PrimaryReplica), ("sentinel", Shape::Sentinel), ("cluster", Shape::Cluster)];
+const SHAPES: [(&str, Shape); 4] = [
+    ("primary-replica", Shape::PrimaryReplica),
+    ("sentinel", Shape::Sentinel),
+    ("cluster", Shape::Cluster),
+    ("active-active", Shape::ActiveActive),
+];
 
 impl Shape {
     /// The error is a line for people.
@@ -70,11 +79,17 @@ impl Shape {
         SHAPES.map(|(name, _)| name).join(", ")
     }
 
+    /// Whether it is one data set with automatic failover, as a proxy and `durability replicated` need.
+    pub fn has_failover(self) -> bool {
+        matches!(self, Shape::Sentinel | Shape::Cluster)
+    }
+
     pub fn recipe(self) -> &'static Recipe {
         match self {
             Shape::PrimaryReplica => &primary_replica::RECIPE,
             Shape::Sentinel => &sentinel::RECIPE,
             Shape::Cluster => &cluster::RECIPE,
+            Shape::ActiveActive => &active_active::RECIPE,
         }
     }
 }
@@ -84,6 +99,7 @@ impl Wish {
     pub fn over(&self, sizes: &Sizes) -> Sizes {
         Sizes {
             base_port: self.base_port.unwrap_or(sizes.base_port),
+            sites: self.sites.unwrap_or(sizes.sites),
             primaries: self.primaries.unwrap_or(sizes.primaries),
             replicas: self.replicas.unwrap_or(sizes.replicas),
             named_by_role: sizes.named_by_role,
@@ -119,7 +135,7 @@ mod tests {
 
     #[test]
     fn ports_follow_each_other_and_end_where_ports_end() {
-        let sizes = |base_port| Sizes { base_port, primaries: 1, replicas: 1, named_by_role: false };
+        let sizes = |base_port| Sizes { base_port, sites: 1, primaries: 1, replicas: 1, named_by_role: false };
         assert_eq!(sizes(7000).ports(3).unwrap().collect::<Vec<_>>(), [7000, 7001, 7002]);
         assert_eq!(sizes(65534).ports(2).unwrap().collect::<Vec<_>>(), [65534, 65535]);
         assert!(sizes(65534).ports(3).is_err());
@@ -128,7 +144,7 @@ mod tests {
 
     #[test]
     fn what_was_not_said_stays() {
-        let sizes = Sizes { base_port: 7000, primaries: 1, replicas: 2, named_by_role: false };
+        let sizes = Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false };
         let wish = Wish { replicas: Some(5), ..Wish::default() };
         assert_eq!(wish.over(&sizes), Sizes { replicas: 5, ..sizes });
         assert_eq!(Wish::default().over(&sizes), sizes);

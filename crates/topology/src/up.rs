@@ -122,12 +122,13 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
         folder.grow(wished, before)?;
         return Ok(folder);
     }
-    let Sizes { base_port, primaries, replicas, .. } = is;
+    let Sizes { base_port, sites, primaries, replicas, .. } = is;
+    let sites = if sites > 1 { format!(" --sites {sites}") } else { String::new() };
     let grows =
         if folder.shape == Shape::Cluster { ", and can only grow, while all its nodes are healthy" } else { "" };
     Err(format!(
-        "{place} exists with --base-port {base_port} --primaries {primaries} --replicas {replicas}{grows}; choose \
-         another directory with --dir"
+        "{place} exists with --base-port {base_port}{sites} --primaries {primaries} --replicas {replicas}{grows}; \
+         choose another directory with --dir"
     ))
 }
 

@@ -10,7 +10,7 @@ use crate::shape::{Shape, Wish};
 pub const FOLDER: &str = "rubellite-topology";
 
 pub const UP_HELP: &str = "\
-Usage: rubellite up primary-replica|sentinel|cluster [options]
+Usage: rubellite up primary-replica|sentinel|cluster|active-active [options]
 
 Creates a directory with a configuration file for each node, starts the nodes in the background, waits until the
 topology is healthy, and prints commands to try. In an existing directory it restarts stopped nodes, and adds nodes
@@ -18,8 +18,9 @@ to a cluster if --primaries or --replicas is higher than before.
 
   --dir <directory>    directory for configuration, logs and data (default ./rubellite-topology)
   --base-port <port>   port of the first node; the others use consecutive ports (default 7000)
-  --primaries <count>  number of cluster primaries (default 3)
-  --replicas <count>   replicas per primary (default 2; in a cluster 1)
+  --sites <count>      number of active-active sites (default 3)
+  --primaries <count>  number of cluster primaries (default 3; in a site 1, and more make it a cluster)
+  --replicas <count>   replicas per primary (default 2; in a cluster 1; in a site 0)
   --durable            set `durability replicated`, so that a failover loses no acknowledged write
                        (sentinel and cluster only)
   --tls                accept only TLS connections, with generated certificates (needs openssl)
@@ -99,6 +100,7 @@ impl Up {
                 Some("--proxy") => up.has_proxy = true,
                 Some("--base-port") => up.wish.base_port = Some(number("--base-port", value()?)?),
                 Some("--metrics-port") => up.metrics_port = Some(number("--metrics-port", value()?)?),
+                Some("--sites") => up.wish.sites = Some(number("--sites", value()?)?),
                 Some("--primaries") => up.wish.primaries = Some(number("--primaries", value()?)?),
                 Some("--replicas") => up.wish.replicas = Some(number("--replicas", value()?)?),
                 Some(name) if shape.is_none() && !name.starts_with('-') => shape = Some(Shape::named(name)?),
@@ -106,8 +108,11 @@ impl Up {
             }
         }
         up.shape = shape.ok_or_else(|| format!("specify a topology: {}", Shape::names()))?;
-        if up.has_proxy && up.shape == Shape::PrimaryReplica {
+        if up.has_proxy && !up.shape.has_failover() {
             return Err("--proxy needs the topology sentinel or cluster".to_owned());
+        }
+        if up.wish.sites.is_some() && up.shape != Shape::ActiveActive {
+            return Err("--sites needs the topology active-active".to_owned());
         }
         if up.is_durable {
             durable::check(up.shape, up.wish.replicas)?;
@@ -163,20 +168,21 @@ mod tests {
     fn flags_stand_before_and_behind_the_shape() {
         let up = up("--dir /d primary-replica --base-port 9000 --replicas 3").unwrap();
         assert_eq!((up.shape, up.folder), (Shape::PrimaryReplica, PathBuf::from("/d")));
-        assert_eq!(up.wish, Wish { base_port: Some(9000), primaries: None, replicas: Some(3) });
+        assert_eq!(up.wish, Wish { base_port: Some(9000), sites: None, primaries: None, replicas: Some(3) });
     }
 
     #[test]
     fn what_is_wrong_is_one_line() {
         for (line, expect) in [
-            ("", "specify a topology: primary-replica, sentinel, cluster"),
-            ("ring", "unknown topology \"ring\"; choose one of: primary-replica, sentinel, cluster"),
+            ("", "specify a topology: primary-replica, sentinel, cluster, active-active"),
+            ("ring", "unknown topology \"ring\"; choose one of: primary-replica, sentinel, cluster, active-active"),
             ("cluster x", "unknown argument \"x\"; try rubellite up --help"),
             (
                 "primary-replica --durable",
                 "--durable needs the topology sentinel or cluster, whose nodes are the witnesses",
             ),
             ("cluster --durable --replicas 0", "--durable needs at least one replica per primary"),
+            ("cluster --sites 2", "--sites needs the topology active-active"),
             ("cluster --dir", "--dir needs a value"),
             ("cluster --replicas many", "--replicas needs a number up to 65535, not \"many\""),
         ] {

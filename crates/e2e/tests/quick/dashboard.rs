@@ -20,14 +20,16 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     if !Program::ours().is_rubellite() {
         return absent("metrics are ours");
     }
-    let pages = [(); 5].map(|()| ports::claim());
-    let [first, second, third, fourth, fifth] = pages.map(|port| port.to_string());
+    let pages = [(); 6].map(|()| ports::claim());
+    let [first, second, third, fourth, fifth, sixth] = pages.map(|port| port.to_string());
     let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);
     let port = primary.port().to_string();
     let archive = crate::support::archive::Archive::in_directory();
     let replica = archive.start(&["--metrics-port", &second, "--replicaof", "127.0.0.1", &port]);
     let node = Server::start(&["--metrics-port", &third, "--cluster-enabled", "yes"]);
     let _durable = Server::start(&["--metrics-port", &fifth, "--durability", "replicated"]);
+    let peer = format!("us=127.0.0.1:{port}");
+    let _site = Server::start(&["--metrics-port", &sixth, "--site-name", "eu", "--site-peers", &peer]);
     let watches = format!("bind 127.0.0.1\nport PORT\nmetrics-port {fourth}\nsentinel monitor m 127.0.0.1 {port} 1\n");
     let _sentinel = Server::sentinel(&Program::ours(), &watches);
     node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");

@@ -11,6 +11,7 @@ mod persistence;
 mod proxy;
 mod replication;
 mod sentinel;
+mod sites;
 mod speed;
 
 use discovery::Fields;
@@ -107,6 +108,7 @@ const CHECKS: &[&[Check]] = &[
     replication::CHECKS,
     cluster::CHECKS,
     sentinel::CHECKS,
+    sites::CHECKS,
     proxy::CHECKS,
     access::CHECKS,
     clients::CHECKS,

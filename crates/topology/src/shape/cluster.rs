@@ -17,7 +17,7 @@ use crate::node::{Files, Node};
 use crate::{INTERVAL, PATIENCE};
 
 pub const RECIPE: Recipe = Recipe {
-    sizes: Sizes { base_port: 7000, primaries: 3, replicas: 1, named_by_role: false },
+    sizes: Sizes { base_port: 7000, sites: 1, primaries: 3, replicas: 1, named_by_role: false },
     nodes,
     form: Some(form),
     lacks,
@@ -30,7 +30,7 @@ const LEAST_PRIMARIES: u16 = 3;
 /// The cluster bus has the port that is so much higher.
 const BUS: u16 = 10_000;
 
-fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
+pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
     if sizes.primaries < LEAST_PRIMARIES {
         return Err(format!("a cluster needs at least {LEAST_PRIMARIES} primaries for automatic failover"));
     }
@@ -51,7 +51,7 @@ fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
 }
 
 /// Empty nodes become a cluster. What was begun is brought to its end.
-fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
+pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
     let mut links = Vec::new();
     let mut picture = Picture::default();
     for (node, files) in nodes.iter().zip(files) {
@@ -117,7 +117,7 @@ fn carry_out(link: &mut Client, words: &[String]) -> Result<(), String> {
     }
 }
 
-fn lacks(at: usize, _: &[Node], facts: &Answers) -> Option<String> {
+pub fn lacks(at: usize, _: &[Node], facts: &Answers) -> Option<String> {
     let own = facts[at].as_ref()?;
     match (own.cluster_is_ok, &own.role) {
         (None, _) => Some("is not in cluster mode".to_owned()),

@@ -8,7 +8,7 @@ use crate::facts::{Answers, Role};
 use crate::node::{Node, Program};
 
 pub const RECIPE: Recipe = Recipe {
-    sizes: Sizes { base_port: 7000, primaries: 1, replicas: 2, named_by_role: false },
+    sizes: Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false },
     nodes,
     form: None,
     lacks,

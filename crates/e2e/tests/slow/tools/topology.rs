@@ -117,6 +117,23 @@ fn a_durable_cluster_stays_durable_as_it_grows() {
 }
 
 #[test]
+fn active_active_sites_are_linked_when_up_returns() {
+    for sizes in [["--primaries", "3"], ["--replicas", "2"]] {
+        let Some(mut topology) = Topology::new() else { return };
+        topology.base_port = ports::claim_row(6);
+        let base_port = topology.base_port.to_string();
+        let output =
+            topology.run(&["up", "active-active", "--sites", "2", "--base-port", &base_port, sizes[0], sizes[1]]);
+        assert!(output.status.success(), "{output:?}");
+        // The slot of `b` belongs to the first node of a cluster.
+        let (mut here, mut there) = (topology.connect(0), topology.connect(3));
+        here.expect("SET b v", "OK");
+        assert_eq!(here.run("SITE WAIT 0").integer(), 1);
+        assert_eq!(there.run("GET b").text(), "v");
+    }
+}
+
+#[test]
 fn a_folder_that_is_broken_is_told_of() {
     let Some(mut topology) = Topology::new() else { return };
     topology.base_port = ports::claim_row(4);

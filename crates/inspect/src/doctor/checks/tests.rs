@@ -27,6 +27,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     replication::EXAMPLES,
     cluster::EXAMPLES,
     sentinel::EXAMPLES,
+    sites::EXAMPLES,
     proxy::EXAMPLES,
     access::EXAMPLES,
     clients::EXAMPLES,
