@@ -32,6 +32,7 @@ use crate::role::Followed;
 use crate::seek::Seek;
 use crate::slots::Slots;
 use crate::stats::Stats;
+use crate::successor::Nomination;
 use crate::tick::PERIOD_MS;
 use crate::turn::{Todo, Turn};
 use crate::upstream::Upstream;
@@ -50,6 +51,7 @@ pub struct Cluster {
     pub(crate) links: Links,
     pub(crate) epochs: Epochs,
     pub(crate) election: Election,
+    pub(crate) nomination: Option<Nomination>,
     pub(crate) manual: Manual,
     pub(crate) migrations: Migrations,
     pub(crate) health: Health,
@@ -121,6 +123,7 @@ impl Cluster {
             links: Links::default(),
             epochs: Epochs::default(),
             election: Election::default(),
+            nomination: None,
             manual: Manual::default(),
             migrations: Migrations::default(),
             health: Health::new(),

@@ -27,6 +27,7 @@ use crate::codec::{Flags, Header, Kind, packet};
 use crate::id::Epoch;
 use crate::node::Key;
 use crate::ping::Audience;
+use crate::successor::Nomination;
 use crate::turn::Turn;
 use log_text::cluster as text;
 use newtypes::LogLevel;
@@ -91,8 +92,7 @@ impl Cluster {
         if !manual && !self.is_electable(t.now) {
             return self.tell_obstacle(t, Obstacle::OldData);
         }
-        let least = if self.is_primary_behind() { LEAST_ATTEMPT_MS * 2 } else { LEAST_ATTEMPT_MS };
-        let timeout = (self.config.timeout_ms() * 2).max(least);
+        let timeout = self.attempt_ms(self.is_primary_behind());
         let mut age = t.now - self.election.start;
         if age > timeout * 2 {
             self.schedule(t);
@@ -115,6 +115,12 @@ impl Cluster {
             self.remind_primary(t, primary);
             self.tell_obstacle(t, Obstacle::Votes);
         }
+    }
+
+    /// How long an election lasts. A primary that has restarted with less data may be slow to vote.
+    fn attempt_ms(&self, is_primary_behind: bool) -> i64 {
+        let least = if is_primary_behind { LEAST_ATTEMPT_MS * 2 } else { LEAST_ATTEMPT_MS };
+        (self.config.timeout_ms() * 2).max(least)
     }
 
     fn is_electable(&self, now: i64) -> bool {
@@ -298,6 +304,7 @@ impl Cluster {
         }
         let current = self.epochs.current;
         let node = &self.nodes[candidate];
+        let is_own = node.replica_of == Some(self.nodes.me);
         let has_stepped_down = |primary: Key| primary == self.nodes.me && self.recovery.has_stepped_down();
         let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].has_failed() && !has_stepped_down(key));
         let why = if !self.health.may_vote {
@@ -312,6 +319,8 @@ impl Cluster {
             format!(" for epoch {}: I don't know its primary", header.current_epoch)
         } else if primary_up && header.message_flags & FORCE_ACK == 0 {
             format!(" for epoch {}: its primary is up", header.current_epoch)
+        } else if !is_own && self.may_have_successor(t.now) {
+            format!(" for epoch {}: my own replica may have replaced me", header.current_epoch)
         } else if self.is_outside_roster(candidate) {
             format!(" for epoch {}: it is not a member of its shard's durability roster", header.current_epoch)
         } else if let Some((slot, owner)) = self.newer_claim(header) {
@@ -322,6 +331,10 @@ impl Cluster {
             format!(": slot {slot} epoch ({epoch}) > reqConfigEpoch ({told})")
         } else {
             self.epochs.last_vote = current;
+            if is_own {
+                let expires = t.now + self.attempt_ms(self.recovery.has_stepped_down());
+                self.nomination = Some(Nomination { replica: node.id, expires });
+            }
             self.todo.save_surely();
             let bytes = packet::bare(Kind::AuthAck, &self.header());
             self.send_to(t, candidate, Kind::AuthAck, bytes);

@@ -149,10 +149,10 @@ impl Cluster {
         !self.health.may_vote || self.is_in_minority(now) || self.was_lately_alone(now)
     }
 
-    /// Whether this node reaches fewer voting primaries than a majority.
+    /// Whether this node reaches fewer voting primaries than a majority, or cannot count itself as one.
     pub(crate) fn is_in_minority(&self, now: i64) -> bool {
         let voters = self.nodes.iter().filter(|(_, node)| node.votes());
-        voters.filter(|(_, node)| self.reaches(node, now)).count() < self.quorum()
+        voters.filter(|(_, node)| self.reaches(node, now)).count() < self.quorum() || self.may_have_successor(now)
     }
 
     /// Who has only begun to vote has had no reason yet to ask everybody.

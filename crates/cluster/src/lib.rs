@@ -44,6 +44,7 @@ mod seek;
 mod slot_commands;
 mod slots;
 mod stats;
+mod successor;
 mod taken;
 #[cfg(test)]
 mod testing;

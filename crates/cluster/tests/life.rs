@@ -198,6 +198,41 @@ fn a_manual_failover_loses_nothing() {
     assert_eq!(error.text(), b"ERR You should send CLUSTER FAILOVER to a replica");
 }
 
+/// Node 3 has won a manual failover, and a partition has kept the news from `side`, which includes its former primary.
+fn with_unannounced_successor(side: &[usize]) -> Net {
+    let mut net = Net::form(6, 3, 5);
+    (0..3).for_each(|primary| net.nodes[primary].offset = 1000);
+    net.run(1000);
+    net.ask(3, |cluster, now, out| cluster.failover(now, FailoverMode::Plain, None, false, out)).unwrap();
+    net.until(3000, "the votes are sent", |net| [0, 2].iter().all(|at| net.nodes[*at].has_logged("auth granted")));
+    net.partition(side);
+    net.until(3000, "the replica has won", |net| net.is_primary(3));
+    net
+}
+
+#[test]
+fn a_partition_during_a_manual_failover_leaves_one_majority() {
+    // Each side has two voters, and the replica of the other side's primary.
+    let mut net = with_unannounced_successor(&[0, 1, 5]);
+    net.run(TIMEOUT * 20);
+    assert!(net.is_primary(0), "it has not heard of its successor");
+    assert!(net.is_primary(4) && net.nodes[3].cluster.view().is_ok(), "{}", net.picture());
+    assert!(!net.is_primary(5) && !net.nodes[0].cluster.view().is_ok(), "{}", net.picture());
+    net.heal();
+    net.until(20_000, "all agree", Net::is_settled);
+    assert!(net.is_primary(2) && net.is_primary(3) && net.is_primary(4));
+}
+
+#[test]
+fn a_primary_whose_successor_died_unannounced_serves_and_votes_again() {
+    let mut net = with_unannounced_successor(&[0, 1, 2, 4, 5]);
+    net.kill(3);
+    net.run(TIMEOUT * 10);
+    assert!(net.is_primary(0) && net.nodes[0].cluster.view().is_ok());
+    net.kill(2);
+    net.until(20_000, "the other shard has failed over", |net| net.is_primary(5));
+}
+
 #[test]
 fn a_primary_that_did_not_hear_the_request_is_asked_again() {
     const MFSTART: i32 = 8;
