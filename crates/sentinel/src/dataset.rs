@@ -17,7 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 /// What a server had when its process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Origin {
-    /// No keys.
+    /// No keys, or an AOF that began empty and was never replicated.
     #[default]
     Empty,
     /// Keys from a file. Had they been replicated, the file would have named the history.

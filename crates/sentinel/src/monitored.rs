@@ -108,7 +108,7 @@ impl Monitored {
         self.origin = Origin::Unverified;
     }
 
-    /// The server has loaded its files. `is_untracked`: from an AOF without a replication ID.
+    /// The server has loaded its files. `is_empty`: see [`Origin::Empty`]. `is_untracked`: from an AOF without a replication ID.
     pub fn loaded(&mut self, is_empty: bool, is_untracked: bool) {
         self.origin = match self.origin {
             _ if is_empty => Origin::Empty,

@@ -233,3 +233,21 @@ fn a_chained_replica_that_acknowledges_late_gets_the_stream_up_to_a_promotion() 
     }
     assert_eq!(first + received, offset("second_repl_offset"));
 }
+
+/// Sentinels and replicas trust an `untracked` primary by its number of keys, and an `empty` one never.
+#[test]
+fn an_aof_that_began_empty_counts_as_empty_until_it_is_replicated() {
+    let mut primary = Server::start(&["--appendonly", "yes"]);
+    for rewrites in [false, true] {
+        write(&primary, "alone");
+        if rewrites {
+            rewrite(&primary);
+        }
+        primary.kill_and_restart();
+        assert_eq!(primary.info("master_repl_origin"), "empty");
+    }
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    settle(&primary, &replica);
+    primary.kill_and_restart();
+    assert_eq!(primary.info("master_repl_origin"), "loaded");
+}

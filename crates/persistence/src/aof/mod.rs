@@ -67,6 +67,8 @@ pub struct Aof {
     incomplete: AtomicBool,
     /// This server has a primary or replicas, or had them: the position file is kept up to date.
     replicates: AtomicBool,
+    /// The first base of the log was empty.
+    began_empty: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
     offline: Mutex<Option<Offline>>,
     /// Held while a running server reads the files that the manifest names, and while a rewrite replaces them. Taken before `state`.
@@ -77,6 +79,10 @@ pub struct Aof {
     base_size: AtomicU64,
     current_size: AtomicU64,
 }
+
+/// The auxiliary field of a base that is written while [`Aof::is_unshared`]. It tells such a log from one of Redis or of an
+/// earlier release, which have no position file even if they were replicated.
+pub(crate) const BEGAN_EMPTY: &str = "aof-began-empty";
 
 struct Offline {
     dir: PathBuf,
@@ -119,6 +125,7 @@ impl Aof {
             has_failed: AtomicBool::new(false),
             incomplete: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
+            began_empty: AtomicBool::new(false),
             offline: Mutex::new(None),
             files: Mutex::new(()),
             flush_sleep: AtomicU64::new(0),
@@ -172,6 +179,16 @@ impl Aof {
     pub fn record_position(&self) {
         self.replicates.store(true, Ordering::Relaxed);
         self.each_log(|log| log.recorder(&self.journal).share(&self.journal));
+    }
+
+    /// The log has just been created without data, or its base has the field [`BEGAN_EMPTY`].
+    pub(crate) fn note_began_empty(&self) {
+        self.began_empty.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the log began empty and was never replicated, so that it cannot hold the data of any replica.
+    pub fn is_unshared(&self) -> bool {
+        self.began_empty.load(Ordering::Relaxed) && !self.replicates.load(Ordering::Relaxed)
     }
 
     /// The data have changed in a way that the journal does not show. No position is recorded until a later rewrite ends.

@@ -148,6 +148,9 @@ impl<'a> Reader<'a> {
                 }
             }
             self.is_incomplete |= loader.summary().left_out > 0;
+            if loader.summary().began_empty {
+                self.persistence.aof.note_began_empty();
+            }
             self.importer.inherit(loader.summary().writer);
             self.importer.open_slot_imports(&loader.summary().slot_imports);
             self.importer.restore_site(loader.summary().site_state.as_deref());

@@ -17,7 +17,7 @@ use rdb::encode::{Checksum, Form};
 
 use super::{LoadError, Options, Reader, Summary};
 use crate::aof::resume::{self, Found};
-use crate::aof::{AofError, read_manifest, write_manifest};
+use crate::aof::{AofError, BEGAN_EMPTY, read_manifest, write_manifest};
 
 /// What is known about the data that a start has loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -151,6 +151,7 @@ fn first_base(reader: &mut Reader<'_>, dir: &Path, names: &Names, config: &Confi
         None => {
             let bytes = if config.aof.aof_use_rdb_preamble { empty_snapshot(config) } else { Vec::new() };
             platform.disk.replace(&target, &bytes)?;
+            reader.persistence.aof.note_began_empty();
             let name = target.file_name().unwrap_or_default().to_string_lossy();
             platform.notice(log_text::aof::creating_base(&name, "on server start"));
         }
@@ -182,6 +183,7 @@ fn empty_snapshot(config: &Config) -> Vec<u8> {
     let form = Form { version: Version::COMMON, compress: false };
     let mut bytes = Vec::new();
     form.header(&mut bytes);
+    form.aux_int(&mut bytes, BEGAN_EMPTY.as_bytes(), 1);
     form.aux_int(&mut bytes, b"aof-base", 1);
     Form::eof(&mut bytes);
     let mut sum = Checksum::new(config.snapshot.rdbchecksum);

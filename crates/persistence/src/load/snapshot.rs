@@ -63,6 +63,8 @@ pub struct Summary {
     pub left_out: u64,
     /// Which program wrote it.
     pub writer: Writer,
+    /// It is the base of an AOF that began empty.
+    pub(super) began_empty: bool,
 }
 
 /// A snapshot that is being loaded.
@@ -343,6 +345,7 @@ fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summa
         missing::COUNT => platform.warning(log_text::snapshot::lacks(number.unwrap_or(0))),
         missing::NAME => platform.warning(log_text::snapshot::lacks_key(&value.escape_ascii().to_string())),
         b"aof-base" if number == Some(1) => log(log_text::snapshot::IS_BASE),
+        _ if name == crate::aof::BEGAN_EMPTY.as_bytes() => summary.began_empty = true,
         _ => {}
     }
 }

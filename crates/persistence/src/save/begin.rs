@@ -154,6 +154,9 @@ impl Persistence {
             fields.push(("repl-offset", self.journal.end().0.to_string()));
         }
         fields.extend(origin_field(data));
+        if is_aof_base && self.aof.is_unshared() {
+            fields.push((crate::aof::BEGAN_EMPTY, "1".to_owned()));
+        }
         fields.push(("aof-base", u8::from(is_aof_base).to_string()));
         fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     }
