@@ -126,7 +126,7 @@ impl Cluster {
             (PrimaryLink::Up { .. }, _) => self.replication.offset,
             // An empty primary waits for the data that are being loaded.
             _ if self.recovery.is_loading() && self.synced_at().is_some() => self.replication.offset.max(1),
-            // 0 during a full sync, which `CLUSTER SHARDS` shows as `loading`.
+            // 0 while a full sync is loaded, which `CLUSTER SHARDS` shows as `loading`.
             _ if self.replication.offset == 0 => 0,
             // The offset of an unknown history only says that there are data.
             (_, Synced::Never) => self.replication.data_offset.min(1),

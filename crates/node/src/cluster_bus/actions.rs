@@ -220,7 +220,8 @@ pub(super) fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
 pub fn standing(server: &Server) -> ::cluster::Replication {
     use ::cluster::{PrimaryLink, Replication};
     let (link, hollow) = server.replication.with(|state| (state.link(), state.is_hollow()));
-    let syncs = link.stage == replication::LinkStage::Sync;
+    let control = server.control.load();
+    let loads = link.stage == replication::LinkStage::Sync && (control.loading || control.async_loading);
     let link = match link.stage {
         replication::LinkStage::Connected => PrimaryLink::Up { heard: UnixMillis(link.last_io) },
         // Silence counts from its beginning, not from the moment in which the link was given up for it.
@@ -234,7 +235,7 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
         0 if !hollow => u64::from(server.engine.counts().values().any(|tally| tally.keys > 0)),
         offset => offset,
     };
-    Replication { offset: if syncs { 0 } else { end }, data_offset, link, hollow }
+    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow }
 }
 
 #[cfg(test)]
@@ -265,5 +266,14 @@ mod tests {
         node.say(a, "SET k v");
         let standing = standing(node.server);
         assert_eq!((standing.offset, standing.data_offset), (0, 1));
+    }
+
+    #[test]
+    fn a_replica_that_still_waits_for_its_snapshot_keeps_its_offset() {
+        let node = Node::start("");
+        let history = node.server.journal.history();
+        node.server.journal.restart(history, journal::ReplOffset(900), None);
+        node.server.replication.with(|state| state.link_reached(LinkStage::Sync));
+        assert_eq!(standing(node.server).offset, 900);
     }
 }
