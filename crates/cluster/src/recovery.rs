@@ -97,10 +97,12 @@ impl Cluster {
             && self.shard_replicas().next().is_some()
     }
 
-    /// The replicas of this primary. Soon after a failover, `nodes.conf` may still list them under its predecessor.
+    /// The replicas of this primary. Soon after a failover, `nodes.conf` may still list them under its predecessor. If the
+    /// predecessor has kept slots that this node did not know of, its replicas stay with it and would never replace this node.
     fn shard_replicas(&self) -> impl Iterator<Item = Key> {
         let (me, shard) = (self.nodes.me, self.nodes.myself().shard);
-        let is_ours = move |node: &Node| node.replica_of == Some(me) || node.is_replica() && node.shard == shard;
+        let is_orphan = |node: &Node| node.is_replica() && !node.replica_of.is_some_and(|key| self.nodes[key].votes());
+        let is_ours = move |node: &Node| node.replica_of == Some(me) || node.shard == shard && is_orphan(node);
         self.nodes.iter().filter(move |(_, node)| is_ours(node)).map(|(key, _)| key)
     }
 
@@ -182,5 +184,29 @@ impl Cluster {
         self.take_next_epoch();
         self.todo.state = true;
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use newtypes::Slot;
+
+    use super::*;
+    use crate::id::NodeId;
+    use crate::random::Random;
+    use crate::testing::with_another_primary;
+
+    #[test]
+    fn a_restarted_primary_does_not_wait_for_the_replica_of_a_predecessor_that_has_kept_slots() {
+        let (mut cluster, id) = with_another_primary();
+        let (me, predecessor) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
+        let replica = Node::new(NodeId::random(&mut Random::new(4)), cluster.nodes[me].shard, Flags::REPLICA, 0);
+        let replica = cluster.nodes.add(replica).unwrap();
+        cluster.nodes.set_primary(replica, Some(predecessor));
+        cluster.slots.give(&mut cluster.nodes, Slot::new(7).unwrap(), me);
+        cluster.recovery = Recovery::Comparing(Comparison::default());
+        assert!(cluster.is_recovering());
+        cluster.slots.give(&mut cluster.nodes, Slot::new(8).unwrap(), predecessor);
+        assert!(!cluster.is_recovering());
     }
 }

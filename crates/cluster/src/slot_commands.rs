@@ -132,10 +132,11 @@ impl Cluster {
                 self.slots.importing.remove(&slot);
             }
         }
-        // A slot that this node has taken is let go by its giver as soon as we have answered.
         self.todo.save_and_judge();
-        if matches!(what, SetSlot::Node(_)) && node == Some(self.nodes.me) {
-            self.todo.due = Due::Promise;
+        // The source drops the slot as soon as the target has answered. A replica of the target that was killed and then elected
+        // would claim the shard's other slots without it.
+        if matches!(what, SetSlot::Node(_)) && node == Some(self.nodes.primary_of(self.nodes.me)) {
+            self.todo.due = if self.nodes.myself().is_primary() { Due::Promise } else { Due::Answer };
         }
         Ok(())
     }
@@ -267,5 +268,16 @@ mod tests {
             let written = out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { .. }));
             assert_eq!(written, writes);
         }
+    }
+
+    #[test]
+    fn a_replica_saves_a_slot_that_its_primary_takes_before_it_acknowledges() {
+        let (mut cluster, id) = with_another_primary();
+        let mut out = Outbox::new();
+        let (me, primary) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
+        cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
+        cluster.nodes.set_primary(me, Some(primary));
+        cluster.set_slot(UnixMillis(2), Slot::new(7).unwrap(), SetSlot::Node(id), &NoKeys, true, &mut out).unwrap();
+        assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Answer })));
     }
 }
