@@ -239,7 +239,7 @@ fn a_chained_replica_that_acknowledges_late_gets_the_stream_up_to_a_promotion() 
 fn an_aof_that_began_empty_counts_as_empty_until_it_is_replicated() {
     let mut primary = Server::start(&["--appendonly", "yes"]);
     for rewrites in [false, true] {
-        write(&primary, "alone");
+        write(&primary, &format!("alone-{rewrites}"));
         if rewrites {
             rewrite(&primary);
         }
