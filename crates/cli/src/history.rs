@@ -94,6 +94,8 @@ fn is_sensitive(words: &[Vec<u8>]) -> bool {
             "primaryauth",
             "primaryuser",
             "requirepass",
+            "site-auth",
+            "site-user",
             "tls-key-file-pass",
             "tls-client-key-file-pass",
         ];

@@ -12,8 +12,8 @@ use crate::picture::Server;
 use crate::text::shown_bytes;
 
 /// Settings whose values are secrets.
-const SECRETS: [&str; 5] =
-    ["requirepass", "masterauth", "primaryauth", "tls-key-file-pass", "tls-client-key-file-pass"];
+const SECRETS: [&str; 6] =
+    ["requirepass", "masterauth", "primaryauth", "site-auth", "tls-key-file-pass", "tls-client-key-file-pass"];
 
 /// A clock that was read in a longer time than this tells nothing about its difference to ours.
 const BLUR_MS: i64 = 200;
