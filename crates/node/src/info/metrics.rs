@@ -260,6 +260,7 @@ const SELF: [&str; 6] = ["role", "redis_version", "rubellite_version", "redis_mo
 
 const UP_HELP: &str = "Always 1 while the server responds.";
 const INSTANCE_HELP: &str = "Always 1; the labels describe the server.";
+const SITE_HELP: &str = "Always 1 on an active-active site; the label is its name.";
 const CERTIFICATE: &str = "tls_certificate_expires_in_seconds";
 const CERTIFICATE_HELP: &str = "Seconds until a TLS certificate expires.";
 
@@ -276,6 +277,7 @@ pub struct Metric {
 pub fn all() -> Vec<Metric> {
     let metric = |name, kind, labels, help| Metric { name, is_counter: kind == Counter, labels, help };
     let mut all = vec![metric("up", Gauge, &[][..], UP_HELP), metric("instance_info", Gauge, &SELF, INSTANCE_HELP)];
+    all.push(metric("site_info", Gauge, &["site_name"], SITE_HELP));
     all.extend(TABLE.iter().map(|(_, name, kind, _, help)| metric(name, *kind, &[], help)));
     for (_, label, parts) in FAMILIES {
         all.extend(parts.iter().map(|(_, name, kind, _, help)| metric(name, *kind, std::slice::from_ref(label), help)));
@@ -304,6 +306,10 @@ fn render(info: &str, open: bool) -> String {
     page.head("instance_info", Gauge, INSTANCE_HELP);
     let labels = SELF.map(|name| label(name, known.get(name).unwrap_or(&"")));
     page.line("instance_info", &labels.join(","), "1");
+    if let Some(name) = known.get("site_name") {
+        page.head("site_info", Gauge, SITE_HELP);
+        page.line("site_info", &label("site_name", name), "1");
+    }
     for (field, name, kind, is, help) in TABLE {
         let Some(value) = known.get(field) else { continue };
         page.head(name, *kind, help);

@@ -2,7 +2,7 @@
 
 use super::Gravity::{Danger, Warning};
 use super::{Case, Check, Look};
-use crate::picture::Server;
+use crate::picture::{Picture, Server};
 use crate::text::shown;
 
 pub const CHECKS: &[Check] = &[
@@ -19,6 +19,20 @@ pub const CHECKS: &[Check] = &[
         title: "A site has no link to a peer",
         why: "Tombstones, undelivered changes and expired keys stay in memory until the peer is back.",
         look: Look::Data(absent),
+    },
+    Check {
+        name: "site-without-peers",
+        gravity: Warning,
+        title: "A node of a site has no peers",
+        why: "As a primary it exchanges nothing, and collects tombstones that the other sites have not received.",
+        look: Look::Data(without_peers),
+    },
+    Check {
+        name: "site-nodes-differ",
+        gravity: Danger,
+        title: "The nodes of a site have different names or peers",
+        why: "CONFIG SET changes one node only. After a failover or a resharding, some data would not reach every site.",
+        look: Look::All(nodes_differ),
     },
 ];
 
@@ -43,8 +57,32 @@ fn absent(server: &Server) -> Option<Case> {
     Some(peers(server, |reason| !is_one_sided(reason))?.say(remedy).tell(server, "INFO sites"))
 }
 
+fn without_peers(server: &Server) -> Option<Case> {
+    let is_alone = server.info.get("site_name").is_some() && server.info.family("site_peer_").next().is_none();
+    is_alone.then(|| {
+        Case::new("site-peers is empty".to_owned()).say("Set site-peers on every node, and run CONFIG REWRITE.")
+    })
+}
+
+/// A node's `site-name` and the names in its `site-peers`.
+fn membership(server: &Server) -> String {
+    let Some(name) = server.info.get("site_name") else { return "no site-name".to_owned() };
+    let peers: Vec<&str> = server.info.family("site_peer_").map(|(name, _)| name).collect();
+    shown(&format!("site {name} with peers [{}]", peers.join(" ")))
+}
+
+fn nodes_differ(picture: &Picture) -> Option<Case> {
+    let first = picture.data().find(|server| server.info.get("site_name").is_some())?;
+    let other = picture.data().find(|server| membership(server) != membership(first))?;
+    let fact = format!("{}: {}; {}: {}", first.address, membership(first), other.address, membership(other));
+    Some(Case::new(fact).say("Give every node of the site the same site-name and site-peers."))
+}
+
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("site-peers-one-sided", "site_peer_us:link=down,lag_ms=0,pending=0,reason=no 'eu' in its site-peers"),
     ("site-peer-absent", "site_peer_us:link=down,lag_ms=0,pending=0,reason=connecting"),
+    ("site-without-peers", "site_name:eu"),
+    ("site-nodes-differ", "site_name:eu; site_peer_us:link=up; another; site_name:eu"),
+    ("site-nodes-differ", "site_name:eu; another; role:slave"),
 ];
