@@ -176,9 +176,21 @@ impl Shard {
     /// Answers the next cursor, 0 at the end. The caller deletes all that it got.
     /// Keys that a long script has locked are left out, and stay due.
     pub fn due(&mut self, db: DbIndex, now: UnixMillis, cursor: u64, budget: usize, out: &mut Vec<Box<[u8]>>) -> u64 {
+        self.due_by(db, (now, |_| now), cursor, budget, out)
+    }
+
+    /// [`Shard::due`] with a time for each key, which `time_of` returns. None is after `latest`.
+    pub fn due_by(
+        &mut self,
+        db: DbIndex,
+        (latest, time_of): (UnixMillis, impl Fn(&[u8]) -> UnixMillis),
+        cursor: u64,
+        budget: usize,
+        out: &mut Vec<Box<[u8]>>,
+    ) -> u64 {
         let tables = &mut self.dbs[db.index()].tables;
-        tables.next_flagged(cursor, now.0.max(0) as u64, budget, |entry| match entry.expire() {
-            Some(at) if now.is_past(at) && !self.kept.has(self.map, entry.key()) => {
+        tables.next_flagged(cursor, latest.0.max(0) as u64, budget, |entry| match entry.expire() {
+            Some(at) if time_of(entry.key()).is_past(at) && !self.kept.has(self.map, entry.key()) => {
                 out.push(entry.key().into());
                 u64::MAX
             }

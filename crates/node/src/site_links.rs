@@ -1,4 +1,4 @@
-//! Runs the links of an active-active site on a server. Whoever has the sockets drives [`SiteLinks`].
+//! Runs the links of an active-active site on a server. The thread that owns the sockets drives [`SiteLinks`].
 
 use engine::background::Background;
 use engine::id::ExecutorId;
@@ -46,6 +46,7 @@ impl<'s> SiteLinks<'s> {
                 Action::Send(link, bytes) => network.send(link, bytes),
                 Action::Close(link) => network.close(link),
                 Action::Log(line) => server.host.log(LogLevel::Notice, &line),
+                Action::Warn(line) => server.host.log(LogLevel::Warning, &line),
                 Action::Acknowledged => server.clients.acknowledged(),
             }
         }

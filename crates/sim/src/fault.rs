@@ -52,6 +52,8 @@ pub enum Name {
     ForceFailover,
     /// The primary is killed and starts again with nothing but its configuration and `nodes.conf`.
     RestartEmpty,
+    /// A site restarts without `site-peers`, half of the time also without data, and gets its peers at the end.
+    RestartAlone,
     /// Connections to either of two processes reach the other one.
     SwapAddresses,
     /// A process is killed, and until it restarts its address reaches a process of the second deployment.
@@ -84,6 +86,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Failover, "failover"),
     (Name::ForceFailover, "force-failover"),
     (Name::RestartEmpty, "restart-empty"),
+    (Name::RestartAlone, "restart-alone"),
     (Name::SwapAddresses, "swap-addresses"),
     (Name::ReuseAddress, "reuse-address"),
     (Name::Promote, "promote"),

@@ -53,12 +53,12 @@ impl<T: Copy + PartialEq> BySlot<T> {
     }
 
     /// The value for a key's slot, which is computed only if it matters.
-    pub(crate) fn of_key(&self, key: &[u8]) -> T {
+    pub fn of_key(&self, key: &[u8]) -> T {
         if let [(_, value)] = self.runs[..] { value } else { self.get(Slot::of(key)) }
     }
 
     /// The value of each run.
-    pub(crate) fn values(&self) -> impl Iterator<Item = T> {
+    pub fn values(&self) -> impl Iterator<Item = T> {
         self.runs.iter().map(|(_, value)| *value)
     }
 

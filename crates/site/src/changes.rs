@@ -10,6 +10,7 @@
 //! stores each cell's stamp in the list, by which a binary search finds the change to replace.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crdt::{Stamp, Writer};
 use newtypes::{DbIndex, Slot};
@@ -36,25 +37,36 @@ pub(crate) struct Change {
     pub origin: Writer,
     pub garbage: Garbage,
     is_replaced: bool,
-    key_len: u32,
-    /// The key, followed by the name of the cell.
-    names: Box<[u8]>,
+    /// The bytes that it adds to the list's estimate.
+    bytes: u32,
+    /// Shared by the changes of one operation.
+    key: Arc<[u8]>,
+    name: Box<[u8]>,
 }
 
 impl Change {
     /// A change that gets `stamp` or a later one.
-    pub fn new(stamp: Stamp, db: DbIndex, key: &[u8], name: &[u8], origin: Writer, garbage: Garbage) -> Self {
-        let (slot, key_len, names) = (Slot::of(key), key.len() as u32, [key, name].concat().into());
-        Change { stamp, db, slot, origin, garbage, is_replaced: false, key_len, names }
+    pub fn new(stamp: Stamp, db: DbIndex, key: Arc<[u8]>, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
+        Change {
+            stamp,
+            db,
+            slot: Slot::of(&key),
+            origin,
+            garbage,
+            is_replaced: false,
+            bytes: 0,
+            key,
+            name: name.into(),
+        }
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.names[..self.key_len as usize]
+        &self.key
     }
 
     /// Empty for the root.
     pub fn name(&self) -> &[u8] {
-        &self.names[self.key_len as usize..]
+        &self.name
     }
 }
 
@@ -75,7 +87,9 @@ impl ChangeList {
         self.latest = change.stamp.max(self.latest.next());
         change.stamp = self.latest;
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
-        self.name_bytes += change.names.len();
+        let is_shared = self.changes.back().is_some_and(|last| Arc::ptr_eq(&last.key, &change.key));
+        change.bytes = (change.name.len() + if is_shared { 0 } else { change.key.len() }) as u32;
+        self.name_bytes += change.bytes as usize;
         self.changes.push_back(change);
         self.latest
     }
@@ -86,12 +100,12 @@ impl ChangeList {
         }
         let Ok(at) = self.changes.binary_search_by_key(&previous, |change| change.stamp) else { return };
         let old = &mut self.changes[at];
-        if old.is_replaced || (old.db, old.key_len, &old.names) != (new.db, new.key_len, &new.names) {
+        if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
             return;
         }
         old.is_replaced = true;
         self.tombstones -= usize::from(old.garbage == Garbage::Tombstone);
-        self.name_bytes -= std::mem::take(&mut old.names).len();
+        self.name_bytes -= old.bytes as usize;
         self.replaced += 1;
         if self.replaced > FEW.max(self.len()) {
             self.changes.retain(|change| !change.is_replaced);
@@ -134,7 +148,7 @@ impl ChangeList {
         self.oldest().filter(|change| condition(change))?;
         let change = self.changes.pop_front()?;
         self.tombstones -= usize::from(change.garbage == Garbage::Tombstone);
-        self.name_bytes -= change.names.len();
+        self.name_bytes -= change.bytes as usize;
         if self.changes.len() < self.changes.capacity() / 4 {
             self.changes.shrink_to(2 * self.changes.len());
         }
@@ -160,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_cell_is_listed_once_however_often_it_changes() {
-        let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key, b"", Writer::NONE, garbage);
+        let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key.into(), b"", Writer::NONE, garbage);
         let mut list = ChangeList::default();
         let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER);
         let cold = list.push(change(b"cold", Garbage::Tombstone), hot);

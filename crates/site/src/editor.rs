@@ -1,5 +1,8 @@
 //! Changes the shadow of one key. Each change goes to three places: the shadow, the change list, and a note for the journal.
 
+use std::cell::OnceCell;
+use std::sync::Arc;
+
 use crdt::codec::Codec;
 use crdt::{Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
 use keyspace::shadow::{NoteWriter, ROOT};
@@ -26,6 +29,8 @@ enum RootState {
 pub(crate) struct Editor<'e> {
     site: &'e Site,
     pub key: Key<'e>,
+    /// Its name, for the change list.
+    listed_key: OnceCell<Arc<[u8]>>,
     pub limits: &'e Limits,
     /// The operation.
     pub dot: Dot,
@@ -40,6 +45,7 @@ impl<'e> Editor<'e> {
         Editor {
             site,
             key,
+            listed_key: OnceCell::new(),
             limits,
             dot: Dot { born: site.clock.tick(), writer: site.writer() },
             root: shadow::read(space, &key, ROOT),
@@ -94,7 +100,8 @@ impl<'e> Editor<'e> {
     fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
         // A rollback restores the shadow but not the list, so the garbage may come back.
         let garbage = if space.undo.is_some() { garbage.max(Garbage::Entries) } else { garbage };
-        let change = Change::new(self.dot.born, space.db, self.key.bytes, name, origin, garbage);
+        let key = self.listed_key.get_or_init(|| self.key.bytes.into()).clone();
+        let change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
         self.site.list(space.map().of(self.key.hash), change, previous)
     }
 

@@ -9,17 +9,23 @@
 //!
 //! `settled`, `heard` and `pushed` are journaled after the merges that they speak of, so every copy of the data has values that
 //! are true for it. When the role in a slot changes, everything about the slot is forgotten.
+//!
+//! `settled` advances only while there are changes to settle. While no side has any, an old `met` therefore stays good enough, and
+//! nothing is journaled.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crdt::codec::Codec;
 use crdt::{Dot, Stamp, Writer, codec};
 
-use crate::message::{Beat, Standing};
+use crate::message::{Beat, Claim, Standing};
 use crate::{Address, BySlot, Layout, Role};
 
 /// The settle time is kept to within one such part of it.
 const CHECKPOINTS: u64 = 16;
+
+/// How many terms are remembered.
+const TERMS: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Own {
@@ -38,6 +44,8 @@ struct Contact {
     exchanged: Stamp,
     /// The generation of the last reset.
     reset_in: u64,
+    must_send: bool,
+    must_receive: bool,
 }
 
 impl Contact {
@@ -49,20 +57,27 @@ impl Contact {
 /// What is journaled.
 #[derive(Default)]
 struct Saved {
+    site: String,
     clock: Stamp,
     settled: BySlot<Stamp>,
     /// `heard` and `pushed`.
     peers: Vec<(String, BySlot<(Dot, Dot)>)>,
+    terms: Vec<Dot>,
 }
 
-codec!(Saved { clock, settled, peers });
+codec!(Saved { site, clock, settled, peers, terms });
 
 #[derive(Default)]
 pub(crate) struct Ledger {
+    /// The name of the site whose primary has last written it.
+    pub site: String,
     /// [`Writer::NONE`] unless the node is a primary.
     pub writer: Writer,
     pub primaries: Vec<Address>,
     pub generation: u64,
+    /// The writers from which the data descend, oldest first, each with the stamp up to which it had heard from all peers. A
+    /// peer's memory of any other writer, or of a later time, is about other data.
+    pub terms: Vec<Dot>,
     own: BySlot<Own>,
     /// A peer that is no longer configured stays here until something settles without it.
     peers: BTreeMap<String, BySlot<Contact>>,
@@ -72,9 +87,17 @@ pub(crate) struct Ledger {
     /// The slots whose shadows must be searched for cells that belong in the change lists.
     unscanned: BySlot<bool>,
     is_scanning: bool,
+    /// The change lists were not empty at the last tick.
+    pub is_settling: bool,
+    /// It has changed in a way that a restart must not miss.
+    pub must_journal: bool,
 }
 
 impl Ledger {
+    pub fn new(site: String) -> Self {
+        Ledger { site, ..Ledger::default() }
+    }
+
     pub fn configure(&mut self, peers: Vec<String>) {
         peers.iter().for_each(|peer| _ = self.peers.entry(peer.clone()).or_default());
         self.configured = peers;
@@ -97,6 +120,9 @@ impl Ledger {
         self.own = self.own.zip(&layout.roles, |own, role| Own { role, ..own });
         self.reset(&layout.roles.map(|role| role != Role::Stable));
         (self.writer, self.primaries) = (writer, layout.primaries);
+        self.must_journal = true;
+        self.terms.push(Dot { born: self.terms.last().map_or(Stamp::NEVER, |term| term.born), writer });
+        self.terms.drain(..self.terms.len().saturating_sub(TERMS));
         self.rescan();
     }
 
@@ -124,7 +150,7 @@ impl Ledger {
         if !slots.any(|is_reset| is_reset) {
             return;
         }
-        self.generation += 1;
+        (self.generation, self.must_journal) = (self.generation + 1, true);
         let forgotten = Contact { reset_in: self.generation, ..Contact::default() };
         self.own =
             self.own.zip(slots, |own, is_reset| if is_reset { Own { settled: Stamp::NEVER, ..own } } else { own });
@@ -133,22 +159,31 @@ impl Ledger {
         }
     }
 
-    /// The same for all slots and one peer.
-    pub fn reset_peer(&mut self, peer: &str) {
+    /// Has all slots exchanged in full with one peer. `met` stays, or keys that a restored node has missed the deletion of would
+    /// return.
+    pub fn resync(&mut self, peer: &str) {
         self.generation += 1;
-        self.peers.insert(peer.to_owned(), BySlot::all(Contact { reset_in: self.generation, ..Contact::default() }));
+        if let Some(contacts) = self.peers.get_mut(peer) {
+            let reset_in = self.generation;
+            *contacts = contacts.map(|it| Contact { reset_in, must_send: true, must_receive: true, ..it });
+        }
     }
 
     /// How this node stands with a peer that knows of the resets up to generation `basis`.
     pub fn standing(&self, peer: &str, basis: u64) -> BySlot<Standing> {
-        let least = |least: BySlot<Stamp>, contacts| least.zip(contacts, |least, it: Contact| least.min(it.met()));
-        let own = self.own.and(&self.peers.values().fold(BySlot::all(Stamp::END), least));
-        own.zip(self.peers.get(peer).unwrap_or(&BySlot::default()), |(Own { role, settled }, horizon), it| Standing {
+        let met = |it: Contact| if it.heard.born == Stamp::NEVER { Stamp::END } else { it.met() };
+        let least = |least: BySlot<Stamp>, contacts| least.zip(contacts, |least, it| least.min(met(it)));
+        let bounds = self.peers.values().fold(BySlot::all(Stamp::END), least).and(&self.received());
+        let contacts = self.peers.get(peer).cloned().unwrap_or_default();
+        self.own.and(&bounds).zip(&contacts, |(Own { role, settled }, (horizon, received)), it| Standing {
             role,
             settled,
             heard: it.heard,
             pushed: it.pushed,
-            horizon,
+            horizon: horizon.min(it.met()),
+            received,
+            must_send: it.must_send,
+            must_receive: it.must_receive,
             is_reset: it.reset_in > basis,
         })
     }
@@ -157,6 +192,10 @@ impl Ledger {
     pub fn hear(&mut self, peer: &str, beat: &Beat) {
         let Some(contacts) = self.peers.get_mut(peer).filter(|_| beat.receiver == self.writer) else { return };
         let claims = beat.claims.zip(&self.own, |claim, own| claim.filter(|_| own.role == Role::Stable));
+        let is_news = |it: Contact, claim: Option<Claim>| {
+            claim.is_some_and(|claim| claim.is_fresh || it.heard.writer != beat.dot.writer)
+        };
+        self.must_journal |= beat.is_settling || contacts.zip(&claims, is_news).any(|is_news| is_news);
         *contacts = contacts.zip(&claims, |mut it, claim| {
             let Some(claim) = claim.filter(|_| it.reset_in <= beat.basis) else { return it };
             // We have missed changes, or had them from another primary, and so may hold entries that the peer has collected.
@@ -165,22 +204,36 @@ impl Ledger {
             if was_stale && it.exchanged < claim.settled {
                 it.pushed.born = it.met().min(Stamp(claim.settled.0 - 1));
             }
-            Contact { heard: beat.dot, reported: claim.met, ..it }
+            Contact { heard: beat.dot, reported: claim.met, must_receive: false, ..it }
         });
     }
 
     /// A peer has accepted our heartbeat in some slots. After a full exchange they have the peer's `settled`.
     pub fn note_pushed(&mut self, peer: &str, dot: Dot, accepted: &BySlot<Option<Stamp>>) {
         if let Some(contacts) = self.peers.get_mut(peer) {
+            let is_news = |it: Contact, accepted: Option<Stamp>| {
+                accepted.is_some_and(|at| at != Stamp::NEVER || it.pushed.writer != dot.writer)
+            };
+            self.must_journal |= contacts.zip(accepted, is_news).any(|is_news| is_news);
             *contacts = contacts.zip(accepted, |it, accepted| match accepted {
-                Some(exchanged) => Contact { pushed: dot, exchanged: exchanged.max(it.exchanged), ..it },
+                Some(exchanged) => {
+                    Contact { pushed: dot, exchanged: exchanged.max(it.exchanged), must_send: false, ..it }
+                }
                 None => it,
             });
         }
     }
 
-    /// Advances `settled`. `now` is a new stamp.
+    /// Advances the current term, and `settled` if there are changes to settle. `now` is a new stamp.
     pub fn settle(&mut self, now: Stamp, now_ms: u64, settle_ms: u64) {
+        let received = self.received_in_held_slots().values().flatten().fold(now, Stamp::min);
+        if let Some(term) = self.terms.last_mut() {
+            term.born = term.born.max(received);
+        }
+        if !self.is_settling {
+            return;
+        }
+        self.must_journal = true;
         let stable = self.own.map(|own| if own.role == Role::Stable { now } else { Stamp::NEVER });
         let delivered =
             self.contacts().fold(stable, |all, it| all.zip(it, |all, it| all.min(it.met()).min(it.reported)));
@@ -202,11 +255,14 @@ impl Ledger {
     }
 
     /// All changes that any peer has made before this have arrived.
-    pub fn heard_from_all(&self) -> Stamp {
-        let held = |contacts| {
-            self.own.zip(contacts, |own, it: Contact| if own.role.holds() { it.heard.born } else { Stamp::END })
-        };
-        self.contacts().filter_map(|contacts| held(contacts).values().min()).min().unwrap_or(Stamp::END)
+    fn received(&self) -> BySlot<Stamp> {
+        let least = |least: BySlot<Stamp>, contacts| least.zip(contacts, |least, it: Contact| least.min(it.heard.born));
+        self.contacts().fold(BySlot::all(Stamp::END), least)
+    }
+
+    /// The same in the slots that this node holds.
+    pub fn received_in_held_slots(&self) -> BySlot<Option<Stamp>> {
+        self.own.zip(&self.received(), |own, received| own.role.holds().then_some(received))
     }
 
     /// The change lists may lack cells of any slot.
@@ -215,7 +271,11 @@ impl Ledger {
     }
 
     /// Starts a scan, if one is needed. For each slot to scan: the stamp from which on its cells belong in the change list.
-    pub fn begin_scan(&mut self) -> Option<BySlot<Option<Stamp>>> {
+    /// The caller works for the term of `writer`. If that is over, it would drop the scan unfinished.
+    pub fn begin_scan(&mut self, writer: Writer) -> Option<BySlot<Option<Stamp>>> {
+        if writer != self.writer {
+            return None;
+        }
         self.is_scanning = self.unscanned.any(|is_unscanned| is_unscanned);
         let unscanned = std::mem::take(&mut self.unscanned);
         self.is_scanning.then(|| {
@@ -235,17 +295,37 @@ impl Ledger {
 
     pub fn save(&self, clock: Stamp) -> Vec<u8> {
         let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
-        Saved { clock, settled: self.own.map(|own| own.settled), peers: peers.collect() }.to_bytes()
+        let settled = self.own.map(|own| own.settled);
+        Saved { site: self.site.clone(), clock, settled, peers: peers.collect(), terms: self.terms.clone() }.to_bytes()
     }
 
     /// Takes over what [`Ledger::save`] has returned, and returns its clock. Without a readable state nothing is known.
     pub fn restore(&mut self, state: Option<&[u8]>) -> Stamp {
         let saved = state.and_then(|state| Saved::from_bytes(state).ok()).unwrap_or_default();
+        if !saved.site.is_empty() {
+            self.site = saved.site;
+        }
         self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
         let contact = |(heard, pushed)| Contact { heard, pushed, ..Contact::default() };
         self.peers = saved.peers.into_iter().map(|(name, marks)| (name, marks.map(contact))).collect();
+        self.terms = saved.terms;
         let configured = std::mem::take(&mut self.configured);
         self.configure(configured);
         saved.clock
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_term_does_not_take_the_scan_of_a_new_one() {
+        let mut ledger = Ledger::default();
+        ledger.activate(Writer(2), Layout::standalone());
+        assert!(ledger.begin_scan(Writer(1)).is_none());
+        assert!(!ledger.is_scanned());
+        assert!(ledger.begin_scan(Writer(2)).is_some());
+        assert!(ledger.begin_scan(Writer(2)).is_none() && ledger.is_scanned());
     }
 }

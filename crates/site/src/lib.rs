@@ -46,7 +46,7 @@ pub use editor::Notes;
 pub use link::{Action, LinkId, Links};
 pub use merge::{MERGE, encode_merge};
 pub use message::Role;
-pub use refusal::{find_unmergeable, refusal};
+pub use refusal::{Unmergeable, refusal};
 pub use report::{PeerReport, Report};
 pub use settings::{Address, Layout, Settings};
 pub use site::Site;

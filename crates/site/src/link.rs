@@ -54,6 +54,8 @@ pub enum Action {
     Close(LinkId),
     /// Log a line.
     Log(String),
+    /// Log a warning.
+    Warn(String),
     /// Clients in `SITE WAIT` should look again.
     Acknowledged,
 }
@@ -77,6 +79,8 @@ struct Turn<'t> {
 pub struct Links {
     site: Arc<Site>,
     writer: Writer,
+    /// The site that the data came from at the last tick.
+    origin: String,
     peers: BTreeMap<String, Peer>,
     upkeep: Upkeep,
     last_link: u64,
@@ -92,10 +96,11 @@ impl Links {
     pub fn new(site: Arc<Site>, wake: impl Fn() + Send + Sync + 'static) -> Self {
         site.wake.get_or_init(|| Box::new(wake));
         Links {
+            origin: site.name.clone(),
             site,
             writer: Writer::NONE,
             peers: BTreeMap::new(),
-            upkeep: Upkeep::default(),
+            upkeep: Upkeep::new(Writer::NONE),
             last_link: 0,
             next_tick_ms: 0,
             next_batch_ms: 0,
@@ -146,14 +151,28 @@ impl Links {
             last_link,
             actions: Vec::new(),
         };
-        let is_gone = |name: &String| is_new_term || settings.peers.iter().all(|(peer, _)| peer != name);
-        self.peers.extract_if(.., |name, _| is_gone(name)).for_each(|(_, peer)| peer.end(&mut turn));
+        // With other addresses it may be another cluster, so what was learned from the old ones must go.
+        let is_listed =
+            |name: &String, peer: &Peer| settings.peers.iter().any(|it| it.0 == *name && it.1 == peer.configured);
+        self.peers
+            .extract_if(.., |name, peer| is_new_term || !is_listed(name, peer))
+            .for_each(|(_, peer)| peer.end(&mut turn));
         if is_new_term {
-            self.upkeep = Upkeep::default();
+            self.upkeep = Upkeep::new(writer);
         }
         if is_tick {
             self.next_tick_ms = now_ms + TICK_MS;
             upkeep::measure(site, turn.keyspace);
+            upkeep::recheck_unmergeable(site, turn.keyspace);
+            let origin = site.ledger.lock().site.clone();
+            if origin != self.origin && origin != site.name {
+                turn.actions.push(Action::Warn(format!(
+                    "site-name is '{}', but the data come from site '{}'. All nodes of a site need the same site-name",
+                    site.name,
+                    Down::printable(origin.as_bytes())
+                )));
+            }
+            self.origin = origin;
         }
         self.due_ms = self.next_tick_ms;
         if writer == Writer::NONE {
@@ -174,7 +193,7 @@ impl Links {
         }
         for (name, addresses) in &settings.peers {
             if !self.peers.contains_key(name) {
-                self.peers.insert(name.clone(), Peer::new(name));
+                self.peers.insert(name.clone(), Peer::new(name, addresses));
             }
             progress = self.peers.get_mut(name).map_or(progress, |peer| progress.max(peer.turn(addresses, &mut turn)));
         }

@@ -44,6 +44,8 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
         len => Cow::Owned((4..len).map(|at| ctx.args.at(at)).collect::<Vec<_>>().concat()),
     };
     let delta = Delta::parse(&bytes).ok().filter(|_| is_selected).ok_or(error::site::MALFORMED)?;
+    // Stamps far ahead are accepted. Links check the wall clocks, and a site whose clock was corrected still has such stamps:
+    // refusing them would cut it off until the time has caught up.
     site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));
     ctx.effects.propagate = Propagate::Rewritten;
     // An expired key is merged like any other: the message may extend its deadline.

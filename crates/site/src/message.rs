@@ -58,13 +58,18 @@ pub(crate) struct Standing {
     pub heard: Dot,
     /// Its last heartbeat that the peer has accepted.
     pub pushed: Dot,
-    /// The least [`Standing::met`] over all of its peers. They all have had the entries that were born before this.
+    /// The least [`Standing::met`] over the peers that it has met. They all have had the entries that were born before this.
     pub horizon: Stamp,
+    /// The least `heard` over all of its peers. It has had their entries that were born before this.
+    pub received: Stamp,
+    /// After `SITE RESYNC`: it has yet to send all cells, and to receive them.
+    pub must_send: bool,
+    pub must_receive: bool,
     /// All of this was forgotten after the generation that was asked about.
     pub is_reset: bool,
 }
 
-codec!(Standing { role, settled, heard, pushed, horizon, is_reset });
+codec!(Standing { role, settled, heard, pushed, horizon, received, must_send, must_receive, is_reset });
 
 impl Standing {
     /// Up to when heartbeats have passed in both directions.
@@ -86,9 +91,21 @@ pub(crate) struct Status {
     pub slots: BySlot<Standing>,
     /// The primaries of its cluster.
     pub primaries: Vec<Address>,
+    /// The writers from which its data descend. See `Ledger::terms`.
+    pub terms: Vec<Dot>,
 }
 
-codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries });
+impl Status {
+    /// Its slots, with `received` limited to what it has in common with the node that `mine` has last heard from.
+    pub fn beside(&self, mine: &BySlot<Standing>) -> BySlot<(Standing, Standing)> {
+        mine.zip(&self.slots, |mine, theirs| {
+            let term = self.terms.iter().find(|term| term.writer == mine.heard.writer);
+            (mine, Standing { received: theirs.received.min(term.map_or(Stamp::NEVER, |term| term.born)), ..theirs })
+        })
+    }
+}
+
+codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms });
 
 /// What a heartbeat says about one slot: "you have all that I listed before this heartbeat".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -112,6 +129,8 @@ pub(crate) struct Beat {
     pub receiver: Writer,
     pub basis: u64,
     pub claims: BySlot<Option<Claim>>,
+    /// The sender has changes to settle.
+    pub is_settling: bool,
 }
 
-codec!(Beat { dot, receiver, basis, claims });
+codec!(Beat { dot, receiver, basis, claims, is_settling });

@@ -13,7 +13,7 @@ mod list;
 
 use command::context::{Context, Done, Handler};
 use command::effects::Propagate;
-use command::keyspec::KeyFlags;
+use command::keyspec::{KeyAt, KeyFlags};
 use keyspace::{DbIndex, Key, OnExpired};
 use resp::args::{Args, OwnedArgs};
 use resp::error;
@@ -25,6 +25,7 @@ use self::edit::{Before, Edit};
 use self::intent::{Intent, Request};
 use crate::Site;
 use crate::editor::{Editor, Notes};
+use crate::merge::apply;
 
 /// A key that the command may write.
 struct Target<'a> {
@@ -49,24 +50,38 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     let Some(intent) = intent::of(ctx.row.fullname) else {
         return Err(error::site::unsupported(ctx.row.fullname).into());
     };
-    if ctx.space.on_expired == OnExpired::Hide {
+    let policy = ctx.space.on_expired;
+    if policy == OnExpired::Hide {
         ctx.space.on_expired = OnExpired::Delete;
     }
     let (mut notes, expired) = (Notes::new(), ctx.space.expired.len());
-    let targets = plan(intent, ctx);
+    let keys = ctx.row.keys_of(&ctx.args).unwrap_or_default();
+    let targets = plan(intent, ctx, &keys);
     let expired = record_expired(site, ctx, expired, &mut notes);
-    // Without a key to write, as in SORT, it is a read. Otherwise expired sources are deleted too, or replicas would use them.
-    if targets.is_empty() && ctx.space.on_expired == OnExpired::Delete {
+    // An expired key that is only read must stay, because a peer may have extended its deadline.
+    let hides = policy != OnExpired::Obey && may_read_expired(ctx, &keys);
+    if hides {
         ctx.space.on_expired = OnExpired::Hide;
     }
     let (done, reply) = match targets.iter().any(|target| target.edit.needs_reply()) {
         true => call_and_read_reply(handler, ctx),
         false => (handler(ctx), Value::Null),
     };
-    debug_assert!(ctx.effects.dirty == 0 || !targets.is_empty(), "{} has written unseen", ctx.row.fullname);
+    debug_assert!(
+        ctx.effects.dirty == 0 || !targets.is_empty(),
+        "{} has written a key that its key specs do not name",
+        ctx.row.fullname
+    );
+    // Replicas and the AOF would not hide that key, so they get the result instead of the command.
+    if hides {
+        ctx.effects.nothing();
+    }
     // What follows comes after the command in the journal.
     ctx.effects.settle(ctx.space.db, ctx.row, &ctx.args);
     ctx.effects.propagate = Propagate::Rewritten;
+    if hides && ctx.effects.dirty > 0 {
+        targets.iter().for_each(|target| ctx.in_db(target.db, |ctx| apply::journal_value(ctx, &target.key)));
+    }
     record_expired(site, ctx, expired, &mut notes);
     if done.is_ok() && (ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname)) {
         let limits = &ctx.env.limits;
@@ -80,7 +95,14 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
     }
     journal(ctx, &notes);
+    ctx.space.on_expired = policy;
     done
+}
+
+/// Whether a key that the command only reads may have expired. The patterns of `SORT` can name any key.
+fn may_read_expired(ctx: &mut Context<'_, '_>, keys: &[KeyAt]) -> bool {
+    let mut sources = keys.iter().filter(|at| at.flags.contains(KeyFlags::RO));
+    ctx.row.fullname == "sort" || sources.any(|at| ctx.space.is_expired(&ctx.key(at.index as usize)))
 }
 
 /// Adds notes to the command's effects.
@@ -89,9 +111,9 @@ pub(crate) fn journal(ctx: &mut Context<'_, '_>, notes: &Notes) {
 }
 
 /// Looks at each key that the command may write, and deletes it if it has expired.
-fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>) -> SmallVec<[Target<'a>; 1]> {
+fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallVec<[Target<'a>; 1]> {
     let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
-    let written = row.keys_of(&args).into_iter().flatten().filter(|at| !at.flags.contains(KeyFlags::RO));
+    let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO));
     // The key specs of PFMERGE demand a source, but the command does not.
     let lone_destination = (row.fullname == "pfmerge" && args.len() == 2).then_some(1);
     let written = written.map(|at| at.index as usize).chain(lone_destination);

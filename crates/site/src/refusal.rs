@@ -39,19 +39,39 @@ fn is_unmergeable(kind: Kind) -> bool {
         || matches!(kind, Kind::MODULE_2 | Kind::ARRAY | Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX)
 }
 
-/// A key of the shard that a site cannot merge: its database, its name, and what it is.
-pub fn find_unmergeable(shard: &mut Shard) -> Option<(DbIndex, Vec<u8>, &'static str)> {
-    if RdbFeatures::among(std::iter::once(&mut *shard)) == RdbFeatures::NONE {
-        return None;
+/// A key that a site cannot merge.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unmergeable {
+    /// Its database.
+    pub db: DbIndex,
+    /// Its name.
+    pub key: Vec<u8>,
+    /// What its value is, such as "a stream".
+    pub what: &'static str,
+}
+
+impl Unmergeable {
+    /// One such key of the shard. `O(keys)` only if the shard has had one.
+    pub fn find(shard: &mut Shard) -> Option<Self> {
+        if RdbFeatures::among(std::iter::once(&mut *shard)) == RdbFeatures::NONE {
+            return None;
+        }
+        shard.present().find_map(|(db, keys)| keys.views().find_map(|view| Self::of(db, &view)))
     }
-    let describe = |view: &View<'_>| match view.payload() {
-        Payload::Value(Value::Stream(_)) => Some("a stream"),
-        Payload::Value(Value::VectorSet(_)) => Some("a vector set"),
-        Payload::Value(Value::Array(_)) => Some("an array"),
-        Payload::Value(Value::Hash(hash)) if hash.expiring() > 0 => Some("a hash with expiring fields"),
-        _ => None,
-    };
-    shard.present().find_map(|(db, keys)| {
-        keys.views().find_map(|view| describe(&view).map(|what| (db, view.key().to_vec(), what)))
-    })
+
+    pub(crate) fn of(db: DbIndex, view: &View<'_>) -> Option<Self> {
+        let what = match view.payload() {
+            Payload::Value(Value::Stream(_)) => "a stream",
+            Payload::Value(Value::VectorSet(_)) => "a vector set",
+            Payload::Value(Value::Array(_)) => "an array",
+            Payload::Value(Value::Hash(hash)) if hash.expiring() > 0 => "a hash with expiring fields",
+            _ => return None,
+        };
+        Some(Unmergeable { db, key: view.key().to_vec(), what })
+    }
+
+    /// The error that names it.
+    pub fn error(&self) -> Error {
+        error::site::unsupported_key(&self.key, self.what)
+    }
 }

@@ -40,7 +40,7 @@ pub struct Report {
     pub tombstones: usize,
     /// An estimate of the bytes in shadows and change lists.
     pub memory: usize,
-    /// Full exchanges that this node has begun to send, apart from those between sites that meet before anything has settled.
+    /// Full exchanges that this node has begun to send, apart from a first meeting without keys.
     pub full_exchanges: u64,
     /// In the order of `site-peers`.
     pub peers: Vec<PeerReport>,

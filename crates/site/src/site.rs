@@ -22,7 +22,7 @@ use crate::ledger::Ledger;
 use crate::message::{Beat, Status};
 use crate::report::LinkState;
 use crate::shadow::{self, Exporter};
-use crate::{BySlot, Layout, MERGE, Settings, merge, record, refusal, visible};
+use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, merge, record, refusal, visible};
 
 /// One node of an active-active site.
 pub struct Site {
@@ -37,6 +37,8 @@ pub struct Site {
     pub(crate) lists: Box<[Mutex<ChangeList>]>,
     pub(crate) ledger: Mutex<Ledger>,
     pub(crate) settings: Mutex<Arc<Settings>>,
+    /// See [`Site::set_unmergeable`].
+    pub(crate) unmergeable: Mutex<Option<Unmergeable>>,
     /// What the links have last published, by peer.
     pub(crate) links: Mutex<BTreeMap<String, LinkState>>,
     /// The latest stamp that a `SITE WAIT` waits for.
@@ -76,6 +78,7 @@ impl Site {
     /// A node without peers that is no primary yet. Its writers are drawn from `seed`.
     pub fn new(name: String, databases: u16, map: ShardMap, clock: Arc<dyn engine::Clock>, seed: u64) -> Self {
         Site {
+            ledger: Mutex::new(Ledger::new(name.clone())),
             name,
             databases,
             map,
@@ -83,7 +86,7 @@ impl Site {
             writer: AtomicU32::new(Writer::NONE.0),
             random: Mutex::new(Random::new(seed)),
             lists: (0..map.shards()).map(|_| Mutex::default()).collect(),
-            ledger: Mutex::default(),
+            unmergeable: Mutex::default(),
             settings: Mutex::default(),
             links: Mutex::default(),
             awaited: AtomicU64::new(0),
@@ -128,6 +131,12 @@ impl Site {
             layout => self.begin_term(&mut ledger, layout),
         }
         self.wake_links();
+    }
+
+    /// Called before each change of role, with such a key if the node is about to become a primary. Its primary may have been
+    /// a plain server. The links in both directions stay down until clients have deleted all such keys.
+    pub fn set_unmergeable(&self, key: Option<Unmergeable>) {
+        *self.unmergeable.lock() = key;
     }
 
     /// Ends the term as a primary, if there is one, and begins another if there is a layout.
@@ -195,9 +204,11 @@ impl Site {
         exporter.encode(space, key, &names, &mut message).map(|_| message)
     }
 
-    /// Active expiry may delete keys whose deadline is before this. Any extension of it has arrived.
-    pub fn expiry_horizon(&self) -> UnixMillis {
-        UnixMillis(self.ledger.lock().heard_from_all().millis())
+    /// For each slot, the time before which active expiry may delete keys, at most `now`. Any extension of their deadlines has
+    /// arrived.
+    pub fn expiry_limits(&self, now: UnixMillis) -> BySlot<UnixMillis> {
+        let received = self.ledger.lock().received_in_held_slots();
+        received.map(|received| now.min(UnixMillis(received.unwrap_or(Stamp::NEVER).millis())))
     }
 
     /// Answers `SITE HELLO`.
@@ -206,7 +217,7 @@ impl Site {
             return Err(error::site::wrong_name(&self.name, to));
         }
         let ledger = self.ledger.lock();
-        Ok(self.status(&ledger, self.peer(&ledger, from)?, u64::MAX))
+        self.status(&ledger, self.peer(&ledger, from)?, u64::MAX)
     }
 
     /// Answers `SITE BEAT`.
@@ -216,14 +227,14 @@ impl Site {
         let peer = self.peer(&ledger, from)?;
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
-        Ok(self.status(&ledger, peer, beat.basis))
+        self.status(&ledger, peer, beat.basis)
     }
 
     /// `SITE RESYNC`.
     pub fn resync(&self, peer: &[u8]) -> Result<(), Error> {
         let mut ledger = self.ledger.lock();
         let peer = self.peer(&ledger, peer)?;
-        ledger.reset_peer(peer);
+        ledger.resync(peer);
         drop(ledger);
         self.request_beat();
         Ok(())
@@ -242,7 +253,10 @@ impl Site {
         known.ok_or_else(|| error::site::unknown_peer(&self.name, name))
     }
 
-    fn status(&self, ledger: &Ledger, peer: &str, basis: u64) -> Vec<u8> {
+    fn status(&self, ledger: &Ledger, peer: &str, basis: u64) -> Result<Vec<u8>, Error> {
+        if let Some(key) = &*self.unmergeable.lock() {
+            return Err(key.error());
+        }
         let status = Status {
             name: self.name.clone(),
             unix_ms: self.clock.unix_millis(),
@@ -251,7 +265,8 @@ impl Site {
             generation: ledger.generation,
             slots: ledger.standing(peer, basis),
             primaries: ledger.primaries.clone(),
+            terms: ledger.terms.clone(),
         };
-        status.to_bytes()
+        Ok(status.to_bytes())
     }
 }

@@ -3,9 +3,10 @@
 //! | Task | When |
 //! |---|---|
 //! | Gives keys without a shadow one, and rebuilds the change lists | after a start or a promotion, and for slots that arrive |
-//! | Journals the ledger | twice a second |
+//! | Journals the ledger unless the site is idle, and looks whether the keys that cannot be merged are gone | twice a second |
 //! | Removes settled changes from the lists, and collects their garbage | after that |
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crdt::{Cell, Root, Stamp, Writer};
@@ -16,7 +17,7 @@ use value::Limits;
 use crate::changes::{Change, Garbage};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Site, shadow, visible};
+use crate::{BySlot, Site, Unmergeable, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -62,21 +63,31 @@ impl Scan {
 }
 
 /// The work of one term as a primary.
-#[derive(Default)]
 pub(crate) struct Upkeep {
+    writer: Writer,
     scan: Option<Scan>,
     /// `settled` as it was journaled, and the next shard to collect.
     collection: Option<(BySlot<Option<Stamp>>, u16)>,
 }
 
 impl Upkeep {
+    pub fn new(writer: Writer) -> Self {
+        Upkeep { writer, scan: None, collection: None }
+    }
+
     /// Advances `settled` and journals the ledger. Nothing is collected before the journal says that it has settled.
     pub fn settle(&mut self, site: &Site, keyspace: &mut dyn Keyspace, settle_ms: u64) {
         keyspace.write(ShardId(0), &mut |_, notes| {
-            site.ledger.lock().settle(site.clock.tick(), site.clock.monotonic_ms(), settle_ms);
+            let is_settling = site.lists.iter().any(|list| list.lock().len() > 0);
+            let mut ledger = site.ledger.lock();
+            ledger.site.clone_from(&site.name);
+            ledger.is_settling = is_settling;
+            ledger.settle(site.clock.tick(), site.clock.monotonic_ms(), settle_ms);
             let next_shard = self.collection.take().map_or(0, |(_, shard)| shard);
-            self.collection = Some((site.ledger.lock().settled(), next_shard));
-            notes.push((DbIndex(0), site.state_note()));
+            self.collection = Some((ledger.settled(), next_shard));
+            let must_journal = std::mem::take(&mut ledger.must_journal);
+            drop(ledger);
+            notes.extend(must_journal.then(|| (DbIndex(0), site.state_note())));
         });
     }
 
@@ -89,8 +100,8 @@ impl Upkeep {
     }
 
     fn scan(&mut self, site: &Site, keyspace: &mut dyn Keyspace) -> Progress {
-        if self.scan.is_none() {
-            self.scan = site.ledger.lock().begin_scan().map(|from| Scan::new(site, from, Among::Shadows));
+        if self.scan.is_none() && site.unmergeable.lock().is_none() {
+            self.scan = site.ledger.lock().begin_scan(self.writer).map(|from| Scan::new(site, from, Among::Shadows));
         }
         let Some(scan) = &mut self.scan else { return Progress::Done };
         let Some(id) = scan.walk.shard() else {
@@ -168,8 +179,9 @@ fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
     let mut cells: Vec<_> =
         cells.chain([root]).filter(|(_, listed, garbage)| *listed >= from || *garbage != Garbage::None).collect();
     cells.sort_unstable_by_key(|(_, listed, _)| *listed);
+    let shared = Arc::<[u8]>::from(key.bytes);
     for (name, listed, garbage) in cells {
-        let change = Change::new(listed.max(site.clock.tick()), space.db, key.bytes, name, Writer::NONE, garbage);
+        let change = Change::new(listed.max(site.clock.tick()), space.db, shared.clone(), name, Writer::NONE, garbage);
         site.list(space.map().of(key.hash), change, Stamp::NEVER);
     }
 }
@@ -199,6 +211,26 @@ fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled:
         editor.cancel_root();
     } else {
         *editor.collect_root() = Root::default();
+    }
+}
+
+/// If the key that keeps the links down is gone, looks for another.
+pub(crate) fn recheck_unmergeable(site: &Site, keyspace: &mut dyn Keyspace) {
+    let Some(known) = site.unmergeable.lock().clone() else { return };
+    let mut found = None;
+    keyspace.read(site.map.of_key(&known.key), &mut |space| {
+        space.select(known.db);
+        found = space.stored(&space.key(&known.key)).and_then(|view| Unmergeable::of(known.db, &view));
+    });
+    for id in (0..site.map.shards() as u16).map(ShardId) {
+        if found.is_none() {
+            keyspace.read(id, &mut |space| found = space.shard_mut(id).and_then(Unmergeable::find));
+        }
+    }
+    let mut current = site.unmergeable.lock();
+    // The role may have changed meanwhile.
+    if current.as_ref() == Some(&known) {
+        *current = found;
     }
 }
 

@@ -363,9 +363,10 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
         // Its primary may have been a plain server.
         if server.site.is_some()
-            && let Some((_, key, what)) = call.executor.lease.all_shards().find_map(site::find_unmergeable)
+            && control.is_replica()
+            && let Some(key) = call.executor.lease.all_shards().find_map(site::Unmergeable::find)
         {
-            return Err(error::site::unsupported_key(&key, what));
+            return Err(key.error());
         }
         let is_decided = takeover::request(server, false)?;
         if control.is_replica() && is_decided {

@@ -27,7 +27,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         }
     })?;
     if server.site.is_some()
-        && let Some((db, key, what)) = executor.lease.all_shards().find_map(site::find_unmergeable)
+        && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)
     {
         return Err(LoadError::Unmergeable { db: db.0, key, what });
     }

@@ -157,10 +157,14 @@ impl Sweep {
         let Position { table: (db, what), cursor, .. } = self.at;
         let (id, db, now) = (ShardId(self.at.shard as u16), DbIndex(db), server.engine.now());
         let mut due = Vec::new();
-        let horizon = server.site.as_ref().map_or(now, |site| now.min(site.expiry_horizon()));
-        self.at.cursor = match what {
-            What::Keys => shard.due(db, horizon, cursor, PER_HOLD, &mut due),
-            What::Fields => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
+        let limits = server.site.as_ref().map(|site| site.expiry_limits(now));
+        self.at.cursor = match (what, limits) {
+            (What::Keys, None) => shard.due(db, now, cursor, PER_HOLD, &mut due),
+            (What::Keys, Some(limits)) => {
+                let latest = limits.values().max().unwrap_or(now);
+                shard.due_by(db, (latest, |key| limits.of_key(key)), cursor, PER_HOLD, &mut due)
+            }
+            (What::Fields, _) => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
         };
         if due.is_empty() {
             return self.at.cursor != 0;

@@ -129,6 +129,9 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
         if !is_inside {
             return Err(failed(args, b"it is not limited to the imported slots"));
         }
+        if let Some(error) = server.site.as_ref().and_then(|_| site::refusal(row, &args)) {
+            return Err(failed(args, error.text()));
+        }
         if matches!(step, Step::Run(_))
             && !control.users.is_free(client.user)
             && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))

@@ -38,6 +38,9 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
         take_log_over(server, &executor.control().config);
     }
+    if let Some(site) = &server.site {
+        site.set_unmergeable(executor.lease.all_shards().filter(|_| promoted).find_map(site::Unmergeable::find));
+    }
     let endpoint = match &role {
         Role::Primary => None,
         Role::Replica { host, port, .. } => Some(config::Endpoint { host: host.clone().into_bytes(), port: *port }),

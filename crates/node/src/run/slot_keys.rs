@@ -163,7 +163,18 @@ impl Executor<'_> {
     pub(crate) fn set_aside(&mut self, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
         let Some(node) = &self.server.cluster else { return 0 };
         if self.server.site.is_some() {
-            // If the slot returns, its keys come from the other sites.
+            // Keys that were put back later would undo the deletes of the meantime. They come from the other sites instead.
+            let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
+            let dbs = shard.into_iter().flat_map(|shard| (0..shard.databases() as u16).map(|db| shard.db(DbIndex(db))));
+            let keys: usize = dbs.map(|db| db.slot_len(slot.number())).sum();
+            if keys > 0 {
+                let text = format!(
+                    "{keys} keys of slot {}, which another node claims, are deleted. That node gets them from the other \
+                     sites, except for writes that no other site has received",
+                    slot.number()
+                );
+                self.server.host.log(LogLevel::Warning, &text);
+            }
             self.discard_slots(&[slot].into_iter().collect(), logs);
             return 0;
         }

@@ -43,6 +43,8 @@ impl World<'_> {
                 self.node_wiped(who);
             }
             Name::RestartEmpty => self.revive(who),
+            Name::RestartAlone if begins => self.restart_alone(who, fault.side & 1 == 1),
+            Name::RestartAlone => self.restore_peers(who),
             Name::SwapAddresses => {
                 let other = self.peer_of(who, fault.side);
                 self.reroute(who, if begins { other } else { who });

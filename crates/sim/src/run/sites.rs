@@ -2,7 +2,7 @@
 //!
 //! After healing, all sites must have equal keys, values and deadlines; every replica must equal its primary; every link must be
 //! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter and the list that are
-//! only added to must have every acknowledged addition once.
+//! only added to must have every acknowledged addition once. Between single servers, no element of that list may ever be cancelled.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,6 +13,7 @@ use keyspace::shadow::{Shadow, shadows_of};
 use keyspace::{DbIndex, ShardId};
 
 use super::World;
+use crate::fault::Name;
 use crate::process::host::CONFIG;
 use crate::process::operator::{Bench, Operator};
 use crate::process::script::{Hand, ScriptProgram};
@@ -26,6 +27,9 @@ use crate::world::{Micros, Pid};
 const LOOK: Micros = 500_000;
 
 const SENTINELS: usize = 3;
+
+/// Overrides the earlier line of a configuration.
+const NO_PEERS: &str = "site-peers \"\"\n";
 
 /// The deadline and the digest of each key.
 type Data = BTreeMap<String, (Option<i64>, String)>;
@@ -47,13 +51,21 @@ impl World<'_> {
             let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
             self.start_script(|hand| client.work(hand));
         }
-        self.pass(scenario.run_ms * 1000)?;
+        while self.u.now < scenario.run_ms * 1000 {
+            self.pass((self.u.now + LOOK).min(scenario.run_ms * 1000))?;
+            self.check_nothing_is_cancelled()?;
+        }
         self.heal()?;
+        // A server that was paused has missed the end of its fault.
+        if self.faults.iter().any(|fault| fault.name == Name::RestartAlone) {
+            sites.iter().flatten().for_each(|pid| self.restore_peers(*pid));
+        }
         tally.borrow_mut().is_quiet = true;
         benches.iter().for_each(|bench| bench.borrow_mut().mends = true);
         let began = self.u.now;
         loop {
             self.pass(self.u.now + LOOK)?;
+            self.check_nothing_is_cancelled()?;
             let is_repaired = benches.iter().all(|bench| bench.borrow().clean);
             let Err(why) = (if is_repaired { self.compare(&sites) } else { Err("a cluster needs repair".to_owned()) })
             else {
@@ -84,6 +96,50 @@ impl World<'_> {
             self.processes[pid.index()].disk.place(CONFIG, format!("{text}\n{role}\n").into_bytes());
             self.start_server(*pid, None);
         }
+    }
+
+    fn configuration(&self, pid: Pid) -> String {
+        let bytes = self.processes[pid.index()].disk.look(CONFIG.as_ref()).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).replace(NO_PEERS, "")
+    }
+
+    pub(super) fn restart_alone(&mut self, pid: Pid, is_emptied: bool) {
+        let (text, process) = (self.configuration(pid) + NO_PEERS, &mut self.processes[pid.index()]);
+        process.stop(true, &mut self.u);
+        if is_emptied {
+            process.disk.wipe(&[]);
+        }
+        process.disk.place(CONFIG, text.into_bytes());
+        self.revive(pid);
+    }
+
+    pub(super) fn restore_peers(&mut self, pid: Pid) {
+        let text = self.configuration(pid);
+        let peers = text.lines().find_map(|line| line.strip_prefix("site-peers ")).unwrap_or_default();
+        self.order(pid, &["CONFIG", "SET", "site-peers", peers]);
+        self.processes[pid.index()].disk.place(CONFIG, text.into_bytes());
+    }
+
+    /// No client removes anything from [`LOG`]. Only sites that have two primaries at once may lose a write that way.
+    fn check_nothing_is_cancelled(&self) -> Result<(), String> {
+        if self.scenario.sites.iter().any(|shape| *shape != SiteShape::Single) {
+            return Ok(());
+        }
+        for process in &self.processes[..self.servers] {
+            let Some(engine) = process.server().map(|it| &it.server.engine) else { continue };
+            let (mut cells, mut elements) = (0, 0);
+            engine.shards.glance(engine.map.of_key(LOG.as_bytes()), |shard| {
+                let find = |db| shard.db(db).views().find(|view| view.key() == LOG.as_bytes());
+                cells = find(shadows_of(DbIndex(0))).map_or(0, |view| Shadow(view.payload()).elements().count());
+                if let Some(structures::entry::Payload::Value(list)) = find(DbIndex(0)).map(|view| view.payload()) {
+                    elements = list.len();
+                }
+            });
+            if cells > elements {
+                return Err(format!("server {} has cancelled elements of {LOG}", process.pid.0));
+            }
+        }
+        Ok(())
     }
 
     fn add_process(&mut self) -> Pid {

@@ -25,6 +25,8 @@ pub(crate) enum Down {
         theirs: u16,
     },
     ClockSkew,
+    /// With the error that names a key of this node.
+    Unmergeable(String),
 }
 
 impl Down {
@@ -49,6 +51,7 @@ impl fmt::Display for Down {
             Down::WrongName => f.write_str("the peer has an unexpected site name"),
             Down::Databases { ours, theirs } => write!(f, "the peer has {theirs} databases and this site has {ours}"),
             Down::ClockSkew => f.write_str("the clock of the peer is more than a minute off"),
+            Down::Unmergeable(error) => f.write_str(error),
         }
     }
 }

@@ -43,9 +43,10 @@ impl Flow {
         // A heartbeat of another writer came from another copy of our data, and says nothing about this one.
         let is_ours = [writer, mine.pushed.writer].contains(&theirs.heard.writer);
         let base = if is_ours { theirs.heard.born.min(mine.pushed.born) } else { Stamp::NEVER };
+        let is_asked_for = mine.must_send || theirs.must_receive;
         if !is_shared(mine, theirs) {
             Flow::default()
-        } else if base == Stamp::NEVER || base < mine.settled || mine.met() < theirs.settled {
+        } else if is_asked_for || base == Stamp::NEVER || base < mine.settled || mine.met() < theirs.settled {
             Flow::owed(mine, theirs, now)
         } else {
             Flow { phase: Phase::Current, base, horizon: None }
@@ -53,7 +54,8 @@ impl Flow {
     }
 
     fn owed(mine: Standing, theirs: Standing, now: Stamp) -> Flow {
-        let horizon = (mine.met() < theirs.settled).then(|| mine.horizon.min(theirs.settled));
+        // A receiver that has settled without us, or without another peer, does not know entries that were never deleted.
+        let horizon = (mine.met() < theirs.settled).then(|| mine.horizon.min(theirs.settled).min(theirs.received));
         Flow { phase: Phase::Owed, base: now, horizon }
     }
 
@@ -120,7 +122,8 @@ mod tests {
             heard: dot,
             pushed: dot,
             horizon: dot.born,
-            is_reset: false,
+            received: dot.born,
+            ..Standing::default()
         }
     }
 
@@ -135,6 +138,11 @@ mod tests {
         assert_eq!(begin(standing(100, 90, 1), standing(0, 0, 0)), (Phase::Owed, None), "a new peer");
         assert_eq!(begin(standing(100, 90, 1), standing(50, 40, 1)), (Phase::Owed, None), "a restored peer");
         assert_eq!(begin(standing(50, 40, 7), standing(100, 90, 7)), (Phase::Owed, Some(Stamp(50))), "we are restored");
+        assert_eq!(
+            begin(standing(100, 90, 1), standing(0, 400, 0)),
+            (Phase::Owed, Some(Stamp::NEVER)),
+            "a replaced peer that has run alone"
+        );
         assert_eq!(begin(standing(100, 90, 1), standing(100, 90, 8)), (Phase::Owed, None), "it has heard our twin");
     }
 }

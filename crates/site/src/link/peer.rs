@@ -16,6 +16,8 @@ const MAX_LEARNED: usize = 2048;
 
 pub(super) struct Peer {
     name: String,
+    /// Its addresses in `site-peers`.
+    pub configured: Vec<Address>,
     sessions: Vec<Session>,
     /// The primaries that the nodes of a cluster have last named.
     learned: BTreeSet<Address>,
@@ -25,9 +27,9 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub fn new(name: &str) -> Self {
+    pub fn new(name: &str, configured: &[Address]) -> Self {
         let (learned, tried, state) = Default::default();
-        Peer { name: name.to_owned(), sessions: Vec::new(), learned, tried, state }
+        Peer { name: name.to_owned(), configured: configured.to_vec(), sessions: Vec::new(), learned, tried, state }
     }
 
     pub fn session(&mut self, link: LinkId) -> Option<&mut Session> {
@@ -120,12 +122,14 @@ impl Peer {
         let held = turn.site.ledger.lock().settled().map(|settled| settled.is_some());
         let unserved =
             |unserved: BySlot<bool>, it: &Session| unserved.zip(&it.flows, |is, flow| is && flow.phase == Phase::Off);
-        let is_any_up = self.sessions.iter().any(Session::is_up);
-        if is_any_up && !self.sessions.iter().fold(held, unserved).any(|is_unserved| is_unserved) {
+        // A node that refuses merges still answers `SITE HELLO`.
+        let was_refused = |it: &Session| matches!(self.tried.get(&it.address), Some(Down::Refused(_)));
+        let up = || self.sessions.iter().filter(|it| it.is_up() && (it.has_heartbeat || !was_refused(it)));
+        let is_any_up = up().next().is_some();
+        if is_any_up && !up().fold(held, unserved).any(|is_unserved| is_unserved) {
             return None;
         }
-        let is_up =
-            |address: &Address| self.sessions.iter().any(|session| session.address == *address && session.is_up());
+        let is_up = |address: &Address| up().any(|session| session.address == *address);
         let failures = self.tried.iter().filter(|(address, _)| !is_up(address)).map(|(_, why)| why.clone());
         failures.chain([if is_any_up { Down::NoPrimary } else { Down::Connecting }]).max()
     }

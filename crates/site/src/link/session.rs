@@ -23,7 +23,7 @@ use super::{Down, LinkId, Turn};
 use crate::clock::MAX_SKEW_MS;
 use crate::message::{Beat, Status};
 use crate::upkeep::Progress;
-use crate::{Address, BySlot};
+use crate::{Address, BySlot, Unmergeable};
 
 const CONNECT_TIMEOUT_MS: u64 = 3_000;
 
@@ -70,6 +70,8 @@ pub(super) struct Session {
     wants_beat: bool,
     /// The stamp of the last heartbeat, and whether it is unanswered.
     last_beat: (Stamp, bool),
+    /// A heartbeat was answered, so the merges before it were accepted.
+    pub has_heartbeat: bool,
     pub delivered: Stamp,
     pub confirmed: Stamp,
     /// For each forwarded request in flight, its slot and what its first session had confirmed.
@@ -96,6 +98,7 @@ impl Session {
             has_backlog: true,
             wants_beat: true,
             last_beat: (Stamp::NEVER, false),
+            has_heartbeat: false,
             delivered: Stamp::NEVER,
             confirmed: Stamp::NEVER,
             forwarded: VecDeque::new(),
@@ -193,7 +196,7 @@ impl Session {
 
     fn begin(&mut self, peer: &str, status: Status, reached: &[Writer], turn: &Turn<'_>) {
         let (ledger, now) = (turn.site.ledger.lock(), turn.site.clock.tick());
-        let both = ledger.standing(peer, u64::MAX).and(&status.slots);
+        let both = status.beside(&ledger.standing(peer, u64::MAX));
         self.is_duplicate = reached.contains(&status.writer);
         if !self.is_duplicate {
             self.flows = both.map(|(mine, theirs)| Flow::begin(mine, theirs, turn.writer, now));
@@ -218,13 +221,14 @@ impl Session {
         }
         let ledger = turn.site.ledger.lock();
         let may_claim = fence.is_scanned && ledger.writer == turn.writer;
-        let mine = ledger.standing(peer, self.my_basis);
+        let (mine, is_settling) = (ledger.standing(peer, self.my_basis), ledger.is_settling);
         drop(ledger);
         let beat = Box::new(Beat {
             dot: Dot { born: fence.stamp, writer: turn.writer },
             receiver: self.receiver,
             basis: self.their_basis,
             claims: self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| may_claim)),
+            is_settling,
         });
         let message = beat.to_bytes();
         self.pipeline
@@ -244,14 +248,14 @@ impl Session {
             return Err(Down::Connecting);
         }
         if !self.is_duplicate {
-            let (both, now) = (ledger.standing(peer, self.my_basis).and(&status.slots), turn.site.clock.tick());
+            let (both, now) = (status.beside(&ledger.standing(peer, self.my_basis)), turn.site.clock.tick());
             let claims = self.flows.and(&beat.claims);
             let outcome = claims.zip(&both, |(flow, claim), both| flow.after_beat(claim, beat.dot.born, both, now));
             ledger.note_pushed(peer, beat.dot, &outcome.map(|(_, accepted)| accepted));
             self.flows = outcome.map(|(flow, _)| flow);
         }
         (self.my_basis, self.their_basis, self.primaries) = (ledger.generation, status.generation, status.primaries);
-        self.last_beat.1 = false;
+        (self.last_beat.1, self.has_heartbeat) = (false, true);
         if self.is_exchanging() {
             (self.delivered, self.confirmed) = (Stamp::NEVER, Stamp::NEVER);
         } else if is_complete {
@@ -328,7 +332,9 @@ impl Session {
 /// Decodes a status, and checks that this node may exchange data with its sender.
 fn check(status: &[u8], peer: &str, turn: &Turn<'_>) -> Result<Status, Down> {
     let (status, site) = (Status::from_bytes(status).map_err(|_| Down::Protocol)?, turn.site);
-    if status.name != peer {
+    if let Some(error) = site.unmergeable.lock().as_ref().map(Unmergeable::error) {
+        Err(Down::Unmergeable(Down::printable(&error.text()[error.code().len() + 1..])))
+    } else if status.name != peer {
         Err(Down::WrongName)
     } else if status.databases < site.databases {
         Err(Down::Databases { ours: site.databases, theirs: status.databases })

@@ -6,8 +6,9 @@ use command::context::Context;
 use command::effects::class;
 use crdt::{Kind, score_of};
 use keyspace::{Expiry, Key, UnixMillis};
+use structures::entry::Payload;
 use structures::number;
-use value::{Hash, Set, Zset};
+use value::{Hash, Set, Value, Zset};
 
 use super::list;
 
@@ -70,6 +71,39 @@ pub(super) fn journal<'w>(
     if ctx.effects.is_logged() {
         let words: smallvec::SmallVec<[&[u8]; 6]> = [command.as_bytes(), key.bytes].into_iter().chain(rest).collect();
         ctx.effects.rewrite(ctx.space.db, &words);
+    }
+}
+
+/// Journals commands that give a key the value and the deadline that it has now.
+pub(crate) fn journal_value(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
+    journal(ctx, "del", key, []);
+    let Some(view) = ctx.space.stored(key).filter(|_| ctx.effects.is_logged()) else { return };
+    let (deadline, mut words) = (view.expire(), Vec::new());
+    let command = match view.payload() {
+        Payload::Value(Value::List(list)) => {
+            list.iter_from(0, false).for_each(list.len(), |item| words.push(item.to_vec()));
+            "rpush"
+        }
+        Payload::Value(Value::Hash(hash)) => {
+            words.extend(hash.iter().flat_map(|it| [it.field.to_vec(), it.value.to_vec()]));
+            "hset"
+        }
+        Payload::Value(Value::Set(set)) => {
+            words.extend(set.iter().map(|member| member.to_vec()));
+            "sadd"
+        }
+        Payload::Value(Value::Zset(zset)) => {
+            words.extend(zset.iter().flat_map(|it| [number::double(it.1).as_bytes().to_vec(), it.0.to_vec()]));
+            "zadd"
+        }
+        _ => {
+            words.extend(view.string().map(|string| string.to_vec()));
+            "set"
+        }
+    };
+    journal(ctx, command, key, words.iter().map(Vec::as_slice));
+    if let Some(at) = deadline {
+        journal(ctx, "pexpireat", key, [number::int(at.0).as_bytes()]);
     }
 }
 
