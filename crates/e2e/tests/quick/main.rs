@@ -38,6 +38,7 @@ mod saved_files;
 mod sentinel_process;
 mod sites;
 mod sites_bad_input;
+mod sites_links;
 mod slot_migration;
 mod smoke;
 mod start;

@@ -1,6 +1,6 @@
 //! Active-active replication between real servers.
 
-use e2e::workload::{Workload, foundation};
+use e2e::workload::{Comparison, Workload, foundation};
 use e2e::{Server, dataset, wait};
 
 use crate::support::archive::{self, Archive};
@@ -32,11 +32,15 @@ const CONFLICTS: &[Conflict] = &[
     ("RPUSH k x y", "LPOP k", "LPOP k", "LRANGE k 0 -1 = y"),
     ("RPUSH k x y", "LINSERT k AFTER x i", "LREM k 0 x", "LRANGE k 0 -1 = i y"),
     ("PFADD k x", "PFADD k y", "PFADD k z", "PFCOUNT k = 3"),
+    ("PFADD k x", "PFADD k x", "DEL k", "PFCOUNT k = 1"),
+    ("DEL k", "PFMERGE k", "DEL j", "EXISTS k = 1"),
     ("SET k v", "EXPIREAT k 4000000050", "EXPIREAT k 4000000010", "EXPIRETIME k = 4000000050"),
     ("SET k v EX 900", "PERSIST k", "EXPIRE k 9000", "TTL k = -1"),
     ("SET k 1 EXAT 4000000000", "DEL k", "INCR k", "GET k = 1; EXPIRETIME k = 4000000000"),
     ("DEL k", "SADD k x", "HSET k f 1", "HGETALL k = f 1"),
     ("SADD k x", "RENAME k j", "SADD k y", "SMEMBERS j = x; SMEMBERS k = y"),
+    ("SADD k x; SADD j old", "COPY k j REPLACE", "SADD j y", "SORT j ALPHA = x y"),
+    ("SADD k x", "MOVE k 1", "SADD k y", "SMEMBERS k = y"),
     ("SADD k x; SADD j old", "SUNIONSTORE j k", "SADD j y", "SORT j ALPHA = x y"),
     ("SET k 1", "MULTI; INCR k; INCR k; EXEC", "EVAL \"return redis.call('INCRBY',KEYS[1],4)\" 1 k", "GET k = 7"),
 ];
@@ -101,6 +105,38 @@ fn every_command_reaches_the_peer_its_replica_and_its_aof() {
 }
 
 #[test]
+fn replies_are_those_of_a_plain_server() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let plain = Server::start(&[]);
+    let (mut at_site, mut at_plain) = (sites.servers[0].connect(), plain.connect());
+    // The last digit of a float counter may differ.
+    let is_float = |text: &str| ["FLOAT", "ZINCRBY", "INCR]", "INCR "].iter().any(|word| text.contains(word));
+    let mut workload = Workload::strict(40, |_| true)
+        .only(|form| form.comparison == Comparison::Exact && !form.blocks() && !is_float(form.text));
+    let commands: Vec<_> = foundation().into_iter().chain((0..2000).map(|_| workload.any().words)).collect();
+    let answered = commands.iter().zip(at_site.pipeline(&commands).unwrap());
+    let (commands, replies): (Vec<_>, Vec<_>) = answered
+        .filter(|(_, reply)| !reply.to_string().contains("active-active"))
+        .map(|it| (it.0.clone(), it.1))
+        .unzip();
+    for ((command, reply), expected) in commands.iter().zip(replies).zip(at_plain.pipeline(&commands).unwrap()) {
+        assert_eq!(reply, expected, "{}", command.join(&b' ').escape_ascii());
+    }
+    sites.sync();
+}
+
+#[test]
+fn the_changes_of_one_command_share_the_name_of_its_key() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let used = || sites.servers[0].info("used_memory").parse::<i64>().unwrap();
+    let command = ["SADD".to_owned(), "k".repeat(20_000)].into_iter().chain((0..1000).map(|n| n.to_string()));
+    sites.cut();
+    let before = used();
+    sites.servers[0].connect().call(&command.collect::<Vec<_>>()).unwrap();
+    assert!(used() - before < 5_000_000);
+}
+
+#[test]
 fn a_value_of_the_greatest_length_reaches_the_peer() {
     let Some(sites) = Sites::start(2, &["--proto-max-bulk-len", "1mb"]) else { return };
     sites.servers[0].connect().call(&["SET", "big", &"x".repeat(1 << 20)]).unwrap();
@@ -125,6 +161,56 @@ fn merges_wake_blocked_clients_and_a_flush_reaches_all_sites() {
     us.connect().expect("SITE FLUSH", "OK");
     sites.sync();
     assert_eq!(words(eu, "DBSIZE"), "0");
+}
+
+#[test]
+fn merges_raise_events_and_invalidate_caches_while_messages_and_functions_stay_local() {
+    let Some(sites) = Sites::start(2, &["--notify-keyspace-events", "KA"]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    let (mut subscriber, mut reader) = (us.connect(), us.connect());
+    subscriber.run("PSUBSCRIBE *");
+    ["HELLO 3", "CLIENT TRACKING ON", "HGET h f"].iter().for_each(|line| drop(reader.run(line)));
+    eu.run("PUBLISH news local");
+    let library = "#!lua name=l\nredis.register_function('f', function() end)";
+    assert_eq!(eu.connect().call(&["FUNCTION", "LOAD", library]).unwrap().text(), "l");
+    for (line, event) in [("HSET h f v", "hset"), ("EXPIRE h 900", "expire"), ("SET s v", "set"), ("DEL s", "del")] {
+        eu.run(line);
+        assert_eq!(subscriber.receive().unwrap().items()[3].text(), event);
+    }
+    assert_eq!(reader.receive().unwrap().items()[0].text(), "invalidate");
+    assert_eq!(words(us, "FUNCTION LIST"), "");
+}
+
+#[test]
+fn reading_an_expired_key_in_a_write_does_not_delete_it() {
+    let Some(sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    let replica = Server::start(&["--site-name", "s0", "--replicaof", "127.0.0.1", &eu.port().to_string()]);
+    let mut client = eu.connect();
+    let mut run = |lines: &str| lines.split("; ").for_each(|line| assert!(!client.run(line).is_error(), "{line}"));
+    run("MSET old:1 a bits b emptied v; SADD old:set a; SADD set b; PFADD old:hll a; PFADD hll b; EXPIRE hll 900");
+    run("RPUSH ids 1; PFADD other c");
+    sites.sync();
+    replica.wait_for_info("master_link_status", "up");
+    sites.cut();
+    for key in ["old:1", "old:set", "old:hll"] {
+        run(&format!("PEXPIRE {key} 1"));
+        us.run(&format!("EXPIRE {key} 900"));
+    }
+    wait::until("hidden keys", || words(eu, "EXISTS old:1 old:set old:hll") == "0");
+    run("COPY old:1 copy; SUNIONSTORE union old:set set; ZUNIONSTORE scored 2 old:set set; BITOP OR or old:1 bits");
+    run(
+        "SINTERSTORE emptied old:set; PFMERGE hll old:hll other; SORT ids GET old:*; SORT ids GET old:* GET # STORE sorted",
+    );
+    let reads =
+        ["EXISTS copy emptied", "SMEMBERS union", "ZRANGE scored 0 -1", "GET or", "PFCOUNT hll", "LINDEX sorted 0"];
+    let results = ["0", "b", "b", "b", "2", ""];
+    assert_eq!(reads.map(|line| words(eu, line)), results);
+    dataset::wait_until_equal(eu, &replica);
+    dataset::reload(&mut eu.connect(), "LOADAOF");
+    assert_eq!(reads.map(|line| words(eu, line)), results);
+    sites.heal();
+    assert_eq!(words(eu, "EXISTS old:1 old:set old:hll"), "3");
 }
 
 #[test]
@@ -157,27 +243,56 @@ fn a_restored_site_catches_up_and_brings_nothing_back() {
     }
     sites.sync();
     sites.settle();
-    sites.servers[1].kill_and_restart();
-    sites.sync();
+    // Neither a restart of the peer, nor a peer that is new since the snapshot, nor a resync changes that.
+    sites.servers[1].kill();
+    sites.servers[0].shut_down("SAVE");
+    let peers = format!("s0=127.0.0.1:{} new=127.0.0.1:{}", sites.servers[0].port(), e2e::ports::claim());
+    sites.servers[1].add_arguments(&["--site-peers", &peers]);
+    sites.servers[1].boot();
+    sites.servers[1].connect().expect("SITE RESYNC s0", "OK");
+    sites.servers[0].boot();
+    wait::until("the exchange", || sites.servers[1].info("site_peer_s0") == "link=up,lag_ms=0,pending=0");
+    sites.heal();
     let results = ["EXISTS deleted", "GET counter", "SCARD set", "GET new"].map(|line| words(&sites.servers[1], line));
     assert_eq!(results, ["0", "1", "2999", "v"]);
     assert_ne!(sites.servers[0].info("site_full_exchanges"), "0");
 }
 
+/// Waits until a site's `settled` has passed the present.
+fn let_it_settle(server: &Server) {
+    ["SET marker v", "DEL marker"].iter().for_each(|line| drop(server.run(line)));
+    server.wait_for_info("site_unsettled", "0");
+}
+
 #[test]
-fn links_log_in_with_an_acl_user() {
-    let Some(sites) = Sites::start(2, &[]) else { return };
-    sites.cut();
-    sites.servers[1]
-        .connect()
-        .expect("ACL SETUSER sync on >secret ~* +site|hello +site|merge +site|beat +select", "OK");
-    sites.servers[0].connect().expect("CONFIG SET site-user sync site-auth wrong", "OK");
-    sites.route(0, |_| false);
-    wait::until("a refused login", || sites.servers[0].info("site_peer_s1").contains("WRONGPASS"));
-    sites.servers[0].connect().expect("CONFIG SET site-auth secret", "OK");
+fn a_replaced_site_that_has_run_without_peers_deletes_nothing() {
+    let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     sites.servers[0].run("SET k v");
+    sites.sync();
+    sites.settle();
+    sites.servers[1].add_arguments(&["--site-peers", ""]);
+    sites.servers[1].kill_and_restart();
+    let_it_settle(&sites.servers[1]);
     sites.heal();
-    assert!(words(&sites.servers[1], "CLIENT LIST").contains("user=sync"));
+    assert_eq!(words(&sites.servers[1], "GET k"), "v");
+}
+
+#[test]
+fn a_backup_is_restored_after_all_sites_have_started_empty() {
+    let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
+    sites.servers[0].run("SET k v");
+    sites.sync();
+    sites.settle();
+    sites.servers[0].run("SAVE");
+    let (dump, backup) = (sites.servers[0].file("dump.rdb"), sites.servers[0].file("backup"));
+    sites.servers.iter_mut().for_each(Server::kill);
+    std::fs::rename(&dump, &backup).unwrap();
+    sites.servers.iter_mut().for_each(Server::boot);
+    let_it_settle(&sites.servers[1]);
+    std::fs::rename(&backup, &dump).unwrap();
+    sites.servers[0].kill_and_restart();
+    sites.sync();
+    assert_eq!(words(&sites.servers[1], "GET k"), "v");
 }
 
 #[test]

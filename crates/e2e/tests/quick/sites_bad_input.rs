@@ -40,6 +40,12 @@ fn what_cannot_be_merged_is_refused_by_name() {
         server.connect().expect(line, "(error) ERR Malformed site message");
     }
     assert_eq!(words(server, "KEYS *"), "h");
+    for peers in ["s0=a:1", "s1=a:1 s1=b:1"] {
+        let reply = server.run(&format!("CONFIG SET site-peers \"{peers}\""));
+        assert!(reply.is_error() && reply.to_string().contains("duplicate site name"), "{reply}");
+    }
+    let dangerous = words(server, "ACL CAT dangerous");
+    assert!(["site|hello", "site|merge", "site|beat"].iter().all(|name| dangerous.contains(name)), "{dangerous}");
 }
 
 #[test]
@@ -47,11 +53,13 @@ fn a_link_to_the_wrong_server_stays_down_with_its_reason() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let eu = &sites.servers[0];
     let peers = format!("s0=127.0.0.1:{}", eu.port());
+    let twins_peers = format!("s1=127.0.0.1:{}", eu.port());
     let nowhere = TcpListener::bind("127.0.0.1:0").unwrap();
     let unreachable = format!("s0={}", nowhere.local_addr().unwrap());
-    let cases: [(&[&str], &str); 4] = [
+    let cases: [(&[&str], &str); 5] = [
         (&[], "not an active-active site"),
         (&["--site-name", "other", "--site-peers", &peers], "name of this site is 'other'"),
+        (&["--site-name", "s0", "--site-peers", &twins_peers], "name of this site is 's0' and not 's1'"),
         (&["--site-name", "s1"], "does not have 's0' in its site-peers"),
         (&["--site-name", "s1", "--site-peers", &unreachable, "--databases", "4"], "4 databases"),
     ];
@@ -88,6 +96,15 @@ fn a_replica_with_a_stream_is_not_promoted_to_a_site() {
     site.run(&format!("REPLICAOF 127.0.0.1 {}", plain.port()));
     site.wait_for_info("master_link_status", "up");
     site.connect().expect("REPLICAOF NO ONE", &format!("(error) ERR Key 'events' {UNSUPPORTED}: it is a stream"));
+}
+
+#[test]
+fn a_replica_without_the_name_of_its_site_warns() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let primary = sites.servers[0].port().to_string();
+    let replica = |name| Server::start(&["--replicaof", "127.0.0.1", &primary, "--site-name", name]);
+    replica("typo").wait_for_log("site-name is 'typo', but the data come from site 's0'");
+    replica("").wait_for_log("site-name is not set");
 }
 
 #[test]

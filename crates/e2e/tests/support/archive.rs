@@ -75,3 +75,17 @@ impl Archive {
 pub fn flush(server: &Server) {
     wait::until(|| format!("the archive: {}", server.run("ARCHIVE FLUSH")), || !server.run("ARCHIVE FLUSH").is_error());
 }
+
+/// Starts the restored directories as they are, on the ports of the stopped nodes.
+pub fn start_restored(archive: &Archive, options: &[&str], nodes: &mut [Server]) {
+    let directory = tempfile::tempdir().unwrap();
+    let output = archive.restore_into(directory.path(), options);
+    assert!(output.status.success(), "{}{}", output.stdout, output.stderr);
+    for shard in fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()) {
+        let known = fs::read_to_string(shard.join("nodes.conf")).unwrap();
+        let myself = known.lines().find(|line| line.contains("myself")).unwrap();
+        let node = nodes.iter_mut().find(|node| myself.contains(&format!(":{}@", node.port()))).unwrap();
+        fs::remove_dir_all(node.folder()).and_then(|()| fs::rename(&shard, node.folder())).unwrap();
+        node.boot();
+    }
+}

@@ -5,6 +5,7 @@
 pub mod archive;
 pub mod cli_formats;
 pub mod cli_modes;
+pub mod clock;
 pub mod console;
 pub mod doctor;
 pub mod http;

@@ -53,6 +53,20 @@ pub fn outcome(server: &Server) -> Result<(), String> {
     })
 }
 
+/// Moves a slot key by key as the cluster manager does, and calls `between` after each step.
+pub fn migrate(source: &Server, target: &Server, slot: u16, mut between: impl FnMut()) {
+    let mut run = |node: &Server, line: String| {
+        node.connect().expect(&line, "OK");
+        between();
+    };
+    run(target, format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(source)));
+    run(source, format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(target)));
+    while let [key] = source.run(&format!("CLUSTER GETKEYSINSLOT {slot} 1")).items() {
+        run(source, format!("MIGRATE 127.0.0.1 {} {} 0 60000", target.port(), key.text()));
+    }
+    [target, source].into_iter().for_each(|node| run(node, format!("CLUSTER SETSLOT {slot} NODE {}", id(target))));
+}
+
 /// Moves the slots back and forth under pipelined writes. Every write is applied exactly once, and the only error is `MOVED`.
 pub fn move_under_load(nodes: [&Server; 2], keys: usize, moves: usize) {
     let sets: Vec<_> =

@@ -8,6 +8,7 @@ mod peers;
 mod redis_8_8;
 mod replicated;
 mod sites;
+mod sites_cluster;
 mod slow_link;
 mod vectors;
 mod way_back;

@@ -1,8 +1,9 @@
 //! Active-active sites under crashes and cuts, and beside Valkey.
 
 use e2e::workload::{Workload, foundation};
-use e2e::{Program, Server, dataset};
+use e2e::{Program, Server, dataset, wait};
 
+use crate::support::clock;
 use crate::support::sites::{Sites, words};
 
 #[test]
@@ -60,6 +61,28 @@ fn valkey_follows_a_site_and_loads_its_files() {
         let valkey = Server::start_program(&Program::valkey(), &["--dir", directory, "--appendonly", appendonly]);
         dataset::assert_equal(&sites.servers[0], &valkey);
     }
+}
+
+#[test]
+fn a_site_with_a_skewed_clock_exchanges_nothing_until_it_is_corrected() {
+    let Some(mut sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
+    let _slow = clock::shift(&mut sites.servers[1], -120);
+    sites.servers[1].kill_and_restart();
+    for (at, server) in sites.servers.iter().enumerate() {
+        server.run(&format!("SET from{at} v"));
+        wait::until("a refused clock", || server.info(&format!("site_peer_s{}", 1 - at)).contains("a minute off"));
+    }
+    for (at, server) in sites.servers.iter().enumerate() {
+        assert_eq!([words(server, "SITE WAIT 600"), words(server, "KEYS *")], ["0".to_owned(), format!("from{at}")]);
+    }
+    sites.servers[1].shut_down("NOSAVE");
+    let _tolerable = clock::shift(&mut sites.servers[1], -30);
+    sites.servers[1].boot();
+    sites.sync();
+    // A write wins over what its site has seen, whatever the clocks say.
+    sites.servers[1].run("SET from0 later");
+    sites.sync();
+    assert_eq!(words(&sites.servers[0], "MGET from0 from1"), "later v");
 }
 
 /// A write that escapes its intent leaves the peer different.

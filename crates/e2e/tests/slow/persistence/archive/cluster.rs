@@ -1,15 +1,15 @@
 //! Three shards: resharding by both methods, clocks that differ, and the loss of every node.
 
-use std::fs;
 use std::time::Duration;
 
 use e2e::cluster::{manage, slot};
-use e2e::{Cluster, Output, Program, Server, require, wait};
+use e2e::{Cluster, Program, Server, wait};
 
 use super::load::{Load, Moment, keys, under_load, writer};
 use super::s3;
-use crate::support::archive::{Archive, flush, instant};
-use crate::support::slot_migration::{id, outcome};
+use crate::support::archive::{Archive, flush, instant, start_restored};
+use crate::support::clock;
+use crate::support::slot_migration::{id, migrate, outcome};
 
 const NODE: &[&str] = &["--cluster-enabled", "yes", "--io-threads", "2"];
 
@@ -17,20 +17,6 @@ fn create(nodes: Vec<Server>) -> Cluster {
     let cluster = Cluster::create(nodes, 0);
     cluster.nodes.iter().for_each(flush);
     cluster
-}
-
-/// Moves a slot key by key as the cluster manager does, and calls `between` after each step.
-fn migrate(source: &Server, target: &Server, slot: u16, mut between: impl FnMut()) {
-    let mut run = |node: &Server, line: String| {
-        node.connect().expect(&line, "OK");
-        between();
-    };
-    run(target, format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(source)));
-    run(source, format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(target)));
-    while let [key] = source.run(&format!("CLUSTER GETKEYSINSLOT {slot} 1")).items() {
-        run(source, format!("MIGRATE 127.0.0.1 {} {} 0 60000", target.port(), key.text()));
-    }
-    [target, source].into_iter().for_each(|node| run(node, format!("CLUSTER SETSLOT {slot} NODE {}", id(target))));
 }
 
 /// Reshards with the cluster manager, and returns some of the moments in between.
@@ -48,20 +34,6 @@ fn reshard(load: &Load, [source, target]: [&Server; 2], options: &str) -> Vec<Mo
     });
     let step = moments.len().div_ceil(3).max(1);
     moments.into_iter().rev().step_by(step).collect()
-}
-
-/// Starts the restored directories as they are, on the ports of the stopped nodes.
-fn start_restored(archive: &Archive, options: &[&str], nodes: &mut [Server]) {
-    let directory = tempfile::tempdir().unwrap();
-    let output = archive.restore_into(directory.path(), options);
-    assert!(output.status.success(), "{}{}", output.stdout, output.stderr);
-    for shard in fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()) {
-        let known = fs::read_to_string(shard.join("nodes.conf")).unwrap();
-        let myself = known.lines().find(|line| line.contains("myself")).unwrap();
-        let node = nodes.iter_mut().find(|node| myself.contains(&format!(":{}@", node.port()))).unwrap();
-        fs::remove_dir_all(node.folder()).and_then(|()| fs::rename(&shard, node.folder())).unwrap();
-        node.boot();
-    }
 }
 
 fn undo_a_flush_across_resharding(archive: &Archive) {
@@ -114,28 +86,10 @@ fn a_flush_is_undone_from_s3() {
     undo_a_flush_across_resharding(&archive);
 }
 
-/// Makes the wall clock of a process two seconds fast.
-const FAST_CLOCK: &str = "
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t clock, struct timespec *time) {
-    int result = syscall(SYS_clock_gettime, clock, time);
-    if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) time->tv_sec += 2;
-    return result;
-}
-";
-
 #[test]
 fn no_key_is_lost_on_its_way_to_a_shard_whose_clock_is_fast() {
     let (archive, mut fast) = (Archive::in_directory(), Server::prepare(&Program::ours(), NODE));
-    let scratch = tempfile::tempdir().unwrap();
-    let library = scratch.path().join("clock.so");
-    fs::write(scratch.path().join("clock.c"), FAST_CLOCK).unwrap();
-    let mut compiler = require::tool("cc");
-    compiler.args(["-shared", "-fPIC", "clock.c", "-o"]).arg(&library).current_dir(scratch.path());
-    assert!(Output::of(compiler).status.success());
-    fast.set_variable("LD_PRELOAD", library.to_str().unwrap());
+    let _library = clock::shift(&mut fast, 2);
     let cluster = create(vec![archive.start(NODE), archive.boot(fast), archive.start(NODE)]);
     let [_, target, source] = &cluster.nodes[..] else { unreachable!() };
     let seconds = |node: &Server| node.run("TIME").items()[0].text().parse::<i64>().unwrap();
