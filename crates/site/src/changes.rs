@@ -18,6 +18,9 @@ use newtypes::{DbIndex, Slot};
 /// So many replaced changes are never worth a compaction.
 const FEW: usize = 32;
 
+/// Changes for each entry of the sparse index.
+const BLOCK: usize = 16;
+
 /// What a cell holds that must be collected when it settles.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Garbage {
@@ -73,6 +76,10 @@ impl Change {
 #[derive(Default, Debug)]
 pub(crate) struct ChangeList {
     changes: VecDeque<Change>,
+    /// The first stamp of each [`BLOCK`] of changes. A binary search of the changes themselves would miss the cache at each step.
+    index: VecDeque<Stamp>,
+    /// Changes of the first block that have been removed.
+    removed: usize,
     /// Later changes get greater stamps.
     latest: Stamp,
     replaced: usize,
@@ -90,16 +97,17 @@ impl ChangeList {
         let is_shared = self.changes.back().is_some_and(|last| Arc::ptr_eq(&last.key, &change.key));
         change.bytes = (change.name.len() + if is_shared { 0 } else { change.key.len() }) as u32;
         self.name_bytes += change.bytes as usize;
+        if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
+            self.index.push_back(change.stamp);
+        }
         self.changes.push_back(change);
         self.latest
     }
 
     fn replace(&mut self, new: &Change, previous: Stamp) {
-        if self.changes.front().is_none_or(|oldest| previous < oldest.stamp) {
-            return;
-        }
-        let Ok(at) = self.changes.binary_search_by_key(&previous, |change| change.stamp) else { return };
-        let old = &mut self.changes[at];
+        let Some(block) = self.index.partition_point(|first| *first <= previous).checked_sub(1) else { return };
+        let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
+        let Some(old) = block.find(|change| change.stamp == previous) else { return };
         if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
             return;
         }
@@ -109,7 +117,8 @@ impl ChangeList {
         self.replaced += 1;
         if self.replaced > FEW.max(self.len()) {
             self.changes.retain(|change| !change.is_replaced);
-            self.replaced = 0;
+            self.index = self.changes.iter().step_by(BLOCK).map(|change| change.stamp).collect();
+            (self.replaced, self.removed) = (0, 0);
         }
     }
 
@@ -137,21 +146,32 @@ impl ChangeList {
 
     /// The oldest change.
     pub fn oldest(&mut self) -> Option<&Change> {
-        while self.changes.pop_front_if(|change| change.is_replaced).is_some() {
+        while self.changes.front().is_some_and(|change| change.is_replaced) {
+            self.pop();
             self.replaced -= 1;
         }
         self.changes.front()
     }
 
+    fn pop(&mut self) -> Option<Change> {
+        let change = self.changes.pop_front()?;
+        self.removed = (self.removed + 1) % BLOCK;
+        if self.removed == 0 {
+            self.index.pop_front();
+        }
+        if self.changes.len() < self.changes.capacity() / 4 {
+            self.changes.shrink_to(2 * self.changes.len());
+            self.index.shrink_to(2 * self.index.len());
+        }
+        Some(change)
+    }
+
     /// Removes the oldest change if it meets the condition.
     pub fn pop_if(&mut self, condition: impl FnOnce(&Change) -> bool) -> Option<Change> {
         self.oldest().filter(|change| condition(change))?;
-        let change = self.changes.pop_front()?;
+        let change = self.pop()?;
         self.tombstones -= usize::from(change.garbage == Garbage::Tombstone);
         self.name_bytes -= change.bytes as usize;
-        if self.changes.len() < self.changes.capacity() / 4 {
-            self.changes.shrink_to(2 * self.changes.len());
-        }
         Some(change)
     }
 
@@ -186,5 +206,22 @@ mod tests {
         assert_eq!(list.after(cold).map(Change::key).collect::<Vec<_>>(), [b"hot"]);
         assert_eq!(list.pop_if(|_| true).map(|change| change.stamp), Some(cold));
         assert_eq!(list.oldest().map(|change| change.stamp), Some(hot));
+    }
+
+    #[test]
+    fn a_change_is_replaced_wherever_its_block_begins() {
+        let change =
+            |key: usize| Change::new(Stamp(1), DbIndex(0), key.to_be_bytes().into(), b"", Writer::NONE, Garbage::None);
+        for settled in 0..=3 * BLOCK {
+            let mut list = ChangeList::default();
+            let mut stamps: Vec<_> = (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER)).collect();
+            (0..settled).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
+            for _ in 0..4 {
+                for (key, stamp) in stamps.iter_mut().enumerate().rev() {
+                    *stamp = list.push(change(key), *stamp);
+                }
+                assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
+            }
+        }
     }
 }
