@@ -184,12 +184,12 @@ fn a_stream_of_a_plain_node_is_not_imported_and_keeps_the_links_down_after_a_fai
     run(plain, "CLUSTER DELSLOTS 16383; CLUSTER ADDSLOTS 16383");
     run(site, &format!("CLUSTER DELSLOTS 16383; CLUSTER REPLICATE {}", id(plain)));
     site.wait_for_info("master_link_status", "up");
+    wait::until("the last slot", || site.run("CLUSTER INFO").text().contains("cluster_state:ok"));
     run(us, "SET {k}one theirs");
     run(site, "CLUSTER FAILOVER TAKEOVER");
     let reason = format!("{UNSUPPORTED}: it is a stream");
     wait::until(|| site.info("site_peer_us"), || site.info("site_peer_us").contains(&reason));
     assert!(site.run("SITE HELLO us eu").to_string().contains(&reason));
-    wait::until("the cluster", || site.run("CLUSTER INFO").text().contains("cluster_state:ok"));
     run(site, "DEL {k}two");
     assert_eq!([words(site, "SITE WAIT 1200"), words(site, "TYPE {k}one"), words(us, "DBSIZE")], ["0", "stream", "1"]);
     run(site, "DEL {k}one");
