@@ -13,6 +13,7 @@ use keyspace::shadow::{Shadow, shadows_of};
 use keyspace::{DbIndex, ShardId};
 
 use super::World;
+use super::cluster::view_of;
 use crate::fault::Name;
 use crate::process::host::CONFIG;
 use crate::process::operator::{Bench, Operator};
@@ -194,6 +195,9 @@ impl World<'_> {
 
     fn check_quiet(&self, pid: Pid) -> Result<(), String> {
         let server = self.processes[pid.index()].server().ok_or(format!("server {} is down", pid.0))?;
+        if view_of(server).is_some_and(|view| !view.is_ok()) {
+            return Err(format!("server {} says that the cluster is down", pid.0));
+        }
         let report = server.server.site.as_ref().map(|site| site.report()).unwrap_or_default();
         let is_quiet = match server.follows() {
             Some((_, is_online)) => is_online,
