@@ -11,6 +11,7 @@
 //! What is saved comes before what is sent: packets tell of epochs and votes that must not be forgotten in a crash.
 
 use crate::action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
+use crate::clock::StepBack;
 use crate::codec::{Flags, Kind};
 use crate::complaints::Complaints;
 use crate::config::Config;
@@ -71,7 +72,7 @@ pub struct Cluster {
     pub(crate) knows_own_ip: bool,
     pub(crate) todo: Todo,
     pub(crate) ticks: u64,
-    next_tick: i64,
+    pub(crate) next_tick: i64,
     last_turn: i64,
     view: Arc<View>,
 }
@@ -175,6 +176,9 @@ impl Cluster {
         out: &mut Outbox,
         body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R,
     ) -> R {
+        if let Some(step) = StepBack::between(self.last_turn, now.0) {
+            self.follow_clock(step);
+        }
         if now.0 - self.last_turn > self.config.deafness_ms() || self.health.ok && now.0 > self.health.lease_until {
             self.todo.state = true;
         }

@@ -11,10 +11,11 @@
 //! randomness comes from a seed, and requested actions go to an [`Outbox`]. Tests therefore run many nodes over a simulated
 //! network.
 //!
-//! `now` is Unix time in milliseconds from a monotonic clock: the wall time at process start plus the time elapsed.
+//! `now` is Unix time in milliseconds, and may step in either direction (`clock.rs`).
 #![forbid(unsafe_code)]
 
 mod action;
+mod clock;
 mod cluster;
 mod codec;
 mod complaints;

@@ -67,6 +67,10 @@ impl Links {
         self.table.get_mut(&id)
     }
 
+    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
+        self.table.values_mut().map(|link| &mut link.created)
+    }
+
     pub fn is_up(&self, id: Option<LinkId>) -> bool {
         id.and_then(|id| self.get(id)).is_some_and(|link| link.up)
     }

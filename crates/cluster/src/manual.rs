@@ -53,6 +53,10 @@ pub(crate) struct Manual {
 }
 
 impl Manual {
+    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
+        self.asked.iter_mut().chain([&mut self.end])
+    }
+
     pub fn is_running(&self) -> bool {
         self.end != 0
     }

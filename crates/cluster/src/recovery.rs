@@ -81,6 +81,11 @@ impl Recovery {
         self.comparison().is_some_and(|comparison| comparison.announced_at.is_some())
     }
 
+    pub fn announced_at(&mut self) -> Option<&mut i64> {
+        let Recovery::Comparing(comparison) = self else { return None };
+        comparison.announced_at.as_mut()
+    }
+
     fn comparison(&self) -> Option<&Comparison> {
         match self {
             Recovery::Comparing(comparison) => Some(comparison),

@@ -30,7 +30,7 @@ const MOST_VACATED: usize = 8;
 /// When this node last sought, and whom.
 #[derive(Default, Debug)]
 pub(crate) struct Seek {
-    last: i64,
+    pub last: i64,
     next: usize,
     /// IP addresses and bus ports that members have left, oldest first.
     vacated: VecDeque<(Vec<u8>, u16)>,

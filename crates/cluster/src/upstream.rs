@@ -37,7 +37,7 @@ pub(crate) struct Upstream {
     /// The primary has less data than this replica. Holds for as long as the primary has this config epoch.
     behind: Option<Epoch>,
     /// When `nodes.conf` was last refreshed.
-    saved_at: Option<i64>,
+    pub saved_at: Option<i64>,
 }
 
 /// Which node a replica was last in sync with, and until when.

@@ -305,3 +305,21 @@ fn a_new_primary_that_restarts_waits_for_replicas_that_it_knows_under_its_predec
     net.run(1);
     assert!(net.nodes[winner].cluster.view().is_recovering());
 }
+
+#[test]
+fn leases_and_failovers_keep_their_times_when_the_clock_is_set_back() {
+    let mut net = with_data(6, 3, config());
+    for (isolated, successor) in [(0, 3), (3, 0)] {
+        net.set_clock_back(3_600_000);
+        net.partition(&[isolated]);
+        net.until(4 * TIMEOUT, "the replica has taken over", |net| net.is_primary(successor));
+        assert!(net.nodes[isolated].cluster.lease_until().0 < net.now);
+        net.heal();
+        net.until(8000, "all agree", Net::is_settled);
+        net.set_clock_back(3_600_000);
+        for _ in 0..50 {
+            net.run(TIMEOUT / 10);
+            assert!(net.is_settled(), "{}", net.picture());
+        }
+    }
+}

@@ -182,6 +182,14 @@ impl Net {
         self.ask(at, |cluster, now, out| cluster.handle(now, event, out));
     }
 
+    /// Sets the clock of all nodes back.
+    pub fn set_clock_back(&mut self, millis: i64) {
+        self.now -= millis;
+        self.nodes.iter_mut().for_each(|node| node.heard -= millis);
+        let mail = std::mem::take(&mut self.mail).into_iter();
+        self.mail = mail.map(|((when, order), mail)| ((when - millis, order), mail)).collect();
+    }
+
     fn can_reach(&self, one: usize, other: usize) -> bool {
         !self.cut.contains(&(one.min(other), one.max(other)))
     }

@@ -120,7 +120,8 @@ impl ClusterNode {
             }
             Payer::Bus => promised.then_some(true),
             Payer::Clock => {
-                let is_old = now.0 - self.debt.since.load(Ordering::Relaxed) >= LATEST_MS;
+                // The clock may have been set back.
+                let is_old = (now.0 - self.debt.since.load(Ordering::Relaxed)).abs() >= LATEST_MS;
                 (self.debt.is(Owed::Soon) && is_old).then_some(true)
             }
         }
