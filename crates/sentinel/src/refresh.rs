@@ -83,6 +83,7 @@ impl Sentinel {
         let is_stale = instance.guard == Guard::Stale;
         let failover = &self.group_of(id).failover;
         match failover.promoted.filter(|_| failover.is_promoted()) {
+            Some(_) if instance.data.loading => {}
             Some(promoted) => {
                 let target = self.instance(promoted).addr.clone();
                 self.send_replicaof(id, Some(&target), out);
@@ -293,6 +294,10 @@ impl Sentinel {
     /// Points a server at the primary, which authorizes a full sync. The primary must have answered INFO since that was first
     /// wanted: a connection can outlive its process. False while that answer is awaited.
     fn put_right(&mut self, id: InstanceId, event: &str, out: &mut Outbox) -> bool {
+        // It would refuse REPLICAOF, and the fallback would still disconnect its clients, at every attempt.
+        if self.instance(id).data.loading {
+            return false;
+        }
         let (now, primary) = (self.now, self.group_of(id).primary);
         let Some(order) = self.instance(id).order.filter(|order| now - order.wanted_at < CONFIRMATION) else {
             self.instance_mut(id).order = Some(PendingOrder { wanted_at: now, is_confirmed: false });

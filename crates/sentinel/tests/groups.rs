@@ -128,6 +128,20 @@ fn a_restarted_replica_with_a_history_of_its_own_is_obeyed_and_put_right() {
 }
 
 #[test]
+fn a_former_primary_gets_no_orders_while_it_loads() {
+    let mut it = settled(4);
+    it.kill(1);
+    it.await_switch("mymaster", 2, 60_000);
+    it.restart(1);
+    it.server(1).waits = true;
+    it.server(1).extra_info = "loading:1\r\n".to_owned();
+    it.run(20_000);
+    assert_eq!(it.server(1).orders, [""; 0]);
+    it.server(1).extra_info.clear();
+    it.run_until(20_000, |it| it.server(1).primary == Some(server_at(2)));
+}
+
+#[test]
 fn a_sentinel_that_has_missed_a_failover_leaves_the_new_primary_alone() {
     for seed in 0..8 {
         let mut it = settled(seed);
