@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 
 use command::context::Random;
-use keyspace::{AccessClock, Counts, DbIndex, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
+use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
 
 use crate::gate::Gate;
 use crate::shard::Shards;
@@ -57,6 +57,8 @@ pub struct Engine {
     pub shards: Arc<Shards<Shard>>,
     /// Which shard a key is in.
     pub map: ShardMap,
+    /// The memory that counts against `maxmemory`.
+    pub ledger: Arc<Ledger>,
     clock: Arc<dyn Clock>,
     latest: Latest,
     latest_micros: Latest,
@@ -76,9 +78,11 @@ impl Engine {
         let mut counts = Vec::with_capacity(shards);
         let mut watched = Vec::with_capacity(shards);
         let tracked: Arc<TrackedTotals> = Arc::default();
+        let ledger = Arc::default();
         let shards_of_keys = Shards::new(shards, |_| {
             let mut shard = Shard::new(databases, map);
             shard.watched.tracked.count_in(tracked.clone());
+            shard.declare_in(&ledger);
             counts.push(shard.counts());
             watched.push(shard.watched.count());
             shard
@@ -89,6 +93,7 @@ impl Engine {
             counts,
             watched,
             tracked,
+            ledger,
             tells_all: AtomicBool::new(false),
             map,
             latest: Latest(AtomicI64::new(clock.unix_millis())),

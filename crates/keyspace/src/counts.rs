@@ -4,6 +4,8 @@
 //! its view of the shard, before its reply can leave; so whoever has seen the reply to a write sees it counted. A sum over
 //! shards read while other units run is not one moment's number, as no such sum could be without stopping them.
 //!
+//! The memory of each changed database is declared in the [`Ledger`] at the same moment.
+//!
 //! Of databases beyond the near ones only those have numbers that hold a key; they stand behind a small lock.
 
 use std::collections::BTreeMap;
@@ -16,7 +18,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::databases::{Databases, NEAR};
-use crate::{Among, Db, DbIndex};
+use crate::{Account, Among, Db, DbIndex, Ledger};
 
 /// What a database holds, in one shard or in all.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -121,6 +123,11 @@ pub(crate) struct Counter {
     /// One bit for each near database.
     near: u32,
     far: SmallVec<[DbIndex; 2]>,
+    /// `None` for a shard that clients do not see, such as one of a staging keyspace.
+    pub(crate) ledger: Option<Arc<Ledger>>,
+    /// The memory that was last declared for each database.
+    near_bytes: [usize; NEAR],
+    far_bytes: BTreeMap<u16, usize>,
 }
 
 impl Counter {
@@ -159,8 +166,8 @@ impl Counter {
         }
         while let Some(at) = self.far.pop() {
             if at.index() >= dbs.count() {
-                // A hidden database is not counted, and stays when it is empty.
-                dbs.settle(at);
+                // A hidden database has no key counts, and stays when it is empty.
+                self.declare(at, dbs.settle(at));
                 continue;
             }
             self.publish_one(at, dbs);
@@ -168,7 +175,21 @@ impl Counter {
         }
     }
 
-    fn publish_one(&self, at: DbIndex, dbs: &mut Databases) {
-        self.shared.publish(at, dbs.settle(at));
+    fn publish_one(&mut self, at: DbIndex, dbs: &mut Databases) {
+        let db = dbs.settle(at);
+        self.shared.publish(at, db);
+        self.declare(at, db);
+    }
+
+    #[inline]
+    fn declare(&mut self, at: DbIndex, db: &Db) {
+        let Some(ledger) = &self.ledger else { return };
+        let bytes = if db.is_empty() { 0 } else { db.memory() };
+        let before = match self.near_bytes.get_mut(at.index()) {
+            Some(declared) => std::mem::replace(declared, bytes),
+            None if bytes == 0 => self.far_bytes.remove(&at.0).unwrap_or(0),
+            None => self.far_bytes.insert(at.0, bytes).unwrap_or(0),
+        };
+        ledger.resize(Account::Keyspace, before, bytes);
     }
 }

@@ -1,20 +1,18 @@
 //! One database inside one shard.
 
 use structures::entry::{Entry, Payload};
+use structures::footprint::Footprint;
+use structures::table::Thin;
 use value::Value;
 
 use crate::rdb_features::RdbFeatures;
-use crate::snapshot::word;
+use crate::snapshot::{BigHead, LARGE, LargeEntry, word};
 use crate::tables::Tables;
 use crate::timed::TimedHashes;
 use crate::{DbIndex, ShardMap, SnapshotId, View};
 
 /// How far the place of a table stands above a position inside it, in the cursors of [`Db::walk_detached`].
 const PLACE_SHIFT: u32 = structures::table::CURSOR_BITS;
-
-/// How many keys, and elements of each, are looked at to tell how much memory a database takes.
-const SAMPLED_KEYS: usize = 256;
-const SAMPLED_ELEMENTS: usize = 5;
 
 /// The keys of one database that are in one shard.
 pub struct Db {
@@ -66,17 +64,33 @@ impl Db {
 
     /// Walks a database that has left the keyspace, from `cursor` on (0 at first), about `budget` entries, each with its access word; answers the next
     /// cursor, or `None` at the end.
+    ///
+    /// Values that are too large to encode in one step are moved to `large` instead.
     pub fn walk_detached(
         &mut self,
         id: SnapshotId,
         cursor: u64,
         budget: usize,
+        large: &mut Vec<LargeEntry>,
         mut f: impl FnMut(&Entry<Value>, u32),
     ) -> Option<u64> {
         let (from, position) = ((cursor >> PLACE_SHIFT) as usize, cursor & ((1 << PLACE_SHIFT) - 1));
+        let db = self.at_cut[usize::from(id.0)]?;
         let (at, table) = self.tables.walked_by(id.0, from)?;
         let position = if at == from { position } else { 0 };
-        if let Some(next) = table.walk(id.0, position, budget, |entry, access| f(entry, word(entry, access))) {
+        let mut names: Vec<(u64, Box<[u8]>)> = Vec::new();
+        let next = table.walk(id.0, position, budget, |entry, access| match entry.payload() {
+            Payload::Value(value) if value.memory() > LARGE => names.push((entry.hash(), entry.key().into())),
+            _ => f(entry, word(entry, access)),
+        });
+        large.extend(names.into_iter().filter_map(|(hash, key)| {
+            // The entry stays, because a table from which one is removed may shrink.
+            let mut found = table.find_mut(hash, &key, &mut ())?;
+            let (expire, access) = (found.get().expire(), word(found.get(), found.access()));
+            let value = found.get_mut().set_int(0)?;
+            Some(LargeEntry::new(db, key, BigHead::of(&value, expire, access), value))
+        }));
+        if let Some(next) = next {
             return Some((at as u64) << PLACE_SHIFT | next);
         }
         table.end_snapshot(id.0);
@@ -139,16 +153,10 @@ impl Db {
         self.tables.memory() + self.timed.memory()
     }
 
-    /// The bytes that go with it when it is freed, estimated from some of its keys where there are many.
+    /// The bytes of the keys, values and tables. O(1).
+    #[inline]
     pub fn memory(&self) -> usize {
-        let of = |entry: &Entry<Value>| match entry.payload() {
-            Payload::Value(value) => entry.allocation_size() + value.memory(SAMPLED_ELEMENTS),
-            _ => entry.allocation_size(),
-        };
-        // They are in the order of their hashes: the first ones are as good as any.
-        let looked = self.len().min(SAMPLED_KEYS);
-        let sum: usize = self.iter().take(looked).map(|found| of(&found)).sum();
-        self.overhead() + (sum as u128 * self.len() as u128 / looked.max(1) as u128) as usize
+        self.tables.footprint() + self.timed.memory()
     }
 
     /// How many keys a slot of this shard has; 0 outside of a cluster. O(1).

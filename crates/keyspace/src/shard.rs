@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use structures::table::walk_cost;
 use value::{RawString, Value};
 
 use crate::counts::{Counter, Counts};
@@ -75,6 +76,12 @@ impl Shard {
     /// The numbers of keys by database, readable without the lock.
     pub fn counts(&self) -> Arc<Counts> {
         self.counts.share()
+    }
+
+    /// Makes the memory of this shard, which is still empty, count.
+    pub fn declare_in(&mut self, ledger: &Arc<crate::Ledger>) {
+        self.counts.ledger = Some(ledger.clone());
+        self.watched.tracked.ledger = Some(ledger.clone());
     }
 
     /// Brings the numbers of keys up to date.
@@ -258,7 +265,7 @@ impl Shard {
             let mut observers = Observers { sinks: &mut self.sinks, noted: &mut self.noted, at_cut, walking };
             let mut taken = 0;
             let next = table.walk(id.0, cursor.position, left, |entry, access| {
-                taken += 1;
+                taken += walk_cost(entry);
                 observers.give(id.0, entry, access, false);
             });
             match next {

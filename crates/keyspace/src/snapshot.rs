@@ -25,8 +25,40 @@ use crate::{Db, DbIndex, Shard};
 /// Collections of more elements than this are walked in steps.
 const BIG: usize = 1024;
 
-/// How many elements are looked at to tell how much memory a collection takes.
-const SAMPLES: usize = 32;
+/// So are values of more bytes than this.
+pub(crate) const LARGE: usize = 512 << 10;
+
+/// A write that comes before the walk encodes values up to this size at once. A record can be spilled to disk while the
+/// snapshot waits for its receiver, and an overwritten value cannot.
+const LARGE_FOR_WRITERS: usize = 8 << 20;
+
+/// A large value that was taken out of a flushed database.
+pub struct LargeEntry {
+    db: DbIndex,
+    key: Box<[u8]>,
+    head: BigHead,
+    value: Value,
+    cursor: Option<u64>,
+}
+
+impl LargeEntry {
+    pub(crate) fn new(db: DbIndex, key: Box<[u8]>, head: BigHead, mut value: Value) -> Self {
+        let value = if value.begin_snapshot(0) { value } else { value.share() };
+        LargeEntry { db, key, head, value, cursor: None }
+    }
+
+    /// Gives about `budget` of it to `sink`. True at its end.
+    pub fn walk(&mut self, budget: usize, sink: &mut dyn BigSink) -> bool {
+        if self.cursor.is_none() {
+            sink.begin(self.db, &self.key, &self.head, &self.value);
+        }
+        self.cursor = self.value.walk_snapshot(0, self.cursor.unwrap_or(0), budget, |element| sink.element(element));
+        if self.cursor.is_none() {
+            sink.end();
+        }
+        self.cursor.is_none()
+    }
+}
 
 /// One of the two snapshots that can be under way at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,7 +92,7 @@ pub trait HandOver: Send {
 
 /// Where the elements of big collections go, one collection after the other.
 pub trait BigSink {
-    /// A collection begins; `value` tells its type. What is no set, hash or sorted set comes whole here, and nothing follows.
+    /// A collection begins; elements follow only if [`Value::is_table`].
     fn begin(&mut self, db: DbIndex, key: &[u8], head: &BigHead, value: &Value);
 
     /// One of its elements.
@@ -81,6 +113,16 @@ pub struct BigHead {
     pub len: usize,
     /// Of a hash: no field expires before this time, if any does at all.
     pub fields_expire_from: Option<i64>,
+}
+
+impl BigHead {
+    pub(crate) fn of(value: &Value, expire: Option<i64>, access: u32) -> Self {
+        let fields_expire_from = match value {
+            Value::Hash(hash) if hash.expiring() > 0 => Some(hash.earliest_expire().unwrap_or(0)),
+            _ => None,
+        };
+        BigHead { expire, access, len: value.len(), fields_expire_from }
+    }
 }
 
 /// The sinks of the snapshots under way in one shard.
@@ -136,7 +178,7 @@ impl Big {
 
     /// The keyspace has done with the value.
     fn keep(&mut self, value: &Value, sinks: &mut Sinks) {
-        self.kept = value.memory(SAMPLES);
+        self.kept = value.memory();
         if let Some(sink) = &mut sinks[usize::from(self.snapshot)] {
             sink.keeps(self.kept);
         }
@@ -174,7 +216,7 @@ impl Observers<'_> {
     /// Gives an entry to a snapshot; `early` if a change makes it.
     pub(crate) fn give(&mut self, snapshot: u8, entry: &Entry<Value>, access: u16, early: bool) {
         let db = self.at_cut[usize::from(snapshot)].expect("a table that is walked was there at the cut");
-        if is_big(entry) {
+        if is_big(entry, if early { LARGE_FOR_WRITERS } else { LARGE }) {
             self.noted.push(Noted { snapshot, db, key: entry.key().into() });
         } else if let Some(sink) = &mut self.sinks[usize::from(snapshot)] {
             match early {
@@ -190,12 +232,8 @@ pub(crate) fn word(entry: &Entry<Value>, access: u16) -> u32 {
     u32::from(entry.mark()) << 16 | u32::from(access)
 }
 
-fn is_big(entry: &Entry<Value>) -> bool {
-    match entry.payload() {
-        Payload::Value(Value::Raw(_)) => false,
-        Payload::Value(value) => value.write_effort() > BIG,
-        _ => false,
-    }
+fn is_big(entry: &Entry<Value>, bytes: usize) -> bool {
+    matches!(entry.payload(), Payload::Value(value) if value.memory() > bytes || value.write_effort() > BIG)
 }
 
 impl Shard {
@@ -207,13 +245,9 @@ impl Shard {
             let Some(found) = part.tables.of_mut(hash).find_mut(hash, &key, &mut ()) else { continue };
             let (expire, access) = (found.get().expire(), word(found.get(), found.access()));
             let PayloadMut::Value(value) = found.into_payload_mut() else { continue };
-            let fields_expire_from = match value {
-                Value::Hash(hash) if hash.expiring() > 0 => Some(hash.earliest_expire().unwrap_or(0)),
-                _ => None,
-            };
-            let head = BigHead { expire, access, len: value.len(), fields_expire_from };
+            let head = BigHead::of(value, expire, access);
             // Sets, hashes and sorted sets are walked where they are; the other types share their memory with a copy.
-            let orphan = if value.begin_snapshot(snapshot) { None } else { Some(Orphan::new(value.clone())) };
+            let orphan = if value.begin_snapshot(snapshot) { None } else { Some(Orphan::new(value.share())) };
             self.bigs.push_back(Big { snapshot, db, key, hash, head, begun: false, cursor: 0, orphan, kept: 0 });
         }
     }

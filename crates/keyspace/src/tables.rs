@@ -26,6 +26,7 @@ use std::sync::Arc;
 
 use structures::defrag::Defrag;
 use structures::entry::Entry;
+use structures::footprint::Footprint;
 use structures::table::{CURSOR_BITS, Found, Table};
 use value::Value;
 
@@ -56,6 +57,8 @@ struct Slots {
     /// The part of `len` and `flagged` that is in hidden places.
     hidden_len: usize,
     hidden_flagged: usize,
+    /// The memory of all tables with their entries, as of the last settling.
+    bytes: usize,
 }
 
 /// The places whose keys are being imported, one bit each; `None` if there are none.
@@ -66,6 +69,12 @@ struct Touched {
     place: usize,
     len: usize,
     flagged: usize,
+    bytes: usize,
+}
+
+/// The memory of a slot's table with its entries.
+fn bytes_of(table: &KeyTable) -> usize {
+    size_of::<KeyTable>() + table.footprint()
 }
 
 impl Tables {
@@ -83,6 +92,7 @@ impl Tables {
                 hidden: None,
                 hidden_len: 0,
                 hidden_flagged: 0,
+                bytes: 0,
             })
         });
         Tables { one: Table::new(), slots }
@@ -135,6 +145,7 @@ impl Tables {
 
     /// Brings the sums up to date, and frees tables that hold nothing any more.
     pub fn settle(&mut self, hidden: &Hidden) {
+        self.one.close_entry();
         if let Some(slots) = &mut self.slots {
             slots.settle();
             if slots.hidden.as_ref().map(Arc::as_ptr) != hidden.as_ref().map(Arc::as_ptr) {
@@ -316,6 +327,7 @@ impl Tables {
         let table = slots.places.get_mut(place)?.take()?;
         slots.occupied[place / 64] &= !(1 << (place % 64));
         slots.recount(place, (table.len(), table.flagged()), (0, 0));
+        slots.bytes -= bytes_of(&table);
         Some(table)
     }
 
@@ -326,7 +338,8 @@ impl Tables {
         let place = usize::from(slot) >> slots.shift;
         slots.recount(place, (0, 0), (table.len(), table.flagged()));
         slots.occupied[place / 64] |= 1 << (place % 64);
-        slots.places[place] = Some(table);
+        slots.bytes += bytes_of(&table);
+        slots.bytes -= slots.places[place].replace(table).as_deref().map_or(0, bytes_of);
     }
 
     /// Slots of this shard that have keys; `shard` is its number.
@@ -335,6 +348,16 @@ impl Tables {
             let held = slots.places().filter(|at| !slots.at(*at).is_empty());
             held.map(move |at| (at << slots.shift) as u16 | shard)
         })
+    }
+}
+
+impl Footprint for Tables {
+    #[inline]
+    fn footprint(&self) -> usize {
+        match &self.slots {
+            None => self.one.footprint(),
+            Some(slots) => slots.touched.iter().fold(slots.bytes, |sum, t| sum - t.bytes + bytes_of(slots.at(t.place))),
+        }
     }
 }
 
@@ -358,17 +381,21 @@ impl Slots {
                 self.settle();
             }
             let (len, flagged) = self.places[place].as_ref().map_or((0, 0), |table| (table.len(), table.flagged()));
-            self.touched.push(Touched { place, len, flagged });
+            let bytes = self.places[place].as_deref().map_or(0, bytes_of);
+            self.touched.push(Touched { place, len, flagged, bytes });
             self.occupied[place / 64] |= 1 << (place % 64);
         }
         self.places[place].get_or_insert_default()
     }
 
     fn settle(&mut self) {
-        while let Some(Touched { place, len, flagged }) = self.touched.pop() {
-            let Some(table) = &self.places[place] else { continue };
+        while let Some(Touched { place, len, flagged, bytes }) = self.touched.pop() {
+            let Some(table) = &mut self.places[place] else { continue };
+            table.close_entry();
             let is_unused = table.is_empty() && table.walking() == 0;
-            self.recount(place, (len, flagged), (table.len(), table.flagged()));
+            self.bytes = self.bytes - bytes + if is_unused { 0 } else { bytes_of(table) };
+            let after = (table.len(), table.flagged());
+            self.recount(place, (len, flagged), after);
             if is_unused {
                 self.places[place] = None;
                 self.occupied[place / 64] &= !(1 << (place % 64));

@@ -18,6 +18,7 @@
 
 use structures::defrag::Defrag;
 use structures::entry::{Entry, Payload, PayloadMut};
+use structures::footprint::Footprint;
 use structures::table::{Probe, Table};
 use value::Value;
 
@@ -52,9 +53,10 @@ impl TimedHashes {
         self.due.as_ref().map_or(0, |due| due.len())
     }
 
-    /// The bytes of the table itself, entries not counted.
+    /// The bytes allocated.
+    #[inline]
     pub fn memory(&self) -> usize {
-        self.due.as_ref().map_or(0, |due| size_of::<Table<Entry<()>>>() + due.memory())
+        self.due.as_ref().map_or(0, |due| size_of::<Table<Entry<()>>>() + due.footprint())
     }
 
     /// Notes when the first field under a key is due; `None` when no field has a time.

@@ -13,8 +13,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use smallvec::SmallVec;
 
+use structures::footprint::arc_size;
 use structures::hash::Map;
 use structures::trim::Trim;
+
+use crate::{Account, Ledger};
 
 /// Ids of clients that have read a key, ascending.
 pub type Readers = SmallVec<[u64; 2]>;
@@ -60,6 +63,19 @@ struct Table {
 pub struct Tracked {
     table: Option<Box<Table>>,
     totals: Arc<TrackedTotals>,
+    pub(crate) ledger: Option<Arc<Ledger>>,
+}
+
+/// The memory of a tracked key, with its places in a map and a list that are two thirds full.
+fn memory_of(name: &[u8], readers: &Readers) -> usize {
+    let places = (2 * size_of::<Arc<[u8]>>() + size_of::<Entry>()) * 3 / 2;
+    places + arc_size(name.len()) + if readers.spilled() { readers.capacity() * size_of::<u64>() } else { 0 }
+}
+
+fn declare(ledger: Option<&Ledger>, before: usize, after: usize) {
+    if let Some(ledger) = ledger {
+        ledger.resize(Account::Keyspace, before, after);
+    }
 }
 
 impl Tracked {
@@ -88,16 +104,18 @@ impl Tracked {
             if readers.binary_search(&reader).is_ok() {
                 return;
             }
-            let before = readers.len();
+            let (before, bytes) = (readers.len(), memory_of(name, readers));
             if before >= FEW_READERS && before == readers.capacity() {
                 readers.retain(|id| is_tracking(*id));
                 readers.grow(FEW_READERS.max(2 * readers.len()));
                 self.totals.readers.fetch_sub(before - readers.len(), Ordering::Relaxed);
             }
             readers.insert(readers.partition_point(|id| *id < reader), reader);
+            declare(self.ledger.as_deref(), bytes, memory_of(name, readers));
         } else {
             let name: Arc<[u8]> = name.into();
             keys.insert(name.clone(), Entry { at: order.len(), readers: SmallVec::from_slice(&[reader]) });
+            declare(self.ledger.as_deref(), 0, memory_of(&name, &Readers::new()));
             order.push(name);
             self.totals.keys.fetch_add(1, Ordering::Relaxed);
         }
@@ -108,6 +126,7 @@ impl Tracked {
     pub fn take(&mut self, name: &[u8]) -> Readers {
         let Some(table) = &mut self.table else { return Readers::new() };
         let Some(entry) = table.keys.remove(name) else { return Readers::new() };
+        declare(self.ledger.as_deref(), memory_of(name, &entry.readers), 0);
         table.order.swap_remove(entry.at);
         if let Some(moved) = table.order.get(entry.at)
             && let Some(moved) = table.keys.get_mut(moved)
@@ -135,6 +154,8 @@ impl Tracked {
     /// Every key at once: who has read any is to be told that all have changed.
     pub fn clear(&mut self) {
         if let Some(table) = self.table.take() {
+            let bytes = table.keys.iter().map(|(name, entry)| memory_of(name, &entry.readers)).sum();
+            declare(self.ledger.as_deref(), bytes, 0);
             let readers = table.keys.values().map(|entry| entry.readers.len()).sum();
             self.totals.keys.fetch_sub(table.keys.len(), Ordering::Relaxed);
             self.totals.readers.fetch_sub(readers, Ordering::Relaxed);

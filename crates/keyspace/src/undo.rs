@@ -187,7 +187,7 @@ impl Space<'_> {
                     recorder.record(&undo.meter);
                     return elsewhere(true);
                 }
-                undo.meter.add(value.memory(0));
+                undo.meter.add(value.memory());
                 Entry::new_value(key.bytes, value.clone(), expire)
             }
         };
@@ -509,6 +509,8 @@ mod tests {
                 ..Limits::default()
             };
             let mut shard = Shard::new(2, map);
+            let ledger = Arc::default();
+            shard.declare_in(&ledger);
             let flag = Arc::new(WatchFlag::default());
             fn space_of(shard: &mut Shard, map: ShardMap, now: i64) -> Space<'_> {
                 let mut space = Space::new(map, smallvec![(ShardId(0), shard)], DbIndex(0), UnixMillis(now));
@@ -563,6 +565,9 @@ mod tests {
             space.rollback();
             drop(space);
             prop_assert_eq!(state(&shard), kept);
+            let filled = || shard.present().map(|(_, db)| db).filter(|db| !db.is_empty());
+            filled().flat_map(|db| db.tables.iter()).for_each(|table| table.check());
+            prop_assert_eq!(ledger.bytes(crate::Account::Keyspace), filled().map(|db| db.memory() as u64).sum::<u64>());
         }
     }
 }

@@ -185,7 +185,7 @@ proptest! {
         for mut db in detached.lock().drain(..) {
             let db: &mut Db = &mut db;
             let mut cursor = 0;
-            while let Some(next) = db.walk_detached(SnapshotId(0), cursor, budget, |entry, _| {
+            while let Some(next) = db.walk_detached(SnapshotId(0), cursor, budget, &mut Vec::new(), |entry, _| {
                 given.lock().push(String::from_utf8_lossy(entry.key()).into_owned());
             }) {
                 cursor = next;

@@ -239,9 +239,9 @@ impl Node {
         let detached = std::mem::take(&mut self.given.lock().detached);
         for (db, mut part) in detached {
             let (mut cursor, mut sink) = (0, Gather(self.given.clone()));
-            while let Some(next) =
-                part.walk_detached(self.id, cursor, budget, |entry, access| sink.hand_over(db, entry, access))
-            {
+            while let Some(next) = part.walk_detached(self.id, cursor, budget, &mut Vec::new(), |entry, access| {
+                sink.hand_over(db, entry, access)
+            }) {
                 cursor = next;
             }
         }

@@ -16,6 +16,19 @@ pub fn out_of_memory(used: u64, limit: u64, evicts: bool) -> String {
     )
 }
 
+/// `#` `maxmemory` leaves too little of the cgroup's memory limit.
+pub fn maxmemory_near_cgroup_limit(maxmemory: u64, limit: u64) -> String {
+    format!(
+        "maxmemory is {maxmemory} bytes, but the container (cgroup) is limited to {limit} bytes. The OOM killer may \
+         terminate the server before maxmemory takes effect. Set maxmemory to about 80% of the container's limit."
+    )
+}
+
+/// `*` The cgroup has a memory limit, and the server has none.
+pub fn cgroup_limit_without_maxmemory(limit: u64) -> String {
+    format!("The container (cgroup) is limited to {limit} bytes of memory, and maxmemory is not set.")
+}
+
 /// `#` A script has run for longer than `busy-reply-threshold`: from now on others are answered BUSY.
 pub fn slow_script(millis: u64, is_function: bool, name: &[u8]) -> String {
     let kill = if is_function { "FUNCTION KILL" } else { "SCRIPT KILL" };

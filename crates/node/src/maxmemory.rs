@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use platform::Host;
 
 /// While commands are refused, the log says so once in this time.
@@ -20,6 +21,12 @@ pub struct Pressure {
     exceeded_before: AtomicI64,
     /// When the log last said that commands are refused.
     logged_at: AtomicI64,
+    /// The counted bytes of the owners that are sampled.
+    sampled: AtomicU64,
+    /// The most counted bytes that were reported.
+    peak: AtomicU64,
+    /// `maxmemory` and the cgroup's limit when they were last compared.
+    limits: Mutex<(u64, u64)>,
 }
 
 impl Default for Pressure {
@@ -30,6 +37,9 @@ impl Default for Pressure {
             exceeded_since: AtomicI64::new(0),
             exceeded_before: AtomicI64::new(0),
             logged_at: AtomicI64::new(0),
+            sampled: AtomicU64::new(0),
+            peak: AtomicU64::new(0),
+            limits: Mutex::default(),
         }
     }
 }
@@ -46,7 +56,7 @@ impl Pressure {
         self.ceiling.fetch_min(bytes, Ordering::Relaxed)
     }
 
-    /// The bytes of evicted values that count as freed already.
+    /// The bytes of evicted values that the background has yet to free.
     pub(crate) fn freeing(&self, host: &dyn Host) -> u64 {
         let bytes = self.freeing.load(Ordering::Relaxed);
         if bytes == 0 || host.pending_garbage() > 0 {
@@ -79,6 +89,24 @@ impl Pressure {
         let since = self.exceeded_since.load(Ordering::Relaxed);
         let current = if since == 0 { 0 } else { (now - since).max(0) };
         (self.exceeded_before.load(Ordering::Relaxed) + current, current)
+    }
+
+    pub(crate) fn sampled(&self) -> u64 {
+        self.sampled.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_sampled(&self, bytes: u64) {
+        self.sampled.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns the most that has counted, `bytes` included.
+    pub(crate) fn note_peak(&self, bytes: u64) -> u64 {
+        self.peak.fetch_max(bytes, Ordering::Relaxed).max(bytes)
+    }
+
+    /// Whether either limit has changed since the last call.
+    pub(crate) fn are_new_limits(&self, maxmemory: u64, cgroup: u64) -> bool {
+        std::mem::replace(&mut *self.limits.lock(), (maxmemory, cgroup)) != (maxmemory, cgroup)
     }
 
     /// `CONFIG RESETSTAT`.

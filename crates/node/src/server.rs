@@ -1,6 +1,7 @@
 //! What a server consists of.
 
 mod clients;
+pub(crate) mod counted_memory;
 pub mod memory;
 mod replicas;
 

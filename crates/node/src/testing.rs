@@ -70,8 +70,6 @@ pub struct Notes {
     pub memory: AtomicUsize,
     /// Computes bytes that are added to `memory`.
     pub data_memory: Mutex<Option<Box<dyn Fn() -> usize + Send>>>,
-    /// What `pending_garbage` returns.
-    pub garbage: AtomicUsize,
     /// How many unread bytes each socket reports.
     pub unread: AtomicUsize,
     /// Whether the control thread was woken.
@@ -128,6 +126,10 @@ impl Process for TestHost {
         self.notes.memory.load(Ordering::Relaxed) + self.notes.data_memory.lock().as_ref().map_or(0, |bytes| bytes())
     }
 
+    fn counted_memory(&self, _: u64) -> u64 {
+        self.used_memory() as u64
+    }
+
     fn memory(&self) -> MemoryFacts {
         MemoryFacts { used: 1 << 20, peak: 2 << 20, rss: 3 << 20, ..MemoryFacts::default() }
     }
@@ -154,10 +156,6 @@ impl Background for TestHost {
 
     fn free_dbs(&self, dbs: Vec<Db>) {
         drop(dbs);
-    }
-
-    fn pending_garbage(&self) -> usize {
-        self.notes.garbage.load(Ordering::Relaxed)
     }
 
     fn wake_control(&self) {

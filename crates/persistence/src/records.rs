@@ -5,24 +5,23 @@
 //!   commands   SELECT 9   │ RPUSH key e1 … e64, RPUSH key e65 …, PEXPIREAT key t │ …
 //! ```
 //!
-//! A collection becomes commands of at most 64 elements, the peers' number, so that whoever executes them is never given
-//! one that takes long; a stream becomes one command for each entry and for each delivery (`records/stream.rs`), a vector set
-//! one RESTORE, since no other command gives it the same graph. Either way a record is one piece, and pieces may stand in any order if each begins by selecting its
-//! database.
+//! A collection becomes commands of at most 64 elements and about 256 KiB, a stream one command for each entry and for each
+//! delivery, and a vector set one `RESTORE`, since no other command gives it the same graph. Either way a record is contiguous, and
+//! records may stand in any order if each begins by selecting its database.
 
+mod commands;
 mod stream;
 
 use keyspace::shadow::{self, Shadow};
 use keyspace::{AccessClock, BigHead};
-use rdb::encode::{FieldTimes, Form, Meta, Pieces};
-use rdb::{Version, dump};
-use resp::{double, encode};
+use rdb::Version;
+use rdb::encode::{FieldTimes, Form, Meta, Pieces, Steps};
+use resp::encode;
 use structures::entry::Payload;
 use structures::number;
-use value::{Element, FieldView, Item, Value};
+use value::{Element, Value};
 
-/// Elements of one command.
-const PER_COMMAND: usize = 64;
+use self::commands::Batch;
 
 /// How the keys of a snapshot are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,22 +53,11 @@ impl Accesses {
     }
 }
 
-/// A big collection in progress: what is written depends on where in it the walk is.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
-    key: Vec<u8>,
-    verb: &'static [u8],
-    /// Words that one element takes.
-    words: usize,
-    left: usize,
-    /// Commands follow behind the last element.
-    has_tail: bool,
-    in_command: usize,
-    expire: Option<i64>,
-    /// Expiries of the fields of the present command, to be told behind it.
-    fields: Vec<(Vec<u8>, i64)>,
-    /// How the record tells of them.
-    times: FieldTimes,
+/// A table whose elements are being written.
+#[derive(Debug)]
+pub(crate) enum Progress {
+    Rdb(Form, FieldTimes),
+    Commands(Batch),
 }
 
 /// The value cannot be written in this form of RDB file.
@@ -115,232 +103,72 @@ impl Records {
                 _ => form.record(out, key, meta, content),
             },
             Records::Commands => {
-                commands(out, key, meta.expire, content, &mut |_| true);
+                Pieces::at_once(async |pieces| commands::write(out, key, meta.expire, content, pieces).await);
                 Ok(())
             }
         }
     }
 
-    /// Appends a key in pieces: a long value is too much for one buffer. False if that was given up.
-    pub(crate) fn in_pieces(
-        self,
-        out: &mut Vec<u8>,
-        key: &[u8],
-        meta: &Meta,
-        value: &Value,
-        pieces: Pieces<'_>,
-    ) -> bool {
-        let content = Payload::Value(value);
-        match self {
-            Records::Rdb(form) => form.record_in_pieces(out, key, meta, content, pieces) == Ok(true),
-            Records::Commands => commands(out, key, meta.expire, content, pieces),
-        }
+    /// Encodes a value that is no table in steps.
+    pub(crate) fn in_steps(self, key: &[u8], meta: Meta, value: Value) -> Result<Steps, TooNew> {
+        let (mut out, key) = (Vec::new(), key.to_vec());
+        Ok(match self {
+            Records::Rdb(form) => {
+                let kind = form.begin_record(&mut out, &key, &meta, Payload::Value(&value))?;
+                Steps::new(|pieces| async move {
+                    form.value_in_pieces(&mut out, kind, &value, &pieces).await;
+                    out
+                })
+            }
+            Records::Commands => Steps::new(|pieces| async move {
+                commands::write(&mut out, &key, meta.expire, Payload::Value(&value), &pieces).await;
+                out
+            }),
+        })
     }
 
-    /// Begins a big collection; as many calls of [`Records::element`] must follow as it has elements, then
-    /// [`Records::end`]. Lists and strings are written whole here, and
-    /// no element follows.
+    /// Begins a table. One call of [`Progress::element`] must follow for each element, then [`Progress::end`].
     pub(crate) fn begin(
         self,
         out: &mut Vec<u8>,
         key: &[u8],
         meta: &Meta,
         head: &BigHead,
-        value: &Value,
+        table: &Value,
     ) -> Result<Progress, TooNew> {
-        let &BigHead { expire, len, fields_expire_from, .. } = head;
-        let mut progress = Progress::default();
-        match (self, value) {
-            (Records::Rdb(form), Value::Set(_)) => form.begin_set(out, key, meta, len),
-            (Records::Rdb(form), Value::Zset(_)) => form.begin_zset(out, key, meta, len),
-            (Records::Rdb(form), Value::Hash(_)) => {
-                let earliest = fields_expire_from.filter(|_| knows_field_times(form));
-                progress.times = form.begin_hash(out, key, meta, len, earliest)?;
-            }
-            (Records::Commands, Value::Set(_)) => (progress.verb, progress.words) = (b"SADD", 1),
-            (Records::Commands, Value::Zset(_)) => (progress.verb, progress.words) = (b"ZADD", 2),
-            (Records::Commands, Value::Hash(_)) => (progress.verb, progress.words) = (b"HSET", 2),
-            _ => self.record(out, key, meta, Payload::Value(value))?,
-        }
-        if progress.words > 0 {
-            progress = Progress { key: key.to_vec(), left: len, expire, has_tail: true, ..progress };
-        }
-        Ok(progress)
-    }
-
-    /// Appends an element of a collection that was begun.
-    pub(crate) fn element(self, out: &mut Vec<u8>, element: Element<'_>, progress: &mut Progress) {
-        match self {
-            Records::Rdb(form) => form.element(out, element, progress.times),
-            Records::Commands => {
-                progress.head(out);
-                match element {
-                    Element::Member(member) => encode::arg(out, member),
-                    Element::Field(field) => progress.field(out, field),
-                    Element::Scored(member, score) => scored(out, Item::Bytes(member), score),
-                }
+        let Records::Rdb(form) = self else { return Ok(Progress::Commands(Batch::new(key, head.expire))) };
+        let mut times = FieldTimes::None;
+        match table {
+            Value::Set(_) => form.begin_set(out, key, meta, head.len),
+            Value::Zset(_) => form.begin_zset(out, key, meta, head.len),
+            _ => {
+                let earliest = head.fields_expire_from.filter(|_| knows_field_times(form));
+                times = form.begin_hash(out, key, meta, head.len, earliest)?;
             }
         }
-    }
-
-    /// All elements have come.
-    pub(crate) fn end(self, out: &mut Vec<u8>, progress: &mut Progress) {
-        if progress.has_tail {
-            progress.tail(out);
-        }
+        Ok(Progress::Rdb(form, times))
     }
 }
 
 impl Progress {
-    /// Whether the last command lacks elements that its length announces.
-    pub(crate) fn is_in_command(&self) -> bool {
-        self.in_command > 0
-    }
-
-    /// Begins a command, if the last one has all that it takes.
-    fn head(&mut self, out: &mut Vec<u8>) {
-        if self.in_command == 0 {
-            self.field_times(out);
-            self.in_command = self.left.min(PER_COMMAND);
-            encode::begin(out, 2 + self.words * self.in_command);
-            encode::arg(out, self.verb);
-            encode::arg(out, &self.key);
-        }
-        self.in_command -= 1;
-        self.left -= 1;
-    }
-
-    fn field(&mut self, out: &mut Vec<u8>, field: FieldView<'_>) {
-        item(out, field.field);
-        item(out, field.value);
-        if let Some(at) = field.expire {
-            self.fields.push((text(field.field), at));
+    pub(crate) fn element(&mut self, out: &mut Vec<u8>, element: Element<'_>) {
+        match self {
+            Progress::Rdb(form, times) => form.element(out, element, *times),
+            Progress::Commands(batch) => batch.element(out, element),
         }
     }
 
-    /// Tells when the fields of the last command expire: those of one time, side by side, at once.
-    fn field_times(&mut self, out: &mut Vec<u8>) {
-        for fields in self.fields.chunk_by(|a, b| a.1 == b.1) {
-            let (at, count) = (number::int(fields[0].1), number::int(fields.len() as i64));
-            encode::begin(out, 5 + fields.len());
-            let head = [&b"HPEXPIREAT"[..], &self.key, at.as_bytes(), b"FIELDS", count.as_bytes()];
-            head.into_iter().chain(fields.iter().map(|(field, _)| &field[..])).for_each(|word| encode::arg(out, word));
-        }
-        self.fields.clear();
-    }
-
-    fn tail(&mut self, out: &mut Vec<u8>) {
-        self.field_times(out);
-        if let Some(at) = self.expire {
-            encode::command(out, &[&b"PEXPIREAT"[..], &self.key, number::int(at).as_bytes()]);
+    pub(crate) fn end(self, out: &mut Vec<u8>) {
+        if let Progress::Commands(batch) = self {
+            batch.finish(out);
         }
     }
-}
-
-fn text(item: Item<'_>) -> Vec<u8> {
-    match item {
-        Item::Int(n) => number::int(n).as_bytes().to_vec(),
-        Item::Bytes(bytes) => bytes.to_vec(),
-    }
-}
-
-fn item(out: &mut Vec<u8>, item: Item<'_>) {
-    match item {
-        Item::Int(n) => encode::arg(out, number::int(n).as_bytes()),
-        Item::Bytes(bytes) => encode::arg(out, bytes),
-    }
-}
-
-fn scored(out: &mut Vec<u8>, member: Item<'_>, score: f64) {
-    encode::arg(out, double::format(score).as_bytes());
-    item(out, member);
-}
-
-/// Appends the commands that make a key. False if that was given up.
-fn commands(
-    out: &mut Vec<u8>,
-    key: &[u8],
-    expire: Option<i64>,
-    content: Payload<'_, Value>,
-    pieces: Pieces<'_>,
-) -> bool {
-    let mut progress = Progress { key: key.to_vec(), expire, ..Progress::default() };
-    let mut begin = |verb: &'static [u8], words: usize, len: usize| {
-        (progress.verb, progress.words, progress.left) = (verb, words, len);
-    };
-    match content {
-        Payload::Int(n) => encode::command(out, &[&b"SET"[..], key, number::int(n).as_bytes()]),
-        Payload::Bytes { bytes, .. } => encode::command(out, &[&b"SET"[..], key, bytes]),
-        Payload::Value(Value::Raw(raw)) => encode::command(out, &[&b"SET"[..], key, raw.as_bytes()]),
-        Payload::Value(Value::List(list)) => {
-            begin(b"RPUSH", 1, list.len());
-            list.iter().for_each(list.len(), |element| {
-                progress.head(out);
-                item(out, element);
-            });
-        }
-        Payload::Value(Value::Set(set)) => {
-            begin(b"SADD", 1, set.len());
-            for member in set.iter() {
-                progress.head(out);
-                item(out, member);
-            }
-        }
-        Payload::Value(Value::Zset(zset)) => {
-            begin(b"ZADD", 2, zset.len());
-            for (member, score) in zset.iter() {
-                progress.head(out);
-                scored(out, member, score);
-            }
-        }
-        Payload::Value(Value::Hash(hash)) => {
-            begin(b"HSET", 2, hash.len());
-            for field in hash.iter() {
-                progress.head(out);
-                progress.field(out, field);
-            }
-        }
-        Payload::Value(Value::Stream(stream)) => {
-            let mut payload = Vec::new();
-            if stream::has_pending_without_entry(stream)
-                && dump::write(Form::COMMON, &mut payload, content).is_ok()
-                && payload.len() <= stream::LARGEST_PAYLOAD
-            {
-                encode::command(out, &[&b"RESTORE"[..], key, b"0", &payload]);
-            } else if !stream::commands(out, key, stream, pieces) {
-                return false;
-            }
-        }
-        Payload::Value(Value::Array(array)) => {
-            begin(b"ARMSET", 2, array.len());
-            for (index, element) in array.iter() {
-                progress.head(out);
-                encode::arg(out, &number::unsigned(index));
-                item(out, element);
-                if !pieces(out) {
-                    return false;
-                }
-            }
-            if array.cursor() > 0 {
-                encode::command(out, &[&b"ARSEEK"[..], key, &number::unsigned(array.cursor())]);
-            }
-        }
-        Payload::Value(Value::VectorSet(_)) => {
-            let mut payload = Vec::new();
-            // Every version can hold it.
-            if dump::write(Form::COMMON, &mut payload, content).is_ok() {
-                encode::command(out, &[&b"RESTORE"[..], key, b"0", &payload]);
-            }
-        }
-    }
-    progress.tail(out);
-    true
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use value::{End, Hash, Limits, List};
+    use value::{Array, End, Hash, Item, Limits, List, RawString, Stream, StreamId};
 
     fn written(key: &[u8], expire: Option<i64>, content: Payload<'_, Value>) -> String {
         let mut out = Vec::new();
@@ -379,5 +207,36 @@ mod tests {
         let heads = text.lines().filter(|line| line.starts_with('*')).collect::<Vec<_>>();
         assert_eq!(heads, ["*66", "*66", "*4"]);
         assert!(text.ends_with("$3\r\n128\r\n$3\r\n129\r\n"), "{text}");
+    }
+
+    #[test]
+    fn a_large_value_comes_in_bounded_pieces() {
+        // The first half can be compressed, the second cannot, and the last part is too short to try.
+        let noise = (0..3u64 << 17).flat_map(|n| structures::crc64::crc64(1, &n.to_le_bytes()).to_le_bytes());
+        let bytes: Vec<u8> = std::iter::repeat_n(b'x', (3 << 20) + 2).chain(noise).collect();
+        let (mut list, mut stream, mut array) = (List::new(), Stream::new(), Array::new());
+        for (index, part) in (1..).zip(bytes.chunks(100_000)) {
+            list.push(End::Back, [part].into_iter(), &Limits::default());
+            stream.log.append(StreamId::new(index, 0), &[(Item::Bytes(b"f"), Item::Bytes(part))], &Limits::default());
+            array.set(index, Item::Bytes(part));
+        }
+        let rdb = |compress| Records::Rdb(Form { version: Version::REDIS_8_8, compress });
+        for value in [Value::from(RawString::from_bytes(&bytes)), list.into(), stream.into(), array.into()] {
+            for form in [rdb(true), rdb(false), Records::Commands] {
+                let what = format!("{} as {form:?}", value.type_name());
+                let pieces: Vec<_> = form.in_steps(b"k", Meta::default(), value.clone()).unwrap().collect();
+                assert!(pieces.iter().all(|piece| piece.len() < 2 * rdb::encode::PIECE), "{what}");
+                let (joined, mut whole) = (pieces.concat(), Vec::new());
+                form.record(&mut whole, b"k", &Meta::default(), Payload::Value(&value)).unwrap();
+                if form == rdb(true) && matches!(value, Value::Raw(_)) {
+                    // The type, the key, the mark of compression and two lengths.
+                    let packed = &joined[14..];
+                    assert_eq!(joined[5..9], (packed.len() as u32).to_be_bytes());
+                    assert!(structures::lzf::decompress(packed, bytes.len()).unwrap() == bytes);
+                } else {
+                    assert!(joined == whole, "{what}");
+                }
+            }
+        }
     }
 }

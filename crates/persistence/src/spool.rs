@@ -6,33 +6,29 @@
 //!   walk of a big collection ── in steps, without a break ─────────────┘
 //! ```
 //!
-//! A long stream, vector set or array is written behind the lock, from a copy that shares its memory, and given away in pieces.
-//!
 //! Every chunk begins by selecting its database, so chunks may be put together in any order. A record in an RDB file is one
 //! piece, so while a big collection is under way the other chunks wait here.
 //!
-//! What waits here, and what the keyspace has done with but the walk has not, is memory that the snapshot takes. It goes with
-//! the snapshot, so it is counted apart from the data ([`Spool::kept`]): nothing is to be evicted or refused for it.
+//! What waits here, and what the keyspace has done with but the walk has not, is the snapshot's working memory ([`Spool::kept`]).
+
+mod big;
 
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use keyspace::shadow::{Layer, NoteWriter};
-use keyspace::{BigHead, BigSink, Db, DbIndex, HandOver, RdbFeatures};
+use keyspace::shadow::Layer;
+use keyspace::{Db, DbIndex, HandOver, RdbFeatures};
 use parking_lot::Mutex;
-use rdb::encode::Meta;
 use structures::entry::{Entry, Payload};
-use value::{Element, Value};
+use value::Value;
 
+pub use self::big::BigRecords;
 use crate::missing::Missing;
-use crate::records::{Accesses, Progress, Records};
+use crate::records::{Accesses, Records};
 
 /// A sink gives its chunk away when it has grown to this.
 const CHUNK: usize = 64 * 1024;
-
-/// A long stream, vector set or array is given away in pieces of at least so much.
-const PIECE: usize = 256 * 1024;
 
 /// The meeting place; shared by the sinks of all shards and the walk.
 pub struct Spool {
@@ -276,98 +272,5 @@ impl HandOver for Sink {
 impl Drop for Sink {
     fn drop(&mut self) {
         self.flush();
-    }
-}
-
-/// Encodes big collections, one after the other. The walk owns it.
-pub struct BigRecords {
-    spool: Arc<Spool>,
-    /// `None` for one that cannot be written.
-    progress: Option<Progress>,
-    /// Bytes of the record in progress, or of several that have been finished.
-    bytes: Vec<u8>,
-    /// How many of them, at the end, are an incomplete command. They are not given away yet.
-    incomplete: usize,
-    /// Whether a record has begun and not ended: nothing else may be written before the rest of it.
-    pub open: bool,
-    /// A value that shares its memory and is to be written when no lock is held.
-    shared: Option<(Vec<u8>, Meta, Value)>,
-    /// The notes of a shadow that is in progress.
-    shadow: Option<NoteWriter>,
-}
-
-impl BigRecords {
-    /// Nothing begun yet.
-    pub fn new(spool: Arc<Spool>) -> Self {
-        BigRecords { spool, progress: None, bytes: Vec::new(), incomplete: 0, open: false, shared: None, shadow: None }
-    }
-
-    /// Gives away what was encoded, and the shared value that was begun. No lock is held. `out` answers false to give the snapshot up.
-    pub fn flush(&mut self, out: &mut dyn FnMut(&[u8]) -> bool) -> bool {
-        let mut give = |bytes: &mut Vec<u8>, least: usize| {
-            let goes_on = bytes.len() < least || out(bytes);
-            if bytes.len() >= least {
-                bytes.clear();
-            }
-            goes_on
-        };
-        if let Some((key, meta, value)) = self.shared.take() {
-            let form = self.spool.form;
-            if !form.in_pieces(&mut self.bytes, &key, &meta, &value, &mut |bytes| give(bytes, PIECE)) {
-                return false;
-            }
-        }
-        let complete = self.bytes.len() - self.incomplete;
-        let goes_on = complete == 0 || out(&self.bytes[..complete]);
-        self.bytes.drain(..complete);
-        goes_on
-    }
-}
-
-impl BigSink for BigRecords {
-    fn begin(&mut self, db: DbIndex, key: &[u8], head: &BigHead, value: &Value) {
-        let form = self.spool.form;
-        (self.open, self.progress) = (true, None);
-        match Layer::of(db, self.spool.databases) {
-            Layer::Keys => form.select_db(&mut self.bytes, u64::from(db.0)),
-            Layer::Shadows(db) => {
-                self.shadow = Some(NoteWriter::new(key));
-                return form.select_db(&mut self.bytes, u64::from(db.0));
-            }
-            Layer::Indexes => return,
-        }
-        let meta = self.spool.accesses.meta(head.expire, head.access);
-        if self.spool.refuses(value) {
-            return self.spool.note(db, key, false);
-        }
-        if !matches!(value, Value::Raw(_) | Value::List(_) | Value::Set(_) | Value::Hash(_) | Value::Zset(_)) {
-            self.shared = Some((key.to_vec(), meta, value.clone()));
-            return self.spool.note(db, key, true);
-        }
-        let begun = form.begin(&mut self.bytes, key, &meta, head, value);
-        self.spool.note(db, key, begun.is_ok());
-        self.progress = begun.ok();
-    }
-
-    fn element(&mut self, element: Element<'_>) {
-        if let (Some(writer), Element::Field(field)) = (&mut self.shadow, &element) {
-            writer.add(&field.field.text(), Some(&field.value.text()));
-            writer.take_full().iter().for_each(|note| self.spool.form.note(&mut self.bytes, note));
-        }
-        if let Some(progress) = &mut self.progress {
-            let start = self.bytes.len() - self.incomplete;
-            self.spool.form.element(&mut self.bytes, element, progress);
-            self.incomplete = if progress.is_in_command() { self.bytes.len() - start } else { 0 };
-        }
-    }
-
-    fn end(&mut self) {
-        for note in self.shadow.take().into_iter().flat_map(NoteWriter::finish) {
-            self.spool.form.note(&mut self.bytes, &note);
-        }
-        if let Some(progress) = &mut self.progress {
-            self.spool.form.end(&mut self.bytes, progress);
-        }
-        self.open = false;
     }
 }

@@ -28,6 +28,14 @@ pub trait Process: Send + Sync {
     fn entropy(&self) -> u64;
     /// Bytes that the allocator has given out.
     fn used_memory(&self) -> usize;
+    /// The bytes that count against `maxmemory`, given those that are declared. A test may pretend another number.
+    fn counted_memory(&self, declared: u64) -> u64 {
+        declared
+    }
+    /// The memory limit of the process's cgroup, in bytes. It can change while the process runs.
+    fn memory_limit(&self) -> Option<u64> {
+        None
+    }
     /// What memory it uses. It goes over the allocator's tables: not for every command.
     fn memory(&self) -> MemoryFacts;
     /// Looks at the memory in use, so that its peak is known.

@@ -7,13 +7,14 @@
 //!   small value:  Form::record                                          one call
 //!   big value:    Form::begin_set / begin_hash / begin_zset, then        n elements in any order, in as many steps as it takes
 //!                 Form::element …
-//!   shared value: Form::record_in_pieces                                one call, which gives its bytes away as they come
+//!   shared value: Form::begin_record, then Form::value_in_pieces         one call, which pauses after each piece
 //! ```
 //!
 //! Costs: one copy of the bytes; with `compress`, LZF over every string of more than 20 bytes, which is what takes the time.
 //! Listpacks, intsets and compressed nodes are written as they are in memory.
 
 mod array_form;
+mod pieces;
 mod stream_form;
 mod value_form;
 mod vectors_form;
@@ -23,7 +24,7 @@ use value::Item;
 
 use crate::{Header, Kind, Version, kind};
 
-pub use stream_form::Pieces;
+pub use pieces::{PIECE, Pieces, Steps};
 pub use value_form::{FieldTimes, TooNew};
 
 /// Strings up to this length do not become smaller.
@@ -140,6 +141,48 @@ impl Form {
     fn blob(self, out: &mut Vec<u8>, bytes: &[u8]) {
         if !(self.compress && bytes.len() >= MIN_COMPRESSED && compress(out, bytes)) {
             Self::plain(out, bytes);
+        }
+    }
+
+    /// [`Form::blob`] in pieces. The compressed length comes first, so a long string is compressed twice: once to measure it.
+    async fn long_blob(self, out: &mut Vec<u8>, bytes: &[u8], pieces: &Pieces) {
+        if bytes.len() <= 8 * PIECE {
+            self.blob(out, bytes);
+            return pieces.offer(out).await;
+        }
+        let (mut packed, mut scratch) = (0, Vec::new());
+        if self.compress {
+            for part in bytes.chunks(PIECE) {
+                scratch.clear();
+                lzf::compress_part(&mut scratch, part);
+                packed += scratch.len();
+                pieces.end_step(out).await;
+            }
+        }
+        let compresses = self.compress && packed < bytes.len() - 4;
+        if compresses {
+            out.push(0xC3);
+            length(out, packed as u64);
+        }
+        length(out, bytes.len() as u64);
+        for part in bytes.chunks(PIECE) {
+            if compresses {
+                lzf::compress_part(out, part)
+            } else {
+                out.extend_from_slice(part)
+            }
+            pieces.end_step(out).await;
+        }
+    }
+
+    /// [`Form::item`] in pieces.
+    async fn long_item(self, out: &mut Vec<u8>, item: Item<'_>, pieces: &Pieces) {
+        match item {
+            Item::Bytes(bytes) if bytes.len() > PIECE => self.long_blob(out, bytes, pieces).await,
+            _ => {
+                self.item(out, item);
+                pieces.offer(out).await;
+            }
         }
     }
 

@@ -49,7 +49,7 @@ fn judge(payload: &[u8], limits: &Limits) -> bool {
 fn use_it(entry: &Entry<Value>) {
     let Payload::Value(value) = entry.payload() else { return };
     let (mut value, limits) = (value.clone(), Limits::default());
-    assert!(!value.encoding().is_empty() && value.memory(0) > 0);
+    assert!(!value.encoding().is_empty() && value.memory() > 0);
     match &mut value {
         Value::Raw(_) => {}
         Value::List(list) => {

@@ -62,11 +62,13 @@ pub struct Reply {
     pub limit: usize,
     /// It was cut off: this is no complete reply, and its reader can only be closed.
     pub is_cut: bool,
+    /// Strings beyond the limit are dropped, even if the command does not ask [`Reply::overflows`].
+    pub is_strict: bool,
 }
 
 impl Reply {
     pub fn new(proto: Proto) -> Self {
-        Reply { bytes: Chain::default(), proto, limit: 0, is_cut: false }
+        Reply { bytes: Chain::default(), proto, limit: 0, is_cut: false, is_strict: false }
     }
 
     /// Whether the reply has outgrown what its reader may be sent. Whoever asks adds nothing more then: it is cut off.
@@ -215,6 +217,10 @@ impl Reply {
 
     /// A bulk whose text comes in two pieces, for values that are stored in two.
     pub fn bulk_concat(&mut self, first: &[u8], second: &[u8]) {
+        if self.is_strict && self.len() + first.len() + second.len() > self.limit {
+            self.is_cut = true;
+            return;
+        }
         self.header(b'$', first.len() + second.len());
         self.bytes.put(first);
         self.bytes.put(second);

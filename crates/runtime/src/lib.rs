@@ -22,6 +22,7 @@ pub mod again;
 pub mod alloc;
 pub mod background;
 pub mod build_id;
+pub mod cgroup;
 pub mod clock;
 pub mod cores;
 pub mod crash;

@@ -67,6 +67,8 @@ pub struct Scripts {
     entries: RwLock<Entries>,
     uses: AtomicU64,
     evicted: AtomicU64,
+    /// The length of all texts. It changes under the write lock of `entries`.
+    source_bytes: AtomicU64,
     flushes: AtomicU64,
     is_open: AtomicBool,
 }
@@ -159,9 +161,10 @@ impl Entries {
         self.loaded.get(&sha).cloned()
     }
 
-    fn drop_oldest(&mut self) {
+    /// Returns the length of its text.
+    fn drop_oldest(&mut self) -> usize {
         let oldest = self.evaluated.iter().min_by_key(|(_, entry)| entry.used.load(Relaxed)).map(|(sha, _)| *sha);
-        oldest.and_then(|oldest| self.evaluated.remove(&oldest));
+        oldest.and_then(|oldest| self.evaluated.remove(&oldest)).map_or(0, |entry| entry.script.body.len())
     }
 
     fn len(&self) -> usize {
@@ -176,6 +179,7 @@ impl Scripts {
             entries: RwLock::default(),
             uses: AtomicU64::new(0),
             evicted: AtomicU64::new(0),
+            source_bytes: AtomicU64::new(0),
             flushes: AtomicU64::new(0),
             is_open: AtomicBool::new(false),
         }
@@ -230,12 +234,13 @@ impl Scripts {
         if let Some(other) = other {
             return Ok(other);
         }
+        self.source_bytes.fetch_add(script.body.len() as u64, Relaxed);
         if is_loaded {
             entries.loaded.insert(script.sha, script.clone());
             return Ok(script);
         }
         if entries.evaluated.len() >= MOST_EVALUATED {
-            entries.drop_oldest();
+            self.source_bytes.fetch_sub(entries.drop_oldest() as u64, Relaxed);
             self.evicted.fetch_add(1, Relaxed);
             // Who remembers a script that has gone must look again.
             self.flushes.fetch_add(1, Release);
@@ -261,7 +266,11 @@ impl Scripts {
     /// Forgets all scripts. Runs under way keep theirs.
     pub fn flush(&self) {
         // Dropped after the lock is free.
-        let entries = std::mem::take(&mut *self.entries.write());
+        let entries = {
+            let mut entries = self.entries.write();
+            self.source_bytes.store(0, Relaxed);
+            std::mem::take(&mut *entries)
+        };
         self.flushes.fetch_add(1, Release);
         self.engine.script_json.set(lua::JsonSettings::default());
         drop(entries);
@@ -279,6 +288,12 @@ impl Scripts {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// The length of their texts, which count against `maxmemory`.
+    #[inline]
+    pub fn source_bytes(&self) -> u64 {
+        self.source_bytes.load(Relaxed)
     }
 
     /// What they take in memory. O(scripts).

@@ -109,6 +109,7 @@ impl Session<'_> {
         let Buffers { request, ranges, reply, longest_reply } = &mut *self.buffers;
         reply.bytes.clear();
         reply.proto = self.protocol.get();
+        (reply.limit, reply.is_strict, reply.is_cut) = (run.longest_string(), true, false);
         let args = Args::new(request, ranges, true);
         let result = match &mut self.debugger {
             Some(debugger) => debugger.call(args, self.host, reply),
@@ -118,9 +119,12 @@ impl Session<'_> {
         if result.is_err() {
             return Err(run.end());
         }
+        if reply.is_cut {
+            return Err(run.out_of_memory());
+        }
         run.afford(reply.len())?;
         let is_error = reply.error_at(0).is_some();
-        let value = to_lua::read(run, reply);
+        let value = to_lua::read(run, reply)?;
         if is_error && throws { Err(run.throw(value)) } else { run.give(arguments, value) }
     }
 

@@ -12,7 +12,7 @@
 
 use std::borrow::Cow;
 
-use lua::{Run, Value};
+use lua::{Run, Thrown, Value};
 use resp::{Reply, integer};
 
 use crate::server_table::{error_table, with_code};
@@ -21,15 +21,19 @@ use crate::server_table::{error_table, with_code};
 const DEEPEST: usize = 256;
 
 /// Makes a value of the script out of one whole reply.
-pub fn read(run: &mut Run<'_>, reply: &Reply) -> Value {
+pub fn read(run: &mut Run<'_>, reply: &Reply) -> Result<Value, Thrown> {
     let piece = reply.bytes.piece(0);
     // A long reply comes in blocks, and a text may begin in one and end in another.
     let bytes = if piece.len() == reply.len() { Cow::Borrowed(piece) } else { Cow::Owned(reply.bytes.copy_from(0)) };
-    Reader { rest: &bytes }.value(run, 0)
+    let ceiling = run.bytes() + run.memory_limit;
+    let value = Reader { rest: &bytes, ceiling }.value(run, 0);
+    if run.bytes() > ceiling { Err(run.out_of_memory()) } else { Ok(value) }
 }
 
 struct Reader<'b> {
     rest: &'b [u8],
+    /// The heap size at which this reply alone exceeds the memory limit. No garbage can be collected while it is read.
+    ceiling: usize,
 }
 
 impl<'b> Reader<'b> {
@@ -75,6 +79,9 @@ impl<'b> Reader<'b> {
                     for at in 1..=count.min(self.rest.len()) {
                         let value = self.value(run, depth + 1);
                         run.set_element(table, at, value);
+                        if run.bytes() > self.ceiling {
+                            break;
+                        }
                     }
                     table
                 }
@@ -84,7 +91,7 @@ impl<'b> Reader<'b> {
                 let count = count().unwrap_or(0).min(self.rest.len());
                 let inner = run.make_table(0, count);
                 for _ in 0..count {
-                    if depth >= DEEPEST {
+                    if depth >= DEEPEST || run.bytes() > self.ceiling {
                         break;
                     }
                     let key = self.value(run, depth + 1);

@@ -334,12 +334,10 @@ impl Client {
         self.out.raw(&std::mem::take(&mut self.pushed));
     }
 
-    /// Shows in its card how much of its input buffer is in use, in bytes, and answers how much of it was free before, and is.
-    pub fn note_input(&self, used: usize, capacity: usize) -> (u64, u64) {
-        let (free, former) = (capacity.saturating_sub(used) as u64, self.card.query_free.load(Ordering::Relaxed));
+    /// Records in its card how much of its input buffer is in use, in bytes.
+    pub fn note_input(&self, used: usize, capacity: usize) {
         self.card.query_used.store(used as u64, Ordering::Relaxed);
-        self.card.query_free.store(free, Ordering::Relaxed);
-        (former, free)
+        self.card.query_free.store(capacity.saturating_sub(used) as u64, Ordering::Relaxed);
     }
 
     /// How many subscriptions of all kinds there are.

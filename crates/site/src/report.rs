@@ -65,7 +65,7 @@ impl Site {
         let settings = self.settings.lock().clone();
         let mut report = Report {
             name: self.name.clone(),
-            memory: self.shadow_bytes.load(Ordering::Relaxed),
+            memory: self.shadow_bytes.load(Ordering::Relaxed) + self.change_list_bytes(),
             full_exchanges: self.full_exchanges.load(Ordering::Relaxed),
             peers: settings.peers.iter().map(|(name, _)| self.report_peer(name)).collect(),
             ..Report::default()
@@ -73,9 +73,13 @@ impl Site {
         for list in self.lists.iter().map(|list| list.lock()) {
             report.unsettled += list.len();
             report.tombstones += list.tombstones();
-            report.memory += list.memory();
         }
         report
+    }
+
+    /// The memory of the change lists. O(shards).
+    pub fn change_list_bytes(&self) -> usize {
+        self.lists.iter().map(|list| list.lock().memory()).sum()
     }
 
     fn report_peer(&self, name: &str) -> PeerReport {

@@ -61,8 +61,6 @@ macro_rules! counters {
             pub commands: Box<[CommandCounters]>,
             /// How long commands took, by row.
             pub times: Times,
-            /// What its clients take, in bytes, where the memory of all clients is limited. It wraps around.
-            pub client_memory: Counter,
             /// Error replies by code.
             pub(crate) error_codes: Mutex<BTreeMap<Box<[u8]>, u64>>,
             /// The executor that writes them.

@@ -11,6 +11,7 @@ use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
 use crate::defrag::Defrag;
+use crate::footprint::Footprint;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
 use crate::table::{Found, Thin};
 
@@ -46,6 +47,13 @@ unsafe impl Thin for Blob {
 
 fn layout(len: usize) -> Layout {
     Layout::from_size_align(size_class(length_size(len) + len), 8).expect("a string fits the address space")
+}
+
+impl Footprint for Blob {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.allocation_size()
+    }
 }
 
 impl Blob {

@@ -25,6 +25,7 @@ mod payload;
 pub use payload::{Payload, PayloadMut};
 
 use crate::defrag::Defrag;
+use crate::footprint::Footprint;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
 use crate::table::{Found, FoundMut, Thin};
 use payload::Content;
@@ -61,7 +62,7 @@ unsafe impl<V: Sync> Sync for Entry<V> {}
 
 // SAFETY: `raw` is an allocation with an alignment of 8, allocators give addresses below 2^48 in user space, the key is never
 // changed while the entry is borrowed by a table, and copies of the pointer are harmless.
-unsafe impl<V> Thin for Entry<V> {
+unsafe impl<V: Footprint> Thin for Entry<V> {
     #[inline]
     fn into_raw(self) -> NonNull<u8> {
         ManuallyDrop::new(self).raw
@@ -76,6 +77,13 @@ unsafe impl<V> Thin for Entry<V> {
     fn key(&self) -> &[u8] {
         // SAFETY: the entry is alive as long as the borrow of `self`.
         unsafe { key_of(self.raw) }
+    }
+}
+
+impl<V: Footprint> Footprint for Entry<V> {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.allocation_size() + if let Payload::Value(value) = self.payload() { value.footprint() } else { 0 }
     }
 }
 
@@ -176,7 +184,8 @@ impl<V> Entry<V> {
 
     #[inline]
     pub fn key(&self) -> &[u8] {
-        Thin::key(self)
+        // SAFETY: the entry is alive while it is borrowed.
+        unsafe { key_of(self.raw) }
     }
 
     /// A byte for the caller's own use; 0 in a new entry.
@@ -369,7 +378,7 @@ impl<V> Drop for Entry<V> {
 }
 
 /// What an entry in a table lends for as long as the table is borrowed.
-impl<'a, V> Found<'a, Entry<V>> {
+impl<'a, V: Footprint> Found<'a, Entry<V>> {
     #[inline]
     pub fn key(&self) -> &'a [u8] {
         // SAFETY: entries of a table stay as they are while the table is borrowed.
@@ -391,12 +400,12 @@ impl<'a, V> Found<'a, Entry<V>> {
 }
 
 /// What an entry in a table lends for changes in place, for as long as the table is borrowed.
-impl<'a, V> FoundMut<'a, Entry<V>> {
+impl<'a, V: Footprint> FoundMut<'a, Entry<V>> {
     /// The payload to be changed in place; key, expiry and allocation stay.
     #[inline]
     pub fn into_payload_mut(self) -> PayloadMut<'a, V> {
         let raw = self.get().raw;
-        drop(self);
+        self.leave_open();
         let mut entry = ManuallyDrop::new(Entry { raw, owned: PhantomData::<V> });
         // SAFETY: the table owns the entry and is borrowed mutably for `'a`, so nobody else reaches the allocation; the
         // payload lies in the allocation, not in the handle, and the handle is not dropped.

@@ -13,6 +13,7 @@
 //! - [`bits`], [`glob`]: bit strings and patterns.
 //! - [`crc16`], [`crc64`], [`lzf`]: the checksums and the compression of the formats.
 //! - [`defrag`]: moving allocations out of sparsely used pages, in bounded steps.
+//! - [`footprint`]: the memory that a structure owns, as a running sum.
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`pace`]: yielding while a huge value is freed.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
@@ -36,6 +37,7 @@ pub mod defrag;
 pub mod dual;
 pub mod entry;
 pub mod extended;
+pub mod footprint;
 pub mod glob;
 pub mod hash;
 pub mod hyperloglog;

@@ -235,6 +235,13 @@ fn decompress_to(out: &mut [u8], input: &[u8]) -> Result<(), Corrupt> {
     if at == out.len() { Ok(()) } else { Err(Corrupt) }
 }
 
+/// Appends a part of a longer input, compressed even if that makes it larger. The parts together decompress to the whole.
+pub fn compress_part(out: &mut Vec<u8>, part: &[u8]) {
+    if !compress_into(out, part, usize::MAX) {
+        write_literals(out, part);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -5,12 +5,13 @@
 use std::ptr::NonNull;
 
 /// The size that the allocator gives for a request of `bytes`: steps of 8 up to 64, then four steps to each doubling.
+#[inline]
 pub const fn size_class(bytes: usize) -> usize {
     if bytes <= 8 {
         return 8;
     }
     let step = (1usize << (bytes - 1).ilog2()) / 4;
-    bytes.next_multiple_of(if step < 8 { 8 } else { step })
+    ((bytes - 1) | (step - 1) | 7) + 1
 }
 
 /// Bytes of the length `len`.

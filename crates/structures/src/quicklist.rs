@@ -166,9 +166,10 @@ impl Quicklist {
         self.nodes.iter().map(Node::view)
     }
 
-    /// The bytes allocated. O(nodes).
+    /// The bytes allocated. O(1).
+    #[inline]
     pub fn memory(&self) -> usize {
-        self.nodes.capacity() * size_of::<Node>() + self.nodes.iter().map(Node::memory).sum::<usize>()
+        self.nodes.capacity() * size_of::<Node>() + self.nodes.bytes()
     }
 
     /// Appends a node that was read from a file, or several if an element must stand alone. An empty listpack adds nothing.
@@ -478,6 +479,7 @@ impl Quicklist {
     /// Whether the parts agree: counts, lengths, and no compressed end. For tests.
     #[doc(hidden)]
     pub fn check(&self) {
+        assert_eq!(self.nodes.bytes(), self.nodes.iter().map(Node::memory).sum::<usize>());
         assert_eq!(self.len, self.nodes.iter().map(Node::count).sum::<usize>());
         assert!(self.nodes.iter().all(|node| node.count() > 0 && node.is_sound()));
         for end in [self.nodes.front(), self.nodes.back()] {

@@ -37,6 +37,7 @@ pub use member::Member;
 pub use tree::Elements;
 
 use crate::defrag::Defrag;
+use crate::footprint::Footprint;
 use crate::hash::hash;
 use crate::table::{Found, Probe, Table, Watch};
 use cut::Cut;
@@ -385,5 +386,12 @@ impl SortedSet {
             unsafe { defrag.relocate(address, reallocate) }
         });
         self.tree.defrag(defrag);
+    }
+}
+
+impl Footprint for SortedSet {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.table.footprint() + self.tree.usual_memory()
     }
 }

@@ -22,6 +22,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use crate::defrag::Defrag;
+use crate::footprint::arc_size;
 use crate::undo::{LogSlot, Meter, Record};
 
 /// What stands in a sequence under a key.
@@ -42,6 +43,9 @@ pub trait Keyed: Clone {
 pub struct Runs<T: Keyed, const RUN: usize> {
     runs: VecDeque<Run<T>>,
     len: usize,
+    /// The [`Keyed::shared_bytes`] of all items but the open one; see [`crate::footprint`].
+    closed_bytes: usize,
+    open: Option<Place>,
     log: LogSlot<Log<T>>,
 }
 
@@ -75,13 +79,13 @@ impl<T: Keyed> Clone for Run<T> {
 
 impl<T: Keyed, const RUN: usize> Clone for Runs<T, RUN> {
     fn clone(&self) -> Self {
-        Self { runs: self.runs.clone(), len: self.len, log: LogSlot::default() }
+        Self { runs: self.runs.clone(), log: LogSlot::default(), ..*self }
     }
 }
 
 impl<T: Keyed, const RUN: usize> Default for Runs<T, RUN> {
     fn default() -> Self {
-        Self { runs: VecDeque::new(), len: 0, log: LogSlot::default() }
+        Self { runs: VecDeque::new(), len: 0, closed_bytes: 0, open: None, log: LogSlot::default() }
     }
 }
 
@@ -110,10 +114,23 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
         self.len == 0
     }
 
-    /// The bytes allocated for the sequence itself.
+    /// The bytes allocated, with those of the items. Capacities are estimated, because those of a clone differ. O(1).
     pub fn memory(&self) -> usize {
-        let items: usize = self.runs.iter().map(|run| run.items.capacity()).sum();
-        self.runs.capacity() * size_of::<Run<T>>() + items * size_of::<T>()
+        let Some(last) = self.runs.back() else { return 0 };
+        let runs = self.runs.len();
+        let slots = (runs - 1) * RUN + last.items.len().next_power_of_two();
+        runs.max(4) * size_of::<Run<T>>()
+            + runs * arc_size(size_of::<Vec<T>>())
+            + slots * size_of::<T>()
+            + self.item_bytes()
+    }
+
+    fn item_bytes(&self) -> usize {
+        self.closed_bytes + self.open.map_or(0, |(run, at)| self.runs[run].items[at].shared_bytes())
+    }
+
+    fn close(&mut self) {
+        (self.closed_bytes, self.open) = (self.item_bytes(), None);
     }
 
     /// The count of runs: what a clone costs.
@@ -139,7 +156,10 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
 
     #[inline]
     fn edit(&mut self, (run, at): Place) -> Option<&mut T> {
+        self.close();
         let item = Arc::make_mut(&mut self.runs[run].items).get_mut(at)?;
+        self.closed_bytes -= item.shared_bytes();
+        self.open = Some((run, at));
         if let Some(log) = self.log.as_mut() {
             log.save(item.key(), Some(item), item.shared_bytes());
         }
@@ -188,7 +208,10 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
     /// Adds an element; false, and nothing happens, if there is one under its key. At the end O(1).
     pub fn insert(&mut self, item: T) -> bool {
         let key = item.key();
+        let bytes = item.shared_bytes();
+        self.close();
         let is_new = self.insert_at(key, item);
+        self.closed_bytes += if is_new { bytes } else { 0 };
         if is_new && let Some(log) = self.log.as_mut() {
             log.save(key, None, 0);
         }
@@ -223,9 +246,11 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
     /// Takes out the element under a key.
     pub fn remove(&mut self, key: T::Key) -> Option<T> {
         let (run, at) = self.find(key)?;
+        self.close();
         self.len -= 1;
         let items = Arc::make_mut(&mut self.runs[run].items);
         let item = items.remove(at);
+        self.closed_bytes -= item.shared_bytes();
         if items.is_empty() {
             self.runs.remove(run);
         } else if items.len() < RUN / 4 {
@@ -250,6 +275,7 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
 
     /// Cuts the first `count` elements off. O(runs that are cut off).
     pub fn split_front(&mut self, count: usize) -> Self {
+        self.close();
         let mut front = Self::new();
         while let Some(run) = self.runs.front_mut() {
             let wanted = count - front.len;
@@ -267,6 +293,8 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
             break;
         }
         self.len -= front.len;
+        front.closed_bytes = front.iter().map(T::shared_bytes).sum();
+        self.closed_bytes -= front.closed_bytes;
         if let Some(log) = self.log.as_mut() {
             front.iter().for_each(|item| log.save(item.key(), Some(item), 0));
         }
@@ -285,7 +313,7 @@ impl<T: Keyed, const RUN: usize> Runs<T, RUN> {
                 }
             }
         }
-        (self.runs, self.len) = (kept.runs, kept.len);
+        (self.runs, self.len, self.closed_bytes, self.open) = (kept.runs, kept.len, kept.closed_bytes, None);
     }
 
     /// All elements, from either end.
@@ -403,12 +431,17 @@ mod tests {
         fn key(&self) -> u16 {
             self.0
         }
+
+        fn shared_bytes(&self) -> usize {
+            self.1.into()
+        }
     }
 
     type Few = Runs<(u16, u8), 8>;
 
     fn check(runs: &Few, model: &BTreeMap<u16, u8>) {
         assert_eq!(runs.len(), model.len());
+        assert_eq!(runs.item_bytes(), model.values().map(|value| usize::from(*value)).sum::<usize>());
         assert!(
             runs.runs.iter().all(|run| !run.items.is_empty() && run.items.len() <= 8 && run.from <= run.items[0].0)
         );

@@ -57,8 +57,9 @@ mod snapshot;
 
 pub use find::{Found, FoundMut, Probe, Vacant};
 pub use scan::{IntoIter, Iter};
-pub use snapshot::Watch;
+pub use snapshot::{Watch, walk_cost};
 
+use crate::footprint::Footprint;
 use crate::pace;
 use bucket::{Bucket, Word};
 use directory::Directory;
@@ -87,7 +88,7 @@ pub const OWN_BITS: u32 = 14;
 /// - The table makes temporary copies with `from_raw`, uses them behind `&` and does not drop them: the type must bear being
 ///   copied like this (no `Box`, no interior mutability outside the allocation).
 /// - `key` answers the same bytes as long as the entry is in a table.
-pub unsafe trait Thin: Sized {
+pub unsafe trait Thin: Footprint + Sized {
     /// Gives the allocation away.
     fn into_raw(self) -> NonNull<u8>;
 
@@ -115,6 +116,10 @@ pub struct Table<E: Thin> {
     tallies: Box<[Tally]>,
     len: usize,
     flagged: usize,
+    /// The footprints of all entries but the open one.
+    entry_bytes: usize,
+    /// An entry of this table whose content was lent without a guard. It is closed before any entry moves or leaves.
+    open: Option<NonNull<u8>>,
     /// What the directory will double into, if it is large.
     next: Option<Box<Directory>>,
     /// Buckets in all segments.
@@ -162,6 +167,8 @@ impl<E: Thin> Table<E> {
             tallies: Box::default(),
             len: 0,
             flagged: 0,
+            entry_bytes: 0,
+            open: None,
             next: None,
             buckets: 0,
             deepest: 0,
@@ -192,6 +199,22 @@ impl<E: Thin> Table<E> {
     pub fn memory(&self) -> usize {
         let words = self.segments.len() + self.next.as_ref().map_or(0, |next| next.capacity());
         self.buckets * size_of::<Bucket>() + words * (size_of::<Segment>() + size_of::<Tally>())
+    }
+
+    /// Adds the entry that was last changed in place to the running sum. Optional: it saves a cache miss later.
+    #[inline]
+    pub fn close_entry(&mut self) {
+        if self.open.is_some() {
+            self.entry_bytes += self.open_bytes();
+            self.open = None;
+        }
+    }
+
+    #[inline]
+    fn open_bytes(&self) -> usize {
+        // SAFETY: the open entry is in this table, the loan of its content has ended since the table is borrowed, and the copy
+        // is not dropped.
+        self.open.map_or(0, |raw| ManuallyDrop::new(unsafe { E::from_raw(raw) }).footprint())
     }
 
     /// Brings the home bucket of a hash towards the cache. A hint: it reads the directory only, needs no lock beyond the one that
@@ -281,6 +304,13 @@ impl<E: Thin> Table<E> {
     #[inline]
     fn prefix(&self, at: usize) -> u64 {
         (at as u64) << 1 << (63 - self.depth)
+    }
+}
+
+impl<E: Thin> Footprint for Table<E> {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.memory() + self.entry_bytes + self.open_bytes()
     }
 }
 

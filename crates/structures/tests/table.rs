@@ -280,12 +280,20 @@ fn filled(numbers: std::ops::Range<u32>) -> Table<Plain> {
 
 #[test]
 fn entries_are_dropped_once() {
+    struct Counted {
+        _token: Rc<()>,
+    }
+    impl structures::footprint::Footprint for Counted {
+        fn footprint(&self) -> usize {
+            0
+        }
+    }
     let count = if cfg!(miri) { 100 } else { 3000 };
     let token = Rc::new(());
     let fill = || {
         let mut table = Table::new();
         for number in 0..count {
-            let entry = Entry::new_value(&key(number), token.clone(), None);
+            let entry = Entry::new_value(&key(number), Counted { _token: token.clone() }, None);
             table.insert(hash(&key(number)), entry, &mut ());
         }
         table

@@ -10,9 +10,11 @@
 
 use structures::blob::Blob;
 use structures::entry::{Entry, Payload};
+use structures::footprint::Footprint;
 use structures::hash::hash;
+use structures::packed::size_class;
 use structures::ranked::Member;
-use structures::table::{Found, FoundMut, Probe, Table, Thin, Watch};
+use structures::table::{Found, FoundMut, Probe, Table, Thin, Watch, walk_cost};
 
 use crate::changes::Changes;
 
@@ -22,8 +24,6 @@ pub(crate) type Field = Entry<()>;
 /// An element of a table that can be copied for a snapshot.
 pub(crate) trait Element: Thin {
     fn copy(&self) -> Self;
-    /// Bytes of the element's allocation.
-    fn memory(&self) -> usize;
     /// When it expires, if it may.
     fn expires_at(&self) -> Option<i64> {
         None
@@ -34,19 +34,11 @@ impl Element for Blob {
     fn copy(&self) -> Self {
         self.clone()
     }
-
-    fn memory(&self) -> usize {
-        self.allocation_size()
-    }
 }
 
 impl Element for Member {
     fn copy(&self) -> Self {
         Member::new(self.score(), self.bytes())
-    }
-
-    fn memory(&self) -> usize {
-        self.allocation_size()
     }
 }
 
@@ -57,10 +49,6 @@ impl Element for Field {
             Payload::Bytes { bytes, raw } => Entry::new_bytes(self.key(), bytes, raw, self.expire()),
             Payload::Value(()) => Entry::new_value(self.key(), (), self.expire()),
         }
-    }
-
-    fn memory(&self) -> usize {
-        self.allocation_size()
     }
 
     fn expires_at(&self) -> Option<i64> {
@@ -91,9 +79,19 @@ impl<E> Handed<E> {
         self.early[usize::from(snapshot)] = Vec::new();
     }
 
-    /// The elements that were handed over since the last call.
-    pub(crate) fn take(&mut self, snapshot: u8) -> Vec<E> {
-        std::mem::take(&mut self.early[usize::from(snapshot)])
+    /// Passes elements that were handed over early to `f`, until `budget` is spent. True if none is left.
+    pub(crate) fn drain(&mut self, snapshot: u8, mut budget: usize, mut f: impl FnMut(&E)) -> bool
+    where
+        E: Thin,
+    {
+        let early = &mut self.early[usize::from(snapshot)];
+        while budget > 0
+            && let Some(element) = early.pop()
+        {
+            budget = budget.saturating_sub(walk_cost(&element));
+            f(&element);
+        }
+        early.is_empty()
     }
 }
 
@@ -182,9 +180,10 @@ impl<E: Element> Big<E> {
         self.table.random(&mut || rng())
     }
 
-    /// Bytes of the table and of the elements, the latter estimated from `samples` of them; 0 looks at all.
-    pub(crate) fn memory(&self, samples: usize) -> usize {
-        size_of::<Self>() + self.table.memory() + elements_memory(&self.table, samples)
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        size_class(size_of::<Self>()) + self.table.footprint()
     }
 
     pub(crate) fn begin_snapshot(&mut self, snapshot: u8) {
@@ -199,7 +198,9 @@ impl<E: Element> Big<E> {
         budget: usize,
         mut f: impl FnMut(&E),
     ) -> Option<u64> {
-        self.handed.take(snapshot).iter().for_each(&mut f);
+        if !self.handed.drain(snapshot, budget, &mut f) {
+            return Some(cursor);
+        }
         self.table.walk(snapshot, cursor, budget, |element, _| f(element))
     }
 
@@ -212,14 +213,6 @@ impl<E: Element> Big<E> {
         self.table.abandon_snapshot(snapshot);
         self.handed.end(snapshot);
     }
-}
-
-/// Bytes of the elements' own allocations, estimated from `samples` of them; 0 looks at all.
-pub(crate) fn elements_memory<E: Element>(table: &Table<E>, samples: usize) -> usize {
-    let len = table.len();
-    let looked = if samples == 0 { len } else { samples.min(len) };
-    let sum: usize = table.iter().take(looked).map(|found| found.memory()).sum();
-    if looked == 0 { 0 } else { (sum as u128 * len as u128 / looked as u128) as usize }
 }
 
 /// Scans a table as SCAN does: whole buckets until `count` elements were shown, or ten times `count` buckets were visited.

@@ -46,7 +46,7 @@ impl<E: Element> Before<E> {
     fn bytes(&self) -> usize {
         size_of::<Self>()
             + match self {
-                Before::Was(element) => element.memory(),
+                Before::Was(element) => element.footprint(),
                 Before::Absent(key) => key.len(),
             }
     }

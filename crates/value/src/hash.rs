@@ -386,11 +386,12 @@ impl Hash {
         }
     }
 
-    /// The bytes allocated; those of a table's fields are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         match self.repr.get() {
             DualRef::Small(pack) => pack.memory(),
-            DualRef::Big(big) => big.memory(samples),
+            DualRef::Big(big) => big.memory(),
         }
     }
 

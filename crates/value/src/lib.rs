@@ -45,6 +45,7 @@ pub mod vectors;
 pub mod zset;
 
 use structures::defrag::Defrag;
+use structures::footprint::Footprint;
 use structures::listpack::{self, Listpack};
 use structures::number;
 
@@ -96,6 +97,13 @@ macro_rules! from {
 }
 from!(Raw(RawString), List(List), Set(Set), Hash(Hash), Zset(Zset), Stream(Stream), VectorSet(VectorSet), Array(Array));
 
+impl Footprint for Value {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.memory()
+    }
+}
+
 impl Value {
     /// All that [`Value::type_name`] answers.
     pub const TYPE_NAMES: [&str; 8] = ["string", "list", "set", "zset", "hash", "stream", "vectorset", "array"];
@@ -128,17 +136,18 @@ impl Value {
         }
     }
 
-    /// The bytes allocated beside the entry; those of many elements are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         match self {
             Self::Raw(raw) => raw.memory(),
             Self::List(list) => list.memory(),
-            Self::Set(set) => set.memory(samples),
-            Self::Hash(hash) => hash.memory(samples),
-            Self::Zset(zset) => zset.memory(samples),
-            Self::Stream(stream) => stream.memory(samples),
-            Self::VectorSet(set) => set.memory(samples),
-            Self::Array(array) => array.memory(samples),
+            Self::Set(set) => set.memory(),
+            Self::Hash(hash) => hash.memory(),
+            Self::Zset(zset) => zset.memory(),
+            Self::Stream(stream) => stream.memory(),
+            Self::VectorSet(set) => set.memory(),
+            Self::Array(array) => array.memory(),
         }
     }
 
@@ -196,11 +205,6 @@ impl Value {
             Self::VectorSet(set) => set.places().for_each(|at| f(set.name(at).len() + set.quant().bytes(set.dim()))),
             Self::Array(array) => array.iter().for_each(|(_, item)| f(item.len())),
         }
-    }
-
-    /// Whether the value may be so long that writing it out should go in steps: a table, or a list of several nodes.
-    pub fn is_big(&self) -> bool {
-        self.free_effort() > 1
     }
 
     /// What writing it whole takes, in allocations or elements that are looked at.

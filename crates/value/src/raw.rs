@@ -12,6 +12,7 @@
 //! While a string [records](Record), [`RawString::save`] copies the pages that a change is about to overwrite, each one once.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use structures::buffer::Buffer;
@@ -25,7 +26,10 @@ use structures::undo::{Meter, Record};
 pub const SHARED_MIN: usize = 16 * 1024;
 
 /// What a shared string takes beside its bytes.
-const HANDLE: usize = 64;
+const HANDLE: usize = 80;
+
+/// What a request's buffer usually has beside its long argument: the command, the key and room for options.
+const REST_OF_REQUEST: usize = 320;
 
 /// The undo log saves bytes in pages of this size.
 const PAGE: usize = 256;
@@ -37,8 +41,17 @@ pub struct RawString(Storage);
 #[derive(Debug)]
 enum Storage {
     Own(Buffer),
-    Shared(Box<Bytes>),
+    /// An own buffer that a snapshot may be reading. A change copies it only while one does.
+    Lent(Arc<Buffer>),
+    Shared(Box<Shared>),
     Recording(Box<Recording>),
+}
+
+#[derive(Clone, Debug)]
+struct Shared {
+    bytes: Bytes,
+    /// The size of the allocation that the bytes lie in.
+    allocated: usize,
 }
 
 /// A string with its undo log.
@@ -64,6 +77,7 @@ impl Clone for RawString {
     fn clone(&self) -> Self {
         match &self.0 {
             Storage::Own(buffer) => Self(Storage::Own(buffer.clone())),
+            Storage::Lent(buffer) => Self(Storage::Lent(buffer.clone())),
             Storage::Shared(bytes) => Self(Storage::Shared(bytes.clone())),
             Storage::Recording(log) => log.string.clone(),
         }
@@ -121,7 +135,7 @@ impl RawString {
         if bytes.len() < SHARED_MIN {
             Self(Storage::Own(Buffer::from_bytes(bytes)))
         } else {
-            Self::from_shared(sealed::share(bytes.to_vec()))
+            Self::shared_with(sealed::share(bytes.to_vec()), 0)
         }
     }
 
@@ -130,21 +144,25 @@ impl RawString {
         if bytes.len() < SHARED_MIN {
             Self::from_bytes(&bytes)
         } else {
-            Self::from_shared(sealed::share(bytes.into_boxed_slice()))
+            Self::shared_with(sealed::share(bytes.into_boxed_slice()), 0)
         }
     }
 
-    /// A string that others may refer to as well.
+    /// A string that stays in the buffer of its request.
     pub fn from_shared(bytes: Bytes) -> Self {
-        Self(Storage::Shared(Box::new(bytes)))
+        Self::shared_with(bytes, REST_OF_REQUEST)
+    }
+
+    fn shared_with(bytes: Bytes, overhead: usize) -> Self {
+        Self(Storage::Shared(Box::new(Shared { allocated: size_class(bytes.len() + overhead), bytes })))
     }
 
     /// The bytes as something to refer to, if they are shared.
     #[inline]
     pub fn shared(&self) -> Option<&Bytes> {
         match &self.0 {
-            Storage::Own(_) => None,
-            Storage::Shared(bytes) => Some(bytes),
+            Storage::Own(_) | Storage::Lent(_) => None,
+            Storage::Shared(shared) => Some(&shared.bytes),
             Storage::Recording(log) => log.string.shared(),
         }
     }
@@ -170,17 +188,28 @@ impl RawString {
             && buffer.len() >= SHARED_MIN
         {
             buffer.shrink_to_fit();
-            *self = Self::from_shared(sealed::share(std::mem::take(buffer)));
+            let overhead = buffer.memory() - buffer.len();
+            *self = Self::shared_with(sealed::share(std::mem::take(buffer)), overhead);
+        }
+    }
+
+    /// Lets clones share the bytes.
+    pub(crate) fn lend(&mut self) {
+        match &mut self.0 {
+            Storage::Own(buffer) => self.0 = Storage::Lent(Arc::new(std::mem::take(buffer))),
+            Storage::Recording(log) => log.string.lend(),
+            Storage::Lent(_) | Storage::Shared(_) => {}
         }
     }
 
     /// The bytes, which nobody else refers to.
     fn own(&mut self) -> &mut Buffer {
-        if let Storage::Shared(bytes) = &self.0 {
-            self.0 = Storage::Own(Buffer::from_bytes(bytes));
+        if let Storage::Shared(shared) = &self.0 {
+            self.0 = Storage::Own(Buffer::from_bytes(&shared.bytes));
         }
         match &mut self.0 {
             Storage::Own(buffer) => buffer,
+            Storage::Lent(buffer) => Arc::make_mut(buffer),
             Storage::Shared(_) => unreachable!("it has just been copied"),
             Storage::Recording(log) => log.string.own(),
         }
@@ -208,7 +237,8 @@ impl RawString {
     pub fn memory(&self) -> usize {
         match &self.0 {
             Storage::Own(buffer) => buffer.memory(),
-            Storage::Shared(bytes) => HANDLE + size_class(bytes.len()),
+            Storage::Lent(buffer) => buffer.memory(),
+            Storage::Shared(shared) => HANDLE + shared.allocated,
             Storage::Recording(log) => log.string.memory(),
         }
     }
@@ -218,7 +248,8 @@ impl RawString {
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
             Storage::Own(buffer) => buffer.as_bytes(),
-            Storage::Shared(bytes) => bytes,
+            Storage::Lent(buffer) => buffer.as_bytes(),
+            Storage::Shared(shared) => &shared.bytes,
             Storage::Recording(log) => log.as_bytes(),
         }
     }
@@ -270,7 +301,7 @@ impl RawString {
             Storage::Own(buffer) => buffer.defrag(defrag),
             // Only the handle: the bytes have pages of their own, which a socket may still be reading.
             Storage::Shared(handle) => defrag.boxed(handle),
-            Storage::Recording(_) => {}
+            Storage::Lent(_) | Storage::Recording(_) => {}
         }
     }
 }

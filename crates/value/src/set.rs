@@ -349,12 +349,13 @@ impl Set {
         }
     }
 
-    /// The bytes allocated; those of a table's members are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         match self.view() {
             As::Ints(ints) => ints.memory(),
             As::Packed(pack) => pack.memory(),
-            As::Table(big) => big.memory(samples),
+            As::Table(big) => big.memory(),
         }
     }
 

@@ -14,6 +14,7 @@
 
 use crate::Value;
 use crate::hash::{FieldView, view_of_field};
+use crate::set::SetStorage;
 
 /// An element of a collection, as a snapshot gets it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -27,6 +28,23 @@ pub enum Element<'a> {
 }
 
 impl Value {
+    /// Whether a snapshot walks the value in place. It writes any other from [`Value::share`].
+    pub fn is_table(&self) -> bool {
+        match self {
+            Self::Set(set) => matches!(set.storage(), SetStorage::Table),
+            Self::Hash(_) | Self::Zset(_) => self.listpack().is_none(),
+            _ => false,
+        }
+    }
+
+    /// A clone that shares as much memory as the type allows.
+    pub fn share(&mut self) -> Value {
+        if let Self::Raw(string) = self {
+            string.lend();
+        }
+        self.clone()
+    }
+
     /// Begins snapshot `k` of this value. False if there is nothing to walk: the value is not a table, and its present
     /// state can be taken at once.
     pub fn begin_snapshot(&mut self, k: u8) -> bool {

@@ -18,8 +18,10 @@ use std::ops::Range;
 
 use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
+use structures::footprint::Footprint;
 use structures::listpack::{self, Listpack, Pos};
 use structures::number;
+use structures::packed::size_class;
 pub use structures::ranked::Change;
 use structures::ranked::{self, Member, SortedSet, Unranked};
 
@@ -443,13 +445,12 @@ impl Zset {
         }
     }
 
-    /// The bytes allocated; those of a tree's members are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         match self.repr.get() {
             DualRef::Small(pack) => pack.memory(),
-            DualRef::Big(sorted) => {
-                size_of::<Sorted>() + sorted.set.memory() + big::elements_memory(sorted.set.members(), samples)
-            }
+            DualRef::Big(sorted) => size_class(size_of::<Sorted>()) + sorted.set.footprint(),
         }
     }
 
@@ -482,7 +483,9 @@ impl Sorted {
         budget: usize,
         mut f: impl FnMut(&Member),
     ) -> Option<u64> {
-        self.handed.take(snapshot).iter().for_each(&mut f);
+        if !self.handed.drain(snapshot, budget, &mut f) {
+            return Some(cursor);
+        }
         self.set.walk(snapshot, cursor, budget, f)
     }
 

@@ -145,7 +145,7 @@ pub static ROWS: &[Row] = &[
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     Row::new("memory|usage", Group::Server, "4.0.0", -3)
         .summary("Estimate a key's memory usage in bytes")
-        .complexity("O(N), N = samples.")
+        .complexity("O(1)")
         .flags(&[F::READONLY])
         .keys(&[KeySpec::at(2).flags(&[K::RO])])
         .args(&[key("key", 0), integer("count").token("SAMPLES").optional()]),

@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   slot in the table ─► entry: header, key, expiry, short value ─► what the value owns
-//!      not counted           its allocation, as given out            exactly, or from SAMPLES
+//!      not counted           its allocation, as given out            its running total
 //! ```
 //!
-//! A value with many elements of their own is estimated from five of them unless SAMPLES says otherwise; 0 looks at all.
+//! Every value knows its size, so `SAMPLES` is checked and has no effect.
 //! What the tables take MEMORY STATS tells. Looking is no access, and finds nothing to count a miss for.
 
 use command::context::{Context, Done};
@@ -14,17 +14,13 @@ use structures::entry::Payload;
 
 use crate::options::{integer, is};
 
-/// How many elements are looked at by default.
-const SAMPLES: usize = 5;
-
 pub(super) fn usage(ctx: &mut Context<'_, '_>) -> Done {
-    let mut samples = SAMPLES;
     let mut next = 3;
     while let Some(option) = ctx.args.get(next) {
         let (true, Some(count)) = (is(option, "SAMPLES"), ctx.args.get(next + 1)) else {
             return Err(error::common::SYNTAX.into());
         };
-        samples = usize::try_from(integer(count)?).map_err(|_| error::common::SYNTAX)?;
+        usize::try_from(integer(count)?).map_err(|_| error::common::SYNTAX)?;
         next += 2;
     }
     let key = ctx.key(2);
@@ -34,7 +30,7 @@ pub(super) fn usage(ctx: &mut Context<'_, '_>) -> Done {
     };
     let beside = match view.payload() {
         Payload::Int(_) | Payload::Bytes { .. } => 0,
-        Payload::Value(value) => value.memory(samples),
+        Payload::Value(value) => value.memory(),
     };
     let bytes = view.allocation_size() + beside;
     ctx.reply.integer(bytes as i64);
@@ -62,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_sampled() {
+    fn samples_make_no_difference() {
         let mut keyspace = Keyspace::new();
         for n in 0..1000 {
             keyspace.run(&format!("HSET h field:{n:04} {}", "v".repeat(100)));
@@ -70,6 +66,6 @@ mod tests {
         let all = bytes(&mut keyspace, "MEMORY USAGE h SAMPLES 0");
         assert!((110_000..200_000).contains(&all), "{all}");
         let some = bytes(&mut keyspace, "MEMORY USAGE h");
-        assert!((some - all).abs() < all / 10, "{some} {all}");
+        assert_eq!(some, all);
     }
 }

@@ -27,6 +27,7 @@ mod harness;
 mod help;
 mod long_values;
 mod memory;
+mod memory_owners;
 mod migrate;
 mod page;
 mod partial_resync;

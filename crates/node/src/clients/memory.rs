@@ -5,16 +5,16 @@
 //!                                                    all sums > limit: the largest clients are closed ◄┘
 //! ```
 //!
-//! Where there is no limit nothing is summed. Each thread sums its own clients, and only when the sums exceed the limit somebody
-//! looks at every client. Replicas and our primary do not count.
+//! The sum is an account of the [`Ledger`], so it also counts against `maxmemory`. Only when it exceeds the limit are all clients
+//! visited. Replicas, our primary and the links of slot migrations do not count.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use config::Config;
+use keyspace::{Account, Ledger};
 use log_text::Complaint;
 use session::{Cards, Client, ClientCard, ClientKind, Flag};
-use stats::{Counters, Stats, add};
 
 /// Output up to this counts for no limit.
 pub const STATIC_OUTPUT: usize = 16 * 1024;
@@ -73,39 +73,40 @@ pub fn of(card: &ClientCard) -> u64 {
     let query = match bytes(&card.query_free) {
         _ if query == 0 => 0,
         free if bytes(&card.args_bytes) == 0 => query + free,
-        free => query + free.saturating_sub(spare_input(free) as u64),
+        free => query + free.min(LARGE_INPUT as u64),
     };
-    let parts = [&card.output, &card.args_bytes, &card.multi_bytes, &card.registered];
+    let output = bytes(&card.output).saturating_sub(STATIC_OUTPUT as u64);
+    let parts = [&card.args_bytes, &card.multi_bytes, &card.registered];
     let itself = size_of::<Client>() + size_of::<ClientCard>();
-    parts.into_iter().map(bytes).sum::<u64>() + query + itself as u64
-}
-
-/// How much of the free room in an input buffer is more than any client has, in bytes: what a long request has left behind.
-pub fn spare_input(free: u64) -> i64 {
-    free.saturating_sub(LARGE_INPUT as u64) as i64
+    parts.into_iter().map(bytes).sum::<u64>() + query + output + itself as u64
 }
 
 /// Whether a client counts for the limit. What is closed already does not.
 fn counts(card: &ClientCard) -> bool {
-    matches!(card.kind(), ClientKind::Normal | ClientKind::PubSub) && !card.is(Flag::CloseAsap)
+    matches!(card.kind(), ClientKind::Normal | ClientKind::PubSub)
+        && !card.is(Flag::CloseAsap)
+        && !card.is(Flag::SlotImport)
+        && !card.is(Flag::SlotExport)
 }
 
 impl ClientMemory {
     /// Counts what a client takes now. Returns whether clients may have to be evicted.
-    pub(crate) fn weigh(&self, stats: &Stats, by: &Counters, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
+    pub(crate) fn weigh(&self, ledger: &Ledger, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
         let weight = if counts(&client.card) { of(&client.card) } else { 0 };
-        add(&by.client_memory, weight.wrapping_sub(client.weighed));
-        client.weighed = weight;
+        ledger.resize(Account::Clients, std::mem::replace(&mut client.weighed, weight) as usize, weight as usize);
+        if !self.is_limited() {
+            return false;
+        }
         let is_new = self.is_new.load(Ordering::Relaxed) && self.is_new.swap(false, Ordering::Relaxed);
-        let is_over = stats.sum(|counters| &counters.client_memory) > self.limit.load(Ordering::Relaxed);
+        let is_over = ledger.bytes(Account::Clients) > self.limit.load(Ordering::Relaxed);
         is_new || is_over && now() >= self.rests_until.load(Ordering::Relaxed)
     }
 
     /// A client has disconnected.
-    pub(crate) fn forget(&self, by: &Counters, client: &mut Client) {
+    pub(crate) fn forget(&self, ledger: &Ledger, client: &mut Client) {
         let leaving = client.card.leaving.swap(-1, Ordering::Relaxed);
         self.leaving.fetch_sub(leaving.max(0), Ordering::Relaxed);
-        add(&by.client_memory, 0u64.wrapping_sub(std::mem::take(&mut client.weighed)));
+        ledger.resize(Account::Clients, std::mem::take(&mut client.weighed) as usize, 0);
     }
 
     /// Evicts clients, the largest first, until the others are within the limit. `close` returns whether it has closed one.

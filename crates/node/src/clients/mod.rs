@@ -10,7 +10,7 @@ pub mod redact;
 pub mod tracking;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use acl::{AclLog, UserId};
 use parking_lot::Mutex;
@@ -29,8 +29,6 @@ pub struct Clients {
     pub mailboxes: Box<[Arc<Mailbox>]>,
     /// What they may take together.
     pub memory: ClientMemory,
-    /// Bytes that long requests have left free in their query buffers.
-    spare_input: AtomicI64,
     /// Those that keep copies of keys.
     pub tracking: Tracking,
     /// What each executor has for other clients.
@@ -54,7 +52,6 @@ impl Clients {
             cards: Cards::default(),
             mailboxes,
             memory: ClientMemory::default(),
-            spare_input: AtomicI64::new(0),
             tracking: Tracking::default(),
             last_id: AtomicU64::new(0),
             denied: Mutex::default(),
@@ -99,15 +96,10 @@ impl Clients {
         f(&mut self.denied.lock())
     }
 
-    /// The spare room in query buffers has changed by so many bytes.
-    pub(crate) fn add_spare_input(&self, bytes: i64) {
-        self.spare_input.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    /// The bytes that are about to be freed without eviction: spare room in query buffers, unsent invalidations, and the buffers of
-    /// evicted clients.
+    /// The part of the clients' memory that no key is evicted for: the buffers of evicted clients, and unsent invalidations, of
+    /// which eviction would only make more.
     pub(crate) fn transient_bytes(&self) -> u64 {
-        self.spare_input.load(Ordering::Relaxed).max(0) as u64 + self.tracking.unsent_bytes() + self.memory.leaving()
+        self.tracking.unsent_bytes() + self.memory.leaving()
     }
 }
 

@@ -232,6 +232,9 @@ mod tests {
         let facts = MemoryFacts { used, peak, rss, allocated: used, active: used, resident: used };
         Figures {
             facts,
+            counted: 0,
+            keyspace: 0,
+            log_excess: 0,
             startup: 1 << 20,
             clients: 0,
             replicas: 0,

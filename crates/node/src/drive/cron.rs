@@ -5,6 +5,7 @@ use keyspace::UnixMillis;
 
 use crate::cluster::Payer;
 use crate::run::{Executor, OwnTask};
+use crate::server::counted_memory;
 
 /// What lasts from one tick to the next: the tasks' places in the queue for the global lock, and the time.
 pub struct Attempts {
@@ -41,6 +42,8 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     if let Some(archive) = &server.archive {
         archive.tick(&executor.control());
     }
+    counted_memory::sample(server);
+    counted_memory::check_cgroup_limit(server, executor.control().config.memory.maxmemory);
     executor.evict_in_background();
     executor.trim_tracked();
     if !server.life.switches.cron_paused.is_on() {

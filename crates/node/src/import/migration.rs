@@ -15,7 +15,6 @@ use crate::cluster::route;
 use crate::control::{Control, Pause};
 use crate::run::admission::asked;
 use crate::run::busy::Meanwhile;
-use crate::run::eviction::Room;
 use crate::run::write_check::check_disk;
 use crate::run::{Executor, denials, show_command};
 use crate::server::Server;
@@ -121,7 +120,8 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     };
     let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));
     // An import can still fail, so it must not cost the target a key of its own.
-    let room = executor.spare_room(control);
+    let incoming: usize = batch.operation.steps.iter().flat_map(|(_, args)| args.iter()).map(<[u8]>::len).sum();
+    let has_room = executor.has_spare_room(control, incoming as u64);
     for &(ref step, args) in &batch.operation.steps {
         let (Step::Run(id) | Step::Shadow(id)) = *step else { continue };
         let row = server.registry.row(id);
@@ -139,10 +139,10 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
             return Err(failed(args, denials::note(executor, client, row, &args, denied).text()));
         }
         check_disk(control).map_err(|refusal| failed(args, refusal.for_command().text()))?;
-        if room == Room::None && row.has(Flags::DENYOOM) {
+        if !has_room && row.has(Flags::DENYOOM) {
             return Err(Stop::Failed("Ran out of memory (OOM) during slot import".to_owned()));
         }
-        if control.pause != Pause::None || room.delays(server, client, row, None) {
+        if control.pause != Pause::None {
             return Err(Stop::Parked);
         }
     }

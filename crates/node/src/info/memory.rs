@@ -12,8 +12,6 @@ pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
     let config = page.control.config.clone();
     let figures = Figures::of(server);
-    // Right behind `used`: monitors subtract one from the other.
-    let not_counted = crate::server::memory::not_counted(server);
     let memory = figures.facts;
     let facts = server.host.process();
     page.bytes("used_memory", memory.used);
@@ -30,11 +28,12 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("allocator_resident", memory.resident);
     page.absent(&["allocator_muzzy"]);
     page.bytes("total_system_memory", facts.system_memory);
+    page.bytes("cgroup_memory_limit", server.host.memory_limit().unwrap_or(0));
     let (scripts, functions) = (&page.server.scripts, &page.server.functions);
-    let cached = scripts.bytes() as u64;
+    let cached = scripts.source_bytes();
     let code: u64 = functions.codes().iter().map(|code| code.len() as u64).sum();
-    // What scripts have used last stays with their thread, for the next one.
-    let eval = server.stats.sum(|counters| &counters.script_memory);
+    // What scripts have used last stays with their thread, for the next one. As in Redis, compiled scripts belong to the VM.
+    let eval = server.stats.sum(|counters| &counters.script_memory) + (scripts.bytes() as u64).saturating_sub(cached);
     let vm = eval + functions.libraries.memory() as u64;
     page.field("used_memory_vm_eval", eval);
     page.bytes("used_memory_lua", eval);
@@ -57,7 +56,11 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("rss_overhead_bytes", memory.rss as i64 - memory.resident as i64);
     page.field("mem_fragmentation_ratio", format_args!("{:.2}", figures.whole()));
     page.field("mem_fragmentation_bytes", memory.rss as i64 - memory.used as i64);
-    page.field("mem_not_counted_for_evict", not_counted);
+    page.field("mem_not_counted_for_evict", figures.not_counted());
+    page.field("mem_counted_for_evict", figures.counted);
+    page.field("mem_keyspace", figures.keyspace);
+    page.field("mem_working", figures.working());
+    page.field("mem_working_snapshots", server.persistence.exports.memory() + server.persistence.transfers.memory());
     page.field("mem_replication_backlog", figures.backlog);
     page.field("mem_total_replication_buffers", figures.backlog + figures.stream + figures.buffered);
     page.field("mem_replicas_repl_buffer", figures.buffered);

@@ -84,6 +84,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
         Same,
         "Memory not counted against maxmemory.",
     ),
+    ("mem_working", "mem_working_bytes", Gauge, Same, "Working memory of commands, scripts and background jobs."),
+    ("cgroup_memory_limit", "cgroup_memory_limit_bytes", Gauge, Same, "The container's memory limit; 0 means none."),
     ("lazyfree_pending_objects", "lazyfree_pending_objects", Gauge, Same, "Values waiting to be freed."),
     ("allocator_allocated", "allocator_allocated_bytes", Gauge, Same, "Bytes allocated by the allocator."),
     ("allocator_resident", "allocator_resident_bytes", Gauge, Same, "Bytes resident in the allocator."),

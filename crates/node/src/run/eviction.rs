@@ -20,7 +20,7 @@
 //! | a *backlog*: the limit was lowered, or a larger data set was loaded | run, as long as the backlog does not grow | every command, and the control thread without rest |
 //!
 //! So writes of any size cannot outrun eviction, and no thread is blocked for longer than a slice. A command is refused (-OOM) only
-//! when the policy allows no key to go and no memory is about to be freed. A locked shard, a key that a script has locked and a
+//! when the policy allows no key to go. A locked shard, a key that a script has locked and a
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
 use command::context::Random;
@@ -37,7 +37,7 @@ use value::Value;
 use crate::control::Control;
 use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
-use crate::server::memory::counted;
+use crate::server::counted_memory::{counted, fits};
 use crate::server::{LogLevel, Server};
 use stats::add;
 
@@ -90,17 +90,6 @@ impl Room {
     }
 }
 
-/// The memory use that eviction brings down to `maxmemory`.
-fn level(server: &Server) -> u64 {
-    let freeing = server.pressure.freeing(&*server.host);
-    counted(server).saturating_sub(freeing)
-}
-
-/// Whether memory use is within the limit. The first test takes no lock.
-fn fits(server: &Server, limit: u64) -> bool {
-    server.host.used_memory() as u64 <= limit || level(server) <= limit
-}
-
 /// The result of trying to evict one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Attempt {
@@ -150,14 +139,11 @@ impl Candidates {
 pub(crate) fn tell_refusal(server: &Server, control: &Control) {
     if server.pressure.may_log_refusal(server.engine.now().0) {
         let memory = &control.config.memory;
-        let used = server.host.used_memory() as u64;
+        let used = counted(server);
         let evicts = memory.maxmemory_policy != MaxmemoryPolicy::Noeviction;
         server.host.log(LogLevel::Warning, &log_text::process::out_of_memory(used, memory.maxmemory, evicts));
     }
 }
-
-/// Elements looked at to estimate what a value will free.
-const SAMPLES_OF_GARBAGE: usize = 5;
 
 impl Executor<'_> {
     /// Evicts for one time slice if memory use is above `maxmemory`. The lease has entered the gate, and may lose the shards that
@@ -167,16 +153,12 @@ impl Executor<'_> {
         if control.config.memory.maxmemory == 0 { Room::Enough } else { self.enforce_limit(control) }
     }
 
-    /// Like [`Executor::make_room`], for data that must not displace any key.
-    pub(crate) fn spare_room(&self, control: &Control) -> Room {
+    /// Whether `bytes` of data fit without displacing any key.
+    pub(crate) fn has_spare_room(&self, control: &Control, bytes: u64) -> bool {
         let memory = &control.config.memory;
         let (limit, evicts) = (memory.maxmemory, memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
         let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
-        match limit == 0 || fits(self.server, limit - reserve) {
-            true => Room::Enough,
-            false if self.server.host.pending_garbage() > 0 => Room::Later(1),
-            false => Room::None,
-        }
+        limit == 0 || fits(self.server, limit.saturating_sub(reserve + bytes))
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
@@ -203,16 +185,14 @@ impl Executor<'_> {
         let may_evict =
             memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.import_mode;
         let stopped = if may_evict { self.evict(control) } else { Some(Attempt::Nothing) };
-        let is_freeing = server.host.pending_garbage() > 0;
         // Once the data have fit, what other threads have written since is theirs to make room for.
-        let excess = stopped.map(|last| (last, level(server))).filter(|(_, level)| *level > limit);
+        let excess = stopped.map(|last| (last, counted(server))).filter(|(_, level)| *level > limit);
         note(excess.is_some());
         let Some((last, level)) = excess else {
             pressure.set_ceiling(limit);
             return Room::Enough;
         };
         match last {
-            Attempt::Nothing if is_freeing => Room::Later(1),
             Attempt::Nothing => {
                 // If a change of policy makes keys evictable, the excess is a backlog.
                 pressure.set_ceiling(u64::MAX);
@@ -230,7 +210,7 @@ impl Executor<'_> {
     /// Evicts for one time slice on the control thread, which wakes itself for the next while it makes progress.
     pub(crate) fn evict_in_background(&mut self) {
         let limit = self.control().config.memory.maxmemory;
-        if limit == 0 || level(self.server) <= limit {
+        if limit == 0 || counted(self.server) <= limit {
             self.server.pressure.set_ceiling(if limit == 0 { u64::MAX } else { limit });
             self.server.pressure.note_exceeded(false, || self.server.engine.now().0);
             return;
@@ -337,7 +317,7 @@ impl Executor<'_> {
 
     /// Frees large values in the background, or here if the background has fallen behind.
     fn free_evicted(&mut self, control: &Control, garbage: Vec<Value>) {
-        let bytes: u64 = garbage.iter().map(|value| value.memory(SAMPLES_OF_GARBAGE) as u64).sum();
+        let bytes: u64 = garbage.iter().map(|value| value.memory() as u64).sum();
         let pending = self.server.pressure.freeing(&*self.server.host);
         if pending == 0 || pending + bytes <= control.config.memory.maxmemory / FREEING_SHARE {
             NodeHooks { server: self.server, control, counters: self.counters, actor: 0 }.free(garbage);
@@ -649,19 +629,6 @@ mod tests {
     }
 
     #[test]
-    fn a_write_waits_for_memory_that_is_being_freed() {
-        for policy in ["noeviction", "volatile-lru"] {
-            let (mut node, a) = full_cache(policy, 1);
-            node.notes.memory.store(1000, Ordering::Relaxed);
-            node.notes.garbage.store(1, Ordering::Relaxed);
-            assert_eq!(node.say(a, "SET x y"), "");
-            node.notes.memory.store(0, Ordering::Relaxed);
-            node.notes.garbage.store(0, Ordering::Relaxed);
-            assert_eq!(reply(&mut node, a), OK);
-        }
-    }
-
-    #[test]
     fn a_locked_shard_delays_the_refusal_only_if_it_has_evictable_keys() {
         for (policy, at_once) in [("volatile-lru", "-OOM"), ("allkeys-lru", "")] {
             let (mut node, a) = full_cache(policy, 2);
@@ -677,18 +644,6 @@ mod tests {
                 assert_eq!(reply(&mut node, a), OK);
             }
         }
-    }
-
-    #[test]
-    fn a_value_that_is_being_freed_is_not_paid_for_twice() {
-        let (mut node, a) = full_cache("volatile-lru", 1);
-        node.say(a, "DEL k0 k1");
-        node.say(a, &format!("SADD big {}", (0..1000).map(|n| format!("m{n} ")).collect::<String>()));
-        node.say(a, "EXPIRE big 100");
-        node.notes.memory.store(5000, Ordering::Relaxed);
-        node.notes.garbage.store(1, Ordering::Relaxed);
-        assert_eq!(node.say(a, "SET k2 v EX 100"), OK);
-        assert_eq!(node.say(a, "EXISTS big k2"), ":1\r\n");
     }
 
     #[test]

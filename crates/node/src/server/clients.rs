@@ -59,11 +59,10 @@ impl Server {
         Tracker { clients, owed: clients.owed(by), engine, control, host: &**host }
     }
 
-    /// Counts what a client takes now against `maxmemory-clients`, and evicts clients if all together take too much.
+    /// Counts what a client takes now, and evicts clients if all together exceed `maxmemory-clients`.
     #[inline]
     pub(crate) fn weigh(&self, by: &Counters, client: &mut Client) {
-        let memory = &self.clients.memory;
-        if memory.is_limited() && memory.weigh(&self.stats, by, client, || self.engine.now().0) {
+        if self.clients.memory.weigh(&self.engine.ledger, client, || self.engine.now().0) {
             self.evict_clients(by);
         }
     }

@@ -1,16 +1,17 @@
 //! What memory is used for: the figures that INFO and MEMORY STATS share.
 //!
 //! ```text
-//!   used ─┬─ overhead: what the empty server needed, clients' buffers, the backlog, tables of keys
-//!         └─ dataset:  the rest
+//!   used ─┬─ overhead: what the empty server needed, clients' buffers, the backlog, tables of keys, working memory
+//!         └─ dataset:  keys and values
 //! ```
 //!
 //! `used` is what the allocator has given out. The parts of the overhead are estimates, from what clients' cards and the
 //! journal tell; what tables take only their shards know, so it is asked by a unit that has all of them.
 
+use keyspace::Account;
 use session::Flag;
 
-use crate::server::Server;
+use crate::server::{Server, counted_memory};
 use platform::process::MemoryFacts;
 
 /// See the head of this file.
@@ -18,7 +19,11 @@ use platform::process::MemoryFacts;
 pub struct Figures {
     /// The process and the allocator.
     pub facts: MemoryFacts,
-    /// In use before there was any data.
+    /// What counts against `maxmemory`.
+    pub counted: u64,
+    /// Its part for the keyspace.
+    pub keyspace: u64,
+    /// In use before there was any data, with the reserve.
     pub startup: u64,
     /// Buffers of ordinary clients.
     pub clients: u64,
@@ -32,6 +37,8 @@ pub struct Figures {
     pub buffered: u64,
     /// The same log, where only the append-only file reads it.
     pub aof: u64,
+    /// The part of the log beyond `repl-backlog-size`, whatever reads it.
+    pub log_excess: u64,
     /// Tables of keys, where they were looked at.
     pub tables: u64,
 }
@@ -52,35 +59,45 @@ impl Figures {
             false if server.persistence.aof.is_on() => (0, 0, log),
             false => (log, 0, 0),
         };
+        counted_memory::sample(server);
+        let (counted, mut facts) = (counted_memory::counted(server), server.host.memory());
+        // The reserve counts before it is used, and memory that two keys share counts twice.
+        facts.used = facts.used.max(counted);
+        facts.peak = server.pressure.note_peak(counted).max(facts.peak);
         Figures {
-            facts: server.host.memory(),
-            startup: server.stats.startup_memory as u64,
+            facts,
+            counted,
+            keyspace: server.engine.ledger.bytes(Account::Keyspace),
+            startup: counted_memory::base(server),
             clients,
             replicas,
             backlog,
             stream,
             buffered: server.replication.with(|state| state.link().buffered),
             aof,
+            log_excess: log.saturating_sub(size),
             tables: 0,
         }
     }
 
+    /// What does not count against `maxmemory`.
+    pub fn not_counted(&self) -> u64 {
+        self.facts.used - self.counted
+    }
+
+    /// The same without replication and AOF buffers.
+    pub fn working(&self) -> u64 {
+        self.not_counted().saturating_sub(self.replicas + self.log_excess + self.buffered)
+    }
+
     /// What is not data.
     pub fn overhead(&self) -> u64 {
-        (self.startup
-            + self.clients
-            + self.replicas
-            + self.backlog
-            + self.stream
-            + self.buffered
-            + self.aof
-            + self.tables)
-            .min(self.facts.used)
+        self.facts.used - self.dataset()
     }
 
     /// What is data.
     pub fn dataset(&self) -> u64 {
-        self.facts.used - self.overhead()
+        self.keyspace.saturating_sub(self.tables).min(self.facts.used)
     }
 
     /// What has been added since the start.
@@ -116,22 +133,4 @@ pub fn percent(part: u64, whole: u64) -> f64 {
 
 fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
-}
-
-/// What counts against `maxmemory`. Other threads take and free memory between the two questions, so one is asked before and
-/// after the other.
-pub(crate) fn counted(server: &Server) -> u64 {
-    let before = server.host.used_memory();
-    let not_counted = not_counted(server);
-    (before.min(server.host.used_memory()) as u64).saturating_sub(not_counted)
-}
-
-/// What is in use and still no reason to evict a key or to refuse a write, because it goes without that: the stream that is
-/// kept for readers which are behind, beyond the size of the backlog; a copy on its way to replicas; what only a snapshot under
-/// way needs; the room that long requests have left in query buffers; what clients with copies of keys have yet to hear; and
-/// clients that had to make room themselves and are about to go.
-pub(crate) fn not_counted(server: &Server) -> u64 {
-    let stream = server.journal.backlog().map_or(0, |backlog| backlog.memory.saturating_sub(backlog.size));
-    let snapshots = server.persistence.exports.memory() + server.persistence.transfers.memory();
-    stream + snapshots + server.clients.transient_bytes()
 }

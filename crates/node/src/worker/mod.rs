@@ -19,7 +19,6 @@ use structures::hash::Map;
 use structures::trim::Trim;
 
 use self::release::{Held, awaits_acks};
-use crate::clients::memory;
 use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
 use crate::run::call::ControlTable;
@@ -156,7 +155,7 @@ impl<'s> Worker<'s> {
             }
             worker.count_input(client);
             if client.owns_input && worker.executor.server.clients.memory.is_limited() {
-                worker.note_input(client, client.input.len(), client.input.capacity());
+                client.note_input(client.input.len(), client.input.capacity());
                 worker.executor.server.weigh(worker.executor.counters, client);
             }
             if client.waits_long() {
@@ -232,7 +231,7 @@ impl<'s> Worker<'s> {
             client.card.line.close();
             self.held.forget(token, &client);
             self.tokens.remove(&client.id());
-            self.note_input(&client, 0, 0);
+            client.note_input(0, 0);
             waiting::forget(&mut self.executor, &mut client);
         } else if self.at_work.contains(&token) {
             self.gone.push(token);
@@ -600,15 +599,6 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// Takes note of how much of a client's input buffer is in use.
-    fn note_input(&self, client: &Client, used: usize, capacity: usize) {
-        let (former, free) = client.note_input(used, capacity);
-        if former != free {
-            let more = memory::spare_input(free) - memory::spare_input(former);
-            self.executor.server.clients.add_spare_input(more);
-        }
-    }
-
     fn care_soon(&mut self) {
         let due = UnixMillis(self.executor.server.engine.now().0 + CARE_MS);
         self.care_due.get_or_insert(due);
@@ -625,7 +615,7 @@ impl<'s> Worker<'s> {
             limits::check_output(&mut self.executor, client);
             if client.owns_input && !self.executor.server.life.switches.cron_paused.is_on() {
                 limits::shrink_input(client, now);
-                self.note_input(client, client.input.len(), client.input.capacity());
+                client.note_input(client.input.len(), client.input.capacity());
             }
             self.executor.server.weigh(self.executor.counters, client);
             again |= client.owns_input || client.soft_limit_since.is_some();
@@ -663,7 +653,7 @@ impl<'s> Worker<'s> {
                 self.gone.retain(|gone| *gone != token);
                 self.held.forget(token, &client);
                 self.tokens.remove(&client.id());
-                self.note_input(&client, 0, 0);
+                client.note_input(0, 0);
                 waiting::forget(&mut self.executor, &mut client);
                 return;
             }
@@ -671,10 +661,10 @@ impl<'s> Worker<'s> {
             client.owns_input |= !client.input.is_empty();
             client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
             if client.owns_input || client.soft_limit_since.is_some() {
-                self.note_input(&client, client.input.len(), client.input.capacity());
+                client.note_input(client.input.len(), client.input.capacity());
                 self.care_soon();
             } else {
-                self.note_input(&client, 0, 0);
+                client.note_input(0, 0);
             }
             if client.is_ready() {
                 client.card.args_bytes.store(0, Ordering::Relaxed);

@@ -138,7 +138,7 @@ impl<'s> Worker<'s> {
         client.want = 0;
         client.out.limit = limits::longest_output(&control, client);
         if client.owns_input {
-            self.note_input(client, input.len(), input.capacity());
+            client.note_input(input.len(), input.capacity());
         }
         let mut lent = turn.is_some().then(|| self.lend_core());
         if let Some(executor) = &mut lent {

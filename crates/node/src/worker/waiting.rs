@@ -220,7 +220,7 @@ pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
     subscriptions::leave_monitor(executor, client);
     executor.end_debugging(client);
     executor.server.tracker(executor.counters).end(client);
-    executor.server.clients.memory.forget(executor.counters, client);
+    executor.server.clients.memory.forget(&executor.server.engine.ledger, client);
     if executor.server.durability.is_on() {
         executor.server.durability.with(|state, _| state.detach(client.id()));
     }

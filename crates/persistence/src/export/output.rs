@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use config::Config;
 use platform::Platform;
-use rdb::encode::Checksum;
+use rdb::encode::{Checksum, PIECE};
 
 use super::ExportError;
 use super::spill::Spill;
@@ -30,7 +30,7 @@ pub enum Room {
     /// It has waited briefly in vain. A running step asks again until there is room.
     Waited,
     /// It is full and cannot wait. It still gets the rest of a running step: a few keys, what writers have encoded since the last
-    /// step, or one whole list, stream, vector set or array.
+    /// step, or one piece of a large value.
     Full,
 }
 
@@ -62,12 +62,15 @@ impl Output {
     }
 
     pub(super) fn write(&mut self, sink: &mut dyn Sink, bytes: &[u8]) -> Result<(), Closed> {
-        self.limit_memory();
-        while sink.room()? == Room::Waited {
+        for piece in bytes.chunks(PIECE) {
             self.limit_memory();
+            while sink.room()? == Room::Waited {
+                self.limit_memory();
+            }
+            self.checksum.update(piece);
+            sink.write(piece)?;
         }
-        self.checksum.update(bytes);
-        sink.write(bytes)
+        Ok(())
     }
 
     /// Writes the next chunk that was spilled. False if there is none.

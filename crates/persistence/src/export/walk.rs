@@ -12,14 +12,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use engine::background::Background;
-use keyspace::{HandOver, Shard, ShardId, SnapshotId, WalkCursor};
+use keyspace::{HandOver, LargeEntry, Shard, ShardId, SnapshotId, WalkCursor};
 use newtypes::Slot;
 
 use super::output::Output;
-use super::{Closed, ExportError, Sink, Step, lock};
+use super::{ExportError, Sink, Step, lock};
 use crate::spool::{BigRecords, Detached, Spool};
 
-/// Entries that are encoded in one hold of a shard.
+/// Entries that are encoded in one hold of a shard. Each KiB of an entry counts as one more.
 const BUDGET: usize = 64;
 /// The same for elements of large collections, which need no table lookups of their own.
 const BIG_BUDGET: usize = 512;
@@ -36,6 +36,8 @@ pub(super) struct Walk {
     bigs: BigRecords,
     /// The flushed database that is being scanned, and the position in it.
     detached: Option<(Detached, u64)>,
+    /// Its large values that are still to be written, the current one last.
+    large: Vec<LargeEntry>,
     /// The number of records at the last step.
     reported: u64,
 }
@@ -64,7 +66,18 @@ impl Walk {
 
     fn new(id: SnapshotId, spool: &Arc<Spool>, shards: Range<u16>, may_sleep: bool) -> Self {
         let (cursor, bigs, reported) = (WalkCursor::default(), BigRecords::new(spool.clone()), spool.records());
-        Walk { id, spool: spool.clone(), shards, is_of_slot: false, may_sleep, cursor, bigs, detached: None, reported }
+        Walk {
+            id,
+            spool: spool.clone(),
+            shards,
+            is_of_slot: false,
+            may_sleep,
+            cursor,
+            bigs,
+            detached: None,
+            large: Vec::new(),
+            reported,
+        }
     }
 
     pub(super) fn is_of_slot(&self) -> bool {
@@ -73,7 +86,7 @@ impl Walk {
 
     /// False while a large collection is partly written.
     pub(super) fn is_between_keys(&self) -> bool {
-        !self.bigs.open
+        !self.bigs.is_open()
     }
 
     /// Writes the next records. Returns `Working`, `Blocked` or `Done`.
@@ -84,18 +97,18 @@ impl Walk {
         sink: &mut dyn Sink,
     ) -> Result<Step, ExportError> {
         let mut keys = 0;
-        if !self.shards.is_empty() {
+        if self.bigs.step() {
+            // A shared value needs no lock.
+        } else if !self.shards.is_empty() {
             if !self.scan_shard(shards) {
                 return Ok(Step::Blocked);
-            }
-            if !self.bigs.flush(&mut |bytes| output.write(sink, bytes).is_ok()) {
-                return Err(Closed.into());
             }
             let records = self.spool.records();
             keys = records - std::mem::replace(&mut self.reported, records);
         } else if !self.scan_detached() && !output.write_spilled(sink)? {
             return Ok(Step::Done);
         }
+        output.write(sink, &self.bigs.take())?;
         if self.is_between_keys() {
             self.spool.drain().iter().try_for_each(|chunk| output.write(sink, chunk))?;
         }
@@ -122,11 +135,18 @@ impl Walk {
 
     /// Scans part of a database that has left the keyspace, and so needs no lock. False if there is none.
     fn scan_detached(&mut self) -> bool {
+        if let Some(entry) = self.large.last_mut() {
+            if entry.walk(BIG_BUDGET, &mut self.bigs) {
+                self.large.pop();
+            }
+            return true;
+        }
         let next = self.detached.take().or_else(|| Some((self.spool.take_detached()?, 0)));
         let Some((mut detached, cursor)) = next else { return false };
         let (db, mut sink) = (detached.db, self.spool.sink());
-        let cursor =
-            detached.keys.walk_detached(self.id, cursor, BUDGET, |entry, access| sink.hand_over(db, entry, access));
+        let cursor = detached
+            .keys
+            .walk_detached(self.id, cursor, BUDGET, &mut self.large, |entry, access| sink.hand_over(db, entry, access));
         match cursor {
             Some(cursor) => self.detached = Some((detached, cursor)),
             None => self.spool.free_detached(detached),

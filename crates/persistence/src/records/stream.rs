@@ -25,8 +25,8 @@ pub(super) fn has_pending_without_entry(stream: &Stream) -> bool {
     pending.any(|pending| stream.log.get(pending.id).is_none())
 }
 
-/// Appends them, in pieces. False if that was given up.
-pub(super) fn commands(out: &mut Vec<u8>, key: &[u8], stream: &Stream, pieces: Pieces<'_>) -> bool {
+/// Appends them, in pieces.
+pub(super) async fn commands(out: &mut Vec<u8>, key: &[u8], stream: &Stream, pieces: &Pieces) {
     let log = &stream.log;
     for entry in log.iter() {
         encode::begin(out, 3 + 2 * entry.len);
@@ -35,9 +35,7 @@ pub(super) fn commands(out: &mut Vec<u8>, key: &[u8], stream: &Stream, pieces: P
             encode::arg(out, &name.text());
             encode::arg(out, &value.text());
         }
-        if !pieces(out) {
-            return false;
-        }
+        pieces.offer(out).await;
     }
     if log.is_empty() {
         // No other command makes a stream without entries.
@@ -52,38 +50,31 @@ pub(super) fn commands(out: &mut Vec<u8>, key: &[u8], stream: &Stream, pieces: P
             for (name, id) in messages {
                 encode::command(out, &[&b"XACK"[..], key, &Told::Message(producer, name).text(), &id.text()]);
             }
-            if !pieces(out) {
-                return false;
-            }
+            pieces.offer(out).await;
         }
     }
-    stream.groups.iter().all(|(name, group)| {
+    for (name, group) in &stream.groups {
         let read = group.entries_read.map_or(number::int(-1), number::unsigned);
         let last_id = group.last_id.text();
         encode::command(out, &[&b"XGROUP"[..], b"CREATE", key, name, &last_id, b"ENTRIESREAD", &read]);
-        group.consumers().all(|(_, member)| consumer(out, key, (name, group), member, pieces))
-    })
+        for (_, member) in group.consumers() {
+            consumer(out, key, (name, group), member, pieces).await;
+        }
+    }
 }
 
-fn consumer(
-    out: &mut Vec<u8>,
-    key: &[u8],
-    (name, group): (&[u8], &Group),
-    consumer: &Consumer,
-    pieces: Pieces<'_>,
-) -> bool {
+async fn consumer(out: &mut Vec<u8>, key: &[u8], (name, group): (&[u8], &Group), consumer: &Consumer, pieces: &Pieces) {
     if consumer.pending() == 0 && !consumer.is_nobody() {
         encode::command(out, &[&b"XGROUP"[..], b"CREATECONSUMER", key, name, consumer.name()]);
     }
-    for pending in consumer.owned_from(StreamId::MIN).filter_map(|id| group.pending(id)) {
+    for id in consumer.owned_from(StreamId::MIN) {
+        let Some(pending) = group.pending(id) else { continue };
         let (id, time, count) = (pending.id.text(), number::int(pending.time), number::unsigned(pending.count));
         let head = [&b"XCLAIM"[..], key, name, consumer.name(), b"0", &id];
         let times = [&b"TIME"[..], &time, b"RETRYCOUNT", &count, b"JUSTID", b"FORCE"];
         encode::begin(out, head.len() + times.len());
         head.into_iter().chain(times).for_each(|word| encode::arg(out, word));
-        if !pieces(out) {
-            return false;
-        }
+        pieces.offer(out).await;
     }
-    pieces(out)
+    pieces.offer(out).await;
 }

@@ -8,19 +8,18 @@ use super::{Form, Pieces, length};
 use crate::decode::array::STRING;
 
 impl Form {
-    /// Appends an array, in pieces. False if that was given up.
-    pub(super) fn array(self, out: &mut Vec<u8>, array: &Array, pieces: Pieces<'_>) -> bool {
+    /// Appends an array, in pieces.
+    pub(super) async fn array(self, out: &mut Vec<u8>, array: &Array, pieces: &Pieces) {
         length(out, array.len() as u64);
         let inserted = array.cursor().checked_sub(1);
         length(out, u64::from(inserted.is_some()));
         if let Some(index) = inserted {
             length(out, index);
         }
-        array.iter().all(|(index, item)| {
+        for (index, item) in array.iter() {
             length(out, index);
             length(out, STRING);
-            self.item(out, item);
-            pieces(out)
-        })
+            self.long_item(out, item, pieces).await;
+        }
     }
 }

@@ -7,17 +7,11 @@ use structures::listpack::Writer;
 use value::stream::{Group, Node, Producers};
 use value::{Stream, StreamId};
 
-use super::{Form, length};
+use super::{Form, Pieces, length};
 use crate::{Kind, Version};
 
 /// The flag of an entry that has the fields of its node.
 const SAME_FIELDS: i64 = 2;
-
-/// What is written between two looks at how much there is.
-const STEP: usize = 1024;
-
-/// Whoever takes pieces of a long record: it empties the buffer when that is large enough, and answers false to give up.
-pub type Pieces<'f> = &'f mut dyn FnMut(&mut Vec<u8>) -> bool;
 
 impl Form {
     /// The oldest type that holds all of a stream, or the newest that the reader understands.
@@ -39,17 +33,14 @@ impl Form {
         }
     }
 
-    /// Appends a stream, in pieces. False if that was given up.
-    pub(super) fn stream(self, out: &mut Vec<u8>, kind: Kind, stream: &Stream, pieces: Pieces<'_>) -> bool {
+    /// Appends a stream, in pieces.
+    pub(super) async fn stream(self, out: &mut Vec<u8>, kind: Kind, stream: &Stream, pieces: &Pieces) {
         let log = &stream.log;
         let mut pack = Writer::default();
         length(out, log.blocks() as u64);
         for node in log.nodes() {
             Self::plain(out, &node.base().to_bytes());
-            self.blob(out, packed(&mut pack, &node));
-            if !pieces(out) {
-                return false;
-            }
+            self.long_blob(out, packed(&mut pack, &node), pieces).await;
         }
         length(out, log.len() as u64);
         for part in [log.last_id, log.first_id(), log.max_deleted] {
@@ -57,12 +48,15 @@ impl Form {
         }
         length(out, log.added);
         length(out, stream.groups.len() as u64);
-        stream.groups.iter().all(|(name, group)| self.group(out, kind, name, group, pieces))
-            && (kind < Kind::STREAM_4
-                || self.producers(out, stream.producers.as_deref().unwrap_or(&Producers::default()), pieces))
+        for (name, group) in &stream.groups {
+            self.group(out, kind, name, group, pieces).await;
+        }
+        if kind >= Kind::STREAM_4 {
+            self.producers(out, stream.producers.as_deref().unwrap_or(&Producers::default()), pieces).await;
+        }
     }
 
-    fn producers(self, out: &mut Vec<u8>, producers: &Producers, pieces: Pieces<'_>) -> bool {
+    async fn producers(self, out: &mut Vec<u8>, producers: &Producers, pieces: &Pieces) {
         for number in [producers.duration.into(), producers.most.into(), producers.len() as u64] {
             length(out, number);
         }
@@ -73,43 +67,37 @@ impl Form {
                 self.text(out, name);
                 id(out, entry);
             }
-            if !pieces(out) {
-                return false;
-            }
+            pieces.offer(out).await;
         }
         length(out, producers.added);
         length(out, producers.duplicates);
-        true
     }
 
-    fn group(self, out: &mut Vec<u8>, kind: Kind, name: &[u8], group: &Group, pieces: Pieces<'_>) -> bool {
+    async fn group(self, out: &mut Vec<u8>, kind: Kind, name: &[u8], group: &Group, pieces: &Pieces) {
         self.text(out, name);
         id(out, group.last_id);
         // What is not known is -1.
         length(out, group.entries_read.unwrap_or(u64::MAX));
         length(out, group.pending_count() as u64);
-        for (i, pending) in group.pending_from(StreamId::MIN).enumerate() {
+        for pending in group.pending_from(StreamId::MIN) {
             out.extend_from_slice(&pending.id.to_bytes());
             out.extend_from_slice(&pending.time.to_le_bytes());
             length(out, pending.count);
-            if i % STEP == 0 && !pieces(out) {
-                return false;
-            }
+            pieces.offer(out).await;
         }
-        let consumers = || group.consumers().filter(|(_, consumer)| kind < Kind::STREAM_5 || !consumer.is_nobody());
-        length(out, consumers().count() as u64);
-        for (_, consumer) in consumers() {
+        let consumers: Vec<_> =
+            group.consumers().filter(|(_, consumer)| kind < Kind::STREAM_5 || !consumer.is_nobody()).collect();
+        length(out, consumers.len() as u64);
+        for (_, consumer) in consumers {
             self.text(out, consumer.name());
             out.extend_from_slice(&consumer.seen.to_le_bytes());
             if kind >= Kind::STREAM_3 {
                 out.extend_from_slice(&consumer.active.to_le_bytes());
             }
             length(out, consumer.pending() as u64);
-            for (i, owned) in consumer.owned_from(StreamId::MIN).enumerate() {
+            for owned in consumer.owned_from(StreamId::MIN) {
                 out.extend_from_slice(&owned.to_bytes());
-                if i % STEP == 0 && !pieces(out) {
-                    return false;
-                }
+                pieces.offer(out).await;
             }
         }
         if kind >= Kind::STREAM_5 {
@@ -117,7 +105,7 @@ impl Form {
             length(out, given_back.len() as u64);
             given_back.iter().for_each(|pending| out.extend_from_slice(&pending.id.to_bytes()));
         }
-        pieces(out)
+        pieces.offer(out).await;
     }
 }
 

@@ -129,36 +129,54 @@ impl Form {
     /// Appends a key with its whole value. Nothing is appended if the value cannot be written. O(value).
     #[inline]
     pub fn record(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, content: Payload<'_, Value>) -> Result<(), TooNew> {
-        self.record_in_pieces(out, key, meta, content, &mut |_| true).map(drop)
+        let kind = self.begin_record(out, key, meta, content)?;
+        self.content(out, kind, content);
+        Ok(())
     }
 
-    /// The same, in pieces where the type can be written so. False if that was given up.
+    /// Appends what stands before the value. Nothing is appended if the value cannot be written.
     #[inline]
-    pub fn record_in_pieces(
+    pub fn begin_record(
         self,
         out: &mut Vec<u8>,
         key: &[u8],
         meta: &Meta,
         content: Payload<'_, Value>,
-        pieces: Pieces<'_>,
-    ) -> Result<bool, TooNew> {
+    ) -> Result<Kind, TooNew> {
         let kind = self.kind(content)?;
         if let Payload::Value(Value::Stream(stream)) = content {
             self.note(out, kind, stream);
         }
         self.head(out, key, meta, kind);
-        Ok(self.content(out, kind, content, pieces))
+        Ok(kind)
+    }
+
+    /// Appends the value after [`Form::begin_record`]. A table comes in one piece here; use [`Form::element`] for it.
+    pub async fn value_in_pieces(self, out: &mut Vec<u8>, kind: Kind, value: &Value, pieces: &Pieces) {
+        match value {
+            Value::Raw(raw) => self.long_item(out, Item::Bytes(raw.as_bytes()), pieces).await,
+            Value::List(list) => match list.storage() {
+                ListStorage::Quicklist(quick) => self.nodes_in_pieces(out, quick, pieces).await,
+                ListStorage::Listpack(_) => self.list(out, list),
+            },
+            Value::Set(set) => self.set(out, set),
+            Value::Zset(zset) => self.zset(out, zset),
+            Value::Hash(hash) => self.hash(out, kind, hash),
+            Value::Stream(stream) => self.stream(out, kind, stream, pieces).await,
+            Value::VectorSet(set) => self.vectors(out, set, pieces).await,
+            Value::Array(array) => self.array(out, array, pieces).await,
+        }
     }
 
     /// Appends the type of a value and the value, as DUMP has them. O(value).
     pub fn typed(self, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Result<(), TooNew> {
         let kind = self.kind(content)?;
         out.push(kind.0);
-        self.content(out, kind, content, &mut |_| true);
+        self.content(out, kind, content);
         Ok(())
     }
 
-    fn content(self, out: &mut Vec<u8>, kind: Kind, content: Payload<'_, Value>, pieces: Pieces<'_>) -> bool {
+    fn content(self, out: &mut Vec<u8>, kind: Kind, content: Payload<'_, Value>) {
         match content {
             Payload::Int(value) => Self::integer(out, value),
             Payload::Bytes { bytes, .. } => self.text(out, bytes),
@@ -167,11 +185,10 @@ impl Form {
             Payload::Value(Value::Set(set)) => self.set(out, set),
             Payload::Value(Value::Zset(zset)) => self.zset(out, zset),
             Payload::Value(Value::Hash(hash)) => self.hash(out, kind, hash),
-            Payload::Value(Value::Stream(stream)) => return self.stream(out, kind, stream, pieces),
-            Payload::Value(Value::VectorSet(set)) => return self.vectors(out, set, pieces),
-            Payload::Value(Value::Array(array)) => return self.array(out, array, pieces),
+            Payload::Value(value) => {
+                Pieces::at_once(async |pieces| self.value_in_pieces(out, kind, value, pieces).await)
+            }
         }
-        true
     }
 
     fn list(self, out: &mut Vec<u8>, list: &List) {
@@ -188,6 +205,19 @@ impl Form {
     fn nodes(self, out: &mut Vec<u8>, list: &Quicklist) {
         length(out, list.node_count() as u64);
         list.nodes().for_each(|node| self.node(out, node));
+    }
+
+    async fn nodes_in_pieces(self, out: &mut Vec<u8>, list: &Quicklist, pieces: &Pieces) {
+        length(out, list.node_count() as u64);
+        for node in list.nodes() {
+            if let NodeView::Plain(bytes) = node {
+                length(out, PLAIN_NODE);
+                self.long_item(out, Item::Bytes(bytes), pieces).await;
+            } else {
+                self.node(out, node);
+                pieces.offer(out).await;
+            }
+        }
     }
 
     fn set(self, out: &mut Vec<u8>, set: &Set) {

@@ -9,8 +9,8 @@ use super::{Form, Pieces, length};
 use crate::decode::vector_set::{END, HAS_ATTRIBUTES, HAS_MATRIX, MODULE, NODE_FORM, NUMBER, TEXT};
 
 impl Form {
-    /// Appends a vector set, in pieces. False if that was given up.
-    pub(super) fn vectors(self, out: &mut Vec<u8>, set: &VectorSet, pieces: Pieces<'_>) -> bool {
+    /// Appends a vector set, in pieces.
+    pub(super) async fn vectors(self, out: &mut Vec<u8>, set: &VectorSet, pieces: &Pieces) {
         let quant = match set.quant() {
             Quant::Floats => 0,
             Quant::Bytes => 1,
@@ -45,12 +45,10 @@ impl Form {
             links(set, at, &mut numbers);
             number(out, numbers.len() as u64);
             numbers.iter().for_each(|part| number(out, *part));
-            if !pieces(out) {
-                return false;
-            }
+            pieces.offer(out).await;
         }
         length(out, END);
-        pieces(out)
+        pieces.offer(out).await;
     }
 }
 

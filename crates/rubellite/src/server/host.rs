@@ -136,6 +136,10 @@ impl Process for ProcessHost {
         alloc::used() as usize
     }
 
+    fn memory_limit(&self) -> Option<u64> {
+        runtime::cgroup::memory_limit()
+    }
+
     fn memory(&self) -> MemoryFacts {
         let (stats, rss) = alloc::sample();
         MemoryFacts {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Buffer, Listpack, Options};
 use crate::defrag::Defrag;
 use crate::lzf;
+use crate::packed::size_class;
 
 /// Bodies shorter than this are not compressed.
 const MIN_COMPRESSED: usize = 48;
@@ -77,7 +78,7 @@ impl Node {
         match self {
             Self::Packed { pack, .. } => 24 + pack.memory(),
             Self::Plain(bytes) => 24 + bytes.memory(),
-            Self::Lzf { data, .. } => 40 + data.bytes.len(),
+            Self::Lzf { data, .. } => 40 + size_class(data.bytes.len()),
         }
     }
 

@@ -14,6 +14,9 @@ use crate::undo::{LogSlot, Meter};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Nodes {
     deque: VecDeque<Node>,
+    /// The memory of all nodes but the open one; see [`crate::footprint`].
+    closed_bytes: usize,
+    open: Option<usize>,
     log: LogSlot<Log>,
 }
 
@@ -95,9 +98,22 @@ impl Deref for Nodes {
 }
 
 impl Nodes {
+    /// The memory of all nodes.
+    #[inline]
+    pub(super) fn bytes(&self) -> usize {
+        self.closed_bytes + self.open.map_or(0, |index| self.deque[index].memory())
+    }
+
+    fn close(&mut self) {
+        (self.closed_bytes, self.open) = (self.bytes(), None);
+    }
+
     /// A node that is about to change.
     #[inline]
     pub(super) fn edit(&mut self, index: usize) -> &mut Node {
+        if self.open != Some(index) {
+            (self.closed_bytes, self.open) = (self.bytes() - self.deque[index].memory(), Some(index));
+        }
         let node = &mut self.deque[index];
         if let Some(log) = self.log.as_mut() {
             log.change(index, node);
@@ -121,6 +137,8 @@ impl Nodes {
         if let Some(log) = self.log.as_mut() {
             log.insert(index);
         }
+        self.close();
+        self.closed_bytes += node.memory();
         self.deque.insert(index, node);
     }
 
@@ -129,7 +147,9 @@ impl Nodes {
     }
 
     pub(super) fn remove(&mut self, index: usize) -> Option<Node> {
+        self.close();
         let node = self.deque.remove(index)?;
+        self.closed_bytes -= node.memory();
         if let Some(log) = self.log.as_mut() {
             log.remove(index, &node);
         }
@@ -138,7 +158,8 @@ impl Nodes {
 
     pub(super) fn remove_range(&mut self, range: Range<usize>) {
         if self.log.is_none() {
-            self.deque.drain(range);
+            self.close();
+            self.closed_bytes -= self.deque.drain(range).map(|node| node.memory()).sum::<usize>();
         } else if range.end == self.deque.len() {
             range.rev().for_each(|index| drop(self.remove(index)));
         } else {
@@ -161,11 +182,11 @@ impl Nodes {
         let mut placeholder = None;
         for step in log.steps.into_iter().rev() {
             match step {
-                Step::Changed(index, node) => self.deque[index] = node,
-                Step::Inserted(index) => drop(self.deque.remove(index)),
+                Step::Changed(index, node) => *self.edit(index) = node,
+                Step::Inserted(index) => drop(self.remove(index)),
                 Step::Removed(index, node) => {
                     let node = node.unwrap_or_else(|| placeholder.get_or_insert_with(|| Node::plain(b"")).clone());
-                    self.deque.insert(index, node);
+                    self.insert(index, node);
                 }
             }
         }

@@ -6,6 +6,7 @@
 //!  └─────────┴──────────────────┴───────┘
 //! ```
 
+use crate::footprint::Footprint;
 use crate::packed::{length_size, read_length, size_class, slice, write_bytes, write_length};
 use crate::table::{Found, Thin};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
@@ -41,6 +42,13 @@ unsafe impl Thin for Member {
     #[inline]
     fn key(&self) -> &[u8] {
         self.bytes()
+    }
+}
+
+impl Footprint for Member {
+    #[inline]
+    fn footprint(&self) -> usize {
+        self.allocation_size()
     }
 }
 

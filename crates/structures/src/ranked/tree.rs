@@ -264,6 +264,12 @@ impl Tree {
         Elements { tree: self, ranks: ranks.start.min(end)..end, front: None, back: None }
     }
 
+    /// The same if leaves are four fifths full. O(1).
+    pub(super) fn usual_memory(&self) -> usize {
+        let leaves = 1 + self.len / (LEAF * 4 / 5);
+        leaves * size_of::<Leaf>() + (leaves - 1).div_ceil(FANOUT * 4 / 5) * size_of::<Inner>()
+    }
+
     /// Bytes of the nodes. O(n / 85).
     pub(super) fn memory(&self) -> usize {
         fn of(node: &Node) -> usize {

@@ -15,8 +15,10 @@ const MOST_PARTS: u32 = if cfg!(test) { 5 } else { 11 };
 impl<E: Thin> Table<E> {
     /// A table of entries whose keys differ. O(n), and 32 bytes an entry meanwhile.
     pub fn from_distinct(entries: impl Iterator<Item = E>) -> Table<E> {
-        let words: Vec<(u64, Word)> = entries.map(|entry| (entry.hash(), Word::new(entry.into_raw()))).collect();
         let mut table = Table::new();
+        let entries = entries.inspect(|entry| table.entry_bytes += entry.footprint());
+        let words: Vec<(u64, Word)> = entries.map(|entry| (entry.hash(), Word::new(entry.into_raw()))).collect();
+
         if words.is_empty() {
             return table;
         }

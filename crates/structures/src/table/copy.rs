@@ -8,6 +8,7 @@ use std::marker::PhantomData;
 impl<E: Thin> Table<E> {
     /// A table of copies, which `copy` makes. Access words and flags are copied as well; no snapshot walks the copy.
     pub fn copy(&self, mut copy: impl FnMut(&E) -> E) -> Table<E> {
+        let mut entry_bytes = 0;
         let mut segments = Vec::with_capacity(self.segments.len());
         while let Some(&old) = self.segments.get(segments.len()) {
             let new = Segment::new(old.buckets(), old.depth(), 0);
@@ -22,7 +23,9 @@ impl<E: Thin> Table<E> {
                 unsafe { new.bucket_mut(index) }.copy_from(bucket, |word| {
                     // SAFETY: the slot is in use, and `&self` keeps its entry.
                     let entry = unsafe { peek::<E>(word) };
-                    word.with_pointer(copy(&entry).into_raw())
+                    let entry = copy(&entry);
+                    entry_bytes += entry.footprint();
+                    word.with_pointer(entry.into_raw())
                 });
             }
             segments.extend(std::iter::repeat_n(new, self.span(old)));
@@ -32,6 +35,8 @@ impl<E: Thin> Table<E> {
             tallies: self.tallies.clone(),
             len: self.len,
             flagged: self.flagged,
+            entry_bytes,
+            open: None,
             next: None,
             buckets: self.buckets,
             deepest: self.deepest,

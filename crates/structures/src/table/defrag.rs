@@ -30,6 +30,7 @@ impl<E: Thin> Table<E> {
         if self.segments.is_empty() {
             return;
         }
+        self.close_entry();
         defrag.part(|defrag, position| {
             if position == 0 {
                 defrag.slice(&mut self.segments);
@@ -49,7 +50,9 @@ impl<E: Thin> Table<E> {
             for slot in 0..bucket.len() {
                 // SAFETY: the slot is in use, and nothing else reads it until `Lent` has written it back.
                 let mut lent = Lent { bucket, slot, entry: unsafe { peek::<E>(bucket.word(slot)) } };
+                let before = cfg!(debug_assertions).then(|| lent.entry.footprint());
                 move_entry(&mut lent.entry, defrag);
+                debug_assert_eq!(before, Some(lent.entry.footprint()), "only addresses change");
             }
             Some(self.position(first, segment, index + 1)).filter(|next| next >> CURSOR_BITS == 0)
         });

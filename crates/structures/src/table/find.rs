@@ -80,6 +80,7 @@ impl<'a, E: Thin> FoundMut<'a, E> {
     #[inline]
     fn new(table: &'a mut Table<E>, place: Place) -> FoundMut<'a, E> {
         let Place { at, segment, index, slot } = place;
+        table.close_entry();
         // SAFETY: the place was found in this table, which is borrowed mutably.
         let entry = unsafe { peek(segment.bucket(index).word(slot)) };
         FoundMut { table, at, segment, index, slot, lent: false, entry }
@@ -111,6 +112,7 @@ impl<'a, E: Thin> FoundMut<'a, E> {
             self.slot = unsafe { self.segment.bucket_mut(self.index) }.lend(self.slot);
             self.table.tallies[self.at].len -= 1;
             self.table.len -= 1;
+            self.table.entry_bytes -= self.entry.footprint();
         }
         &mut self.entry
     }
@@ -167,13 +169,25 @@ impl<'a, E: Thin> FoundMut<'a, E> {
         table.len -= 1;
         table.shrink_after_remove(this.at, watch);
         // SAFETY: the slot owned the entry and is gone.
-        unsafe { E::from_raw(word.pointer()) }
+        let entry = unsafe { E::from_raw(word.pointer()) };
+        table.entry_bytes -= entry.footprint();
+        entry
+    }
+
+    /// Ends the guard and leaves the entry open: its content may change for `'a`, but it must not move.
+    #[inline]
+    pub(crate) fn leave_open(mut self) {
+        let bytes = self.entry.footprint();
+        self.restore();
+        self.table.entry_bytes -= bytes;
+        self.table.open = Some(self.word().pointer());
     }
 
     #[inline]
     fn restore(&mut self) {
         if self.lent {
             self.lent = false;
+            self.table.entry_bytes += self.entry.footprint();
             // SAFETY: the entry is given back to the slot and not used after that.
             let pointer = unsafe { ManuallyDrop::take(&mut self.entry) }.into_raw();
             self.set_word(self.word().with_pointer(pointer));
@@ -250,6 +264,7 @@ impl<E: Thin> Table<E> {
     pub fn insert<W: Watch<E>>(&mut self, hash: u64, entry: E, watch: &mut W) -> FoundMut<'_, E> {
         debug_assert!(self.locate(hash, entry.key()).is_none(), "the key is present already");
         debug_assert_eq!(hash >> OWN_BITS, entry.hash() >> OWN_BITS);
+        self.entry_bytes += entry.footprint();
         let word = Word::new(entry.into_raw());
         let parity = self.parity;
         let place = loop {

@@ -420,6 +420,7 @@ impl<E: Thin> Table<E> {
         }
         assert_eq!((len, flagged, buckets), (self.len, self.flagged, self.buckets));
         assert_eq!(deepest, self.deepest);
+        assert_eq!(self.entry_bytes + self.open_bytes(), self.iter().map(|entry| entry.footprint()).sum::<usize>());
     }
 }
 

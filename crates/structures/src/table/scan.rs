@@ -212,6 +212,7 @@ impl<E: Thin> Iterator for IntoIter<E> {
             if bucket.len() > 0 {
                 let (_, word) = bucket.swap_remove(bucket.len() - 1);
                 self.table.len -= 1;
+                self.table.open = None;
                 // SAFETY: the slot owned the entry and is not in use any more.
                 return Some(unsafe { E::from_raw(word.pointer()) });
             }

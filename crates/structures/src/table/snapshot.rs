@@ -79,6 +79,12 @@ fn each_entry<E: Thin>(bucket: &Bucket, mut f: impl FnMut(&E, u16)) {
     }
 }
 
+/// What an entry takes of the budget of [`Table::walk`]: one, and one more for each KiB.
+#[inline]
+pub fn walk_cost(entry: &impl Thin) -> usize {
+    1 + entry.footprint() / 1024
+}
+
 impl<E: Thin> Table<E> {
     /// Begins snapshot `k` (0 or 1): from now on the [`Watch`] given to every change must have bit `k` active. O(1).
     pub fn begin_snapshot(&mut self, k: u8) {
@@ -112,8 +118,10 @@ impl<E: Thin> Table<E> {
                 done += 1;
                 if (bucket.handed() ^ self.parity) >> k & 1 == 1 {
                     bucket.set_handed(bucket.handed() ^ 1 << k);
-                    done += bucket.len();
-                    each_entry(bucket, &mut f);
+                    each_entry(bucket, |entry: &E, access| {
+                        done += walk_cost(entry);
+                        f(entry, access);
+                    });
                 }
             }
             position = self.position(first, segment, segment.buckets());

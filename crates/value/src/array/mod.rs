@@ -18,6 +18,7 @@ mod slice;
 use std::ops::RangeInclusive;
 
 use structures::defrag::Defrag;
+use structures::packed::size_class;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -104,12 +105,10 @@ impl Array {
         "sliced-array"
     }
 
-    /// The bytes allocated; those of the slices are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
-        let count = self.free_effort();
-        let samples = if samples == 0 { count } else { samples.min(count) };
-        let sampled: usize = self.slices().take(samples).map(Slice::memory).sum();
-        size_of::<Parts>() + self.parts.slices.memory() + sampled.saturating_mul(count) / samples.max(1)
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
+        size_class(size_of::<Parts>()) + self.parts.slices.memory()
     }
 
     /// The count of slices: what decides about lazy freeing.

@@ -15,6 +15,8 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
+use structures::packed::size_class;
 use structures::runs::Keyed;
 
 use crate::Item;
@@ -114,9 +116,11 @@ impl Slice {
         self.body.slots.last().map_or(self.from, |slot| self.index(*slot) + 1)
     }
 
+    /// The bytes allocated. O(1).
+    #[inline]
     pub(super) fn memory(&self) -> usize {
-        let counts = 2 * size_of::<usize>();
-        counts + size_of::<Body>() + self.body.slots.capacity() * size_of::<Slot>() + self.body.bytes.capacity()
+        let Body { slots, bytes } = &*self.body;
+        arc_size(size_of::<Body>()) + size_class(slots.capacity() * size_of::<Slot>()) + size_class(bytes.capacity())
     }
 
     /// Whether an index that is not before its beginning can stand in it.

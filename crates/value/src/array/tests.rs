@@ -66,8 +66,8 @@ fn memory_follows_the_elements_that_are_left() {
     for order in [|i| i, |i| 9_999 - i] {
         let mut array = Array::new();
         (0..10_000).for_each(|i| assert!(array.set(order(i), Item::Int(1000))));
-        assert!(array.memory(0) < 8 * array.len(), "{}", array.memory(0));
+        assert!(array.memory() < 8 * array.len(), "{}", array.memory());
         (0..100).for_each(|i| assert_eq!(array.remove(100 * i + 1..=100 * i + 99), 99));
-        assert!(array.memory(0) < 40 * array.len(), "{}", array.memory(0));
+        assert!(array.memory() < 40 * array.len(), "{}", array.memory());
     }
 }

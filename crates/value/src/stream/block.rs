@@ -19,8 +19,10 @@
 //! that trimming by whole blocks drops what it would drop there.
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
 use structures::listpack::Listpack;
 use structures::number;
+use structures::packed::size_class;
 
 use super::StreamId;
 use crate::Item;
@@ -259,8 +261,10 @@ impl Block {
         self.packed + Listpack::cost(i64::from(self.live)) + Listpack::cost(i64::from(self.ever - self.live))
     }
 
+    /// The bytes allocated. O(1).
+    #[inline]
     pub(super) fn memory(&self) -> usize {
-        size_of::<Self>() + self.bytes.capacity()
+        arc_size(size_of::<Self>()) + size_class(self.bytes.capacity())
     }
 
     fn names(&self) -> &[u8] {

@@ -15,13 +15,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
-use super::StreamId;
+use super::{StreamId, map_memory};
 
 /// Deliveries of one run.
 const RUN: usize = 128;
+
+/// The fixed memory of a consumer's list of pending entries.
+const OWNED_OVERHEAD: usize = 136;
 
 /// A consumer's place in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +138,8 @@ pub struct Group {
     /// By place; those who are gone leave a hole for the next.
     consumers: Vec<Option<Consumer>>,
     names: BTreeMap<Arc<[u8]>, Owner>,
+    /// The memory of the consumers' names.
+    name_bytes: usize,
     undo: LogSlot<Undo>,
 }
 
@@ -181,10 +187,12 @@ impl Record for Group {
                 Step::Added(owner) => {
                     if let Some(consumer) = self.consumers[owner.0 as usize].take() {
                         self.names.remove(&consumer.name);
+                        self.name_bytes -= arc_size(consumer.name.len());
                     }
                 }
                 Step::Removed(owner, consumer) => {
                     self.names.insert(consumer.name.clone(), owner);
+                    self.name_bytes += arc_size(consumer.name.len());
                     self.consumers[owner.0 as usize] = Some(*consumer);
                 }
             }
@@ -202,11 +210,16 @@ impl Group {
         Self { last_id, entries_read, ..Self::default() }
     }
 
-    /// The bytes allocated, without those of names.
+    /// The bytes allocated. O(1).
+    #[inline]
     pub fn memory(&self) -> usize {
-        let owned: usize = self.consumers.iter().flatten().map(|consumer| consumer.owned.memory()).sum();
-        let ages = self.ages.as_ref().map_or(0, Runs::memory);
-        self.pending.memory() + ages + self.consumers.capacity() * size_of::<Option<Consumer>>() + owned
+        let (ages, pending) = (self.ages.as_ref().map_or(0, Runs::memory), self.pending.len());
+        let owned = pending * size_of::<StreamId>() + pending.min(self.names.len()) * OWNED_OVERHEAD;
+        let consumers = match self.consumers.len() {
+            0 => 0,
+            len => len.next_power_of_two().max(4) * size_of::<Option<Consumer>>(),
+        };
+        self.pending.memory() + ages + owned + consumers + map_memory(&self.names) + self.name_bytes
     }
 
     #[inline]
@@ -270,6 +283,7 @@ impl Group {
             None => self.consumers.push(new),
         }
         let owner = Owner(at as u32);
+        self.name_bytes += arc_size(name.len());
         self.names.insert(name, owner);
         self.save(|| Step::Added(owner));
         owner
@@ -278,6 +292,7 @@ impl Group {
     /// Removes a consumer with all that it owns; answers how much that was.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let owner = self.names.remove(name)?;
+        self.name_bytes -= arc_size(name.len());
         let consumer = self.consumers[owner.0 as usize].take()?;
         if self.is_recording() {
             for id in consumer.owned.iter() {

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, btree_map};
 use std::ops::Deref;
 
 use structures::defrag::Defrag;
+use structures::packed::size_class;
 use structures::undo::{LogSlot, Meter, Record};
 
-use super::Group;
+use super::{Group, map_memory};
 
 type Name = Box<[u8]>;
 
@@ -16,7 +17,23 @@ type Name = Box<[u8]>;
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
     map: BTreeMap<Name, Group>,
+    /// The memory of the groups that are not open; see [`structures::footprint`].
+    closed_bytes: usize,
+    open: Open,
     undo: LogSlot<Undo>,
+}
+
+/// The groups that were last lent to be changed.
+#[derive(Clone, Debug, Default)]
+enum Open {
+    #[default]
+    None,
+    One(Name),
+    All,
+}
+
+fn memory_of(name: &[u8], group: &Group) -> usize {
+    size_class(name.len()) + group.memory()
 }
 
 #[derive(Debug)]
@@ -48,8 +65,34 @@ impl Undo {
 }
 
 impl Groups {
+    /// The bytes allocated. It visits all groups only after an operation that did so too.
+    pub(super) fn memory(&self) -> usize {
+        map_memory(&self.map) + self.group_bytes()
+    }
+
+    fn group_bytes(&self) -> usize {
+        match &self.open {
+            Open::None => self.closed_bytes,
+            Open::One(name) => self.closed_bytes + self.bytes_of(name),
+            Open::All => self.map.iter().map(|(name, group)| memory_of(name, group)).sum(),
+        }
+    }
+
+    fn bytes_of(&self, name: &[u8]) -> usize {
+        self.map.get(name).map_or(0, |group| memory_of(name, group))
+    }
+
+    /// The group of this name is about to change, appear or disappear.
+    fn open(&mut self, name: &[u8]) {
+        if !matches!(&self.open, Open::One(open) if **open == *name) {
+            (self.closed_bytes, self.open) = (self.group_bytes() - self.bytes_of(name), Open::One(name.into()));
+        }
+    }
+
     /// A group, to be changed.
     pub fn get_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
+        self.map.get(name)?;
+        self.open(name);
         let group = self.map.get_mut(name)?;
         if let Some(undo) = self.undo.as_mut() {
             undo.open(name, group);
@@ -59,6 +102,7 @@ impl Groups {
 
     /// All groups, to be changed.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&Name, &mut Group)> {
+        self.open = Open::All;
         if let Some(undo) = self.undo.as_mut() {
             self.map.iter_mut().for_each(|(name, group)| undo.open(name, group));
         }
@@ -67,6 +111,7 @@ impl Groups {
 
     /// Adds a group, in place of any other of this name.
     pub fn insert(&mut self, name: Name, group: Group) {
+        self.open(&name);
         if let Some(undo) = self.undo.as_mut() {
             undo.push(&name, Step::Replaced(self.map.remove(&name).map(Box::new)));
         }
@@ -75,6 +120,9 @@ impl Groups {
 
     /// Removes a group; false if there is none of this name.
     pub fn remove(&mut self, name: &[u8]) -> bool {
+        if self.map.contains_key(name) {
+            self.open(name);
+        }
         let Some(group) = self.map.remove(name) else { return false };
         if let Some(undo) = self.undo.as_mut() {
             undo.push(name, Step::Replaced(Some(Box::new(group))));
@@ -95,6 +143,7 @@ impl Record for Groups {
     fn rollback(&mut self) {
         let Some(undo) = self.undo.take() else { return };
         for (name, step) in undo.steps.into_iter().rev() {
+            self.open(&name);
             match step {
                 Step::Opened => self.map.get_mut(&name).into_iter().for_each(Group::rollback),
                 Step::Replaced(Some(group)) => drop(self.map.insert(name, *group)),

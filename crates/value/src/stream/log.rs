@@ -143,12 +143,10 @@ impl Log {
         if ids.is_empty() { 1 } else { index_nodes(&ids, 0) }
     }
 
-    /// The bytes allocated; those of the blocks are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
-        let looked = if samples == 0 { self.blocks() } else { samples.min(self.blocks()) };
-        let sum: usize = self.blocks.iter().take(looked).map(|shelf| shelf.block.memory()).sum();
-        let estimate = if looked == 0 { 0 } else { (sum as u128 * self.blocks() as u128 / looked as u128) as usize };
-        self.blocks.memory() + estimate
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
+        self.blocks.memory()
     }
 
     // --- changes

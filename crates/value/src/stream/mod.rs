@@ -18,10 +18,12 @@ mod id;
 mod log;
 mod producers;
 
+use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::packed::size_class;
 use structures::undo::{LogSlot, Meter, Record};
 
 pub use self::block::{Entry, Pair};
@@ -138,11 +140,11 @@ impl Stream {
         "stream"
     }
 
-    /// The bytes allocated; those of the entries are estimated from `samples` blocks, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
-        let groups: usize = self.groups.values().map(|group| size_of::<Group>() + group.memory()).sum();
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         let producers = self.producers.as_ref().map_or(0, |producers| producers.memory());
-        size_of::<Parts>() + self.log.memory(samples) + groups + producers
+        size_class(size_of::<Parts>()) + self.log.memory() + self.groups.memory() + producers
     }
 
     /// What producers have sent lately, to be changed.
@@ -214,6 +216,11 @@ impl<'a> Node<'a> {
     pub fn entries(&self) -> impl Iterator<Item = Entry<'a>> {
         self.block.entries()
     }
+}
+
+/// Estimates the memory of a B-tree's nodes, which have 11 slots and hold about 7 items.
+fn map_memory<K, V>(map: &BTreeMap<K, V>) -> usize {
+    (map.len() / 7).max(usize::from(!map.is_empty())) * size_class(16 + 11 * (size_of::<K>() + size_of::<V>()))
 }
 
 #[cfg(test)]

@@ -13,9 +13,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use structures::footprint::arc_size;
 use structures::undo::{LogSlot, Meter, Record};
 
-use super::StreamId;
+use super::{StreamId, map_memory};
+
+/// The first nodes of a producer's two trees, and its place among the oldest.
+const PRODUCER_OVERHEAD: usize = 768;
+
+/// The places of a message in those trees.
+const MESSAGE_OVERHEAD: usize = 112;
 
 /// What the name of a group that nobody has says of producers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -77,6 +84,8 @@ pub struct Producers {
     known: BTreeMap<Name, Messages>,
     /// Each producer by the oldest entry that is remembered of it.
     oldest: BTreeSet<(StreamId, Name)>,
+    /// The memory of the messages and of the producers' names.
+    message_bytes: usize,
     undo: LogSlot<Undo>,
 }
 
@@ -93,7 +102,7 @@ enum Step {
     /// This message of this producer stood for this entry, or for none.
     Message(Name, Name, Option<StreamId>),
     /// `known` and `oldest` before they were emptied.
-    Cleared(BTreeMap<Name, Messages>, BTreeSet<(StreamId, Name)>),
+    Cleared(BTreeMap<Name, Messages>, BTreeSet<(StreamId, Name)>, usize),
 }
 
 impl Record for Producers {
@@ -112,7 +121,9 @@ impl Record for Producers {
         for step in undo.steps.into_iter().rev() {
             match step {
                 Step::Message(producer, name, id) => drop(self.set(&producer, name, id)),
-                Step::Cleared(known, oldest) => (self.known, self.oldest) = (known, oldest),
+                Step::Cleared(known, oldest, bytes) => {
+                    (self.known, self.oldest, self.message_bytes) = (known, oldest, bytes)
+                }
             }
         }
     }
@@ -131,6 +142,7 @@ impl Default for Producers {
             duplicates: 0,
             known: BTreeMap::new(),
             oldest: BTreeSet::new(),
+            message_bytes: 0,
             undo: LogSlot::default(),
         }
     }
@@ -159,15 +171,13 @@ impl Producers {
             .map(|(producer, messages)| (&**producer, messages.order.iter().map(|(id, name)| (&**name, *id))))
     }
 
-    /// The bytes allocated, roughly.
+    /// The bytes allocated. O(1).
+    #[inline]
     pub fn memory(&self) -> usize {
-        let names = self
-            .iter()
-            .flat_map(|(_, messages)| messages)
-            .map(|(name, _)| name.len() + 4 * size_of::<(StreamId, Name)>());
-        size_of::<Self>()
-            + names.sum::<usize>()
-            + self.known.keys().map(|name| name.len() + 4 * size_of::<Messages>()).sum::<usize>()
+        arc_size(size_of::<Self>())
+            + map_memory(&self.known)
+            + self.known.len() * PRODUCER_OVERHEAD
+            + self.message_bytes
     }
 
     /// The entry that a producer has made under this name.
@@ -197,7 +207,11 @@ impl Producers {
     pub fn limit(&mut self, duration: u32, most: u32) {
         if (duration, most) != (self.duration, self.most) {
             (self.duration, self.most) = (duration, most);
-            let step = Step::Cleared(std::mem::take(&mut self.known), std::mem::take(&mut self.oldest));
+            let step = Step::Cleared(
+                std::mem::take(&mut self.known),
+                std::mem::take(&mut self.oldest),
+                std::mem::take(&mut self.message_bytes),
+            );
             self.save(step, 0);
         }
     }
@@ -222,6 +236,12 @@ impl Producers {
         }
         messages.order.extend(id.map(|id| (id, name.clone())));
         let (len, bytes) = (messages.ids.len(), name.len());
+        let memory = |has_message: bool, has_producer: bool| {
+            usize::from(has_message) * (arc_size(bytes) + MESSAGE_OVERHEAD)
+                + usize::from(has_producer) * arc_size(producer.len())
+        };
+        self.message_bytes =
+            self.message_bytes + memory(id.is_some(), len > 0) - memory(former.is_some(), first.is_some());
         self.reorder(producer, first);
         self.save(Step::Message(producer.clone(), name, former), bytes);
         len

@@ -166,7 +166,7 @@ fn a_clone_of_a_long_stream_is_a_few_references() {
     for i in 1..=100_000 {
         append(&mut log, StreamId::new(i, 0), &vec![(b"f".to_vec(), i.to_string().into_bytes())], &Limits::default());
     }
-    assert!(log.memory(0) < 100_000 * 10, "{}", log.memory(0));
+    assert!(log.memory() < 100_000 * 10, "{}", log.memory());
     assert_eq!((log.blocks(), log.clone().len()), (1000, 100_000));
 }
 

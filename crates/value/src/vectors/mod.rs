@@ -31,6 +31,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
 use structures::undo::LogSlot;
 
 pub use self::load::{LoadedNode, Loader, Misfit};
@@ -82,6 +83,8 @@ struct Parts {
     graph: Graph,
     /// How many elements have attributes.
     described: usize,
+    /// The memory of all names and attributes.
+    label_bytes: usize,
     undo: LogSlot<Undo>,
 }
 
@@ -89,6 +92,12 @@ struct Parts {
 struct Label {
     name: Arc<[u8]>,
     attributes: Option<Arc<[u8]>>,
+}
+
+impl Label {
+    fn memory(&self) -> usize {
+        arc_size(self.name.len()) + self.attributes.as_ref().map_or(0, |text| arc_size(text.len()))
+    }
 }
 
 /// An element that a search has found.
@@ -129,6 +138,7 @@ impl VectorSet {
             points: Points::new(dim, quant),
             graph: Graph::new(links),
             described: 0,
+            label_bytes: 0,
             undo: LogSlot::default(),
         };
         Self { parts: Arc::new(parts) }
@@ -149,20 +159,15 @@ impl VectorSet {
         "raw"
     }
 
-    /// The bytes allocated; those of the elements are estimated from `samples` of them, 0 looks at all.
-    pub fn memory(&self, samples: usize) -> usize {
+    /// The bytes allocated. O(1).
+    #[inline]
+    pub fn memory(&self) -> usize {
         let parts = &*self.parts;
-        let looked = if samples == 0 { self.len() } else { samples.min(self.len()) };
-        let own = |at: u32| {
-            let Label { name, attributes } = self.label(at);
-            let links = self.level(at) * (self.links() + 1) * size_of::<u32>();
-            name.len() + attributes.as_ref().map_or(0, |text| text.len()) + links
-        };
-        let sum: usize = parts.places.iter().take(looked).map(own).sum();
-        let own = if looked == 0 { 0 } else { (sum as u128 * self.len() as u128 / looked as u128) as usize };
+        // One element in 16 reaches each further level.
+        let high_links = self.len() / 15 * arc_size((self.links() + 1) * size_of::<u32>());
         let pages = parts.labels.memory() + parts.points.memory() + parts.names.memory() + parts.graph.memory();
         let matrix = parts.projection.as_ref().map_or(0, Projection::memory);
-        size_of::<Parts>() + own + pages + matrix
+        arc_size(size_of::<Parts>()) + parts.label_bytes + high_links + pages + matrix
     }
 
     /// The allocations to free, roughly: what decides about lazy freeing.
@@ -345,7 +350,9 @@ impl VectorSet {
         let label = &mut parts.labels.get_mut(at)[0];
         parts.described -= usize::from(label.attributes.is_some());
         parts.described += usize::from(attributes.is_some());
+        parts.label_bytes -= label.memory();
         label.attributes = attributes.map(Arc::from);
+        parts.label_bytes += label.memory();
         true
     }
 }
@@ -356,6 +363,7 @@ impl Parts {
         self.places.take(at);
         self.names.insert(Name { text: label.name.clone(), at });
         self.save(|| Step::Added(Name { text: label.name.clone(), at }));
+        self.label_bytes += label.memory();
         self.labels.reach(at);
         self.labels.get_mut(at)[0] = label;
         self.points.put(at, vector);
@@ -367,6 +375,7 @@ impl Parts {
         self.names.remove(name);
         self.places.give_back(at);
         let label = std::mem::take(&mut self.labels.get_mut(at)[0]);
+        self.label_bytes -= label.memory();
         self.save(|| Step::Removed(Name { text: label.name.clone(), at }));
         let alone = self.graph.remove(&self.points, at);
         if !self.graph.has_top() {

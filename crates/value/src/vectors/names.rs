@@ -11,6 +11,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
 
 /// Names in a full block.
 const BLOCK: usize = 128;
@@ -110,10 +111,11 @@ impl Names {
         self.blocks[block.min(self.blocks.len())..].iter().flat_map(|block| block.iter()).skip(skipped)
     }
 
-    /// The bytes allocated, but for the names themselves.
+    /// The bytes allocated. O(1).
+    #[inline]
     pub(super) fn memory(&self) -> usize {
-        let names: usize = self.blocks.iter().map(|block| block.capacity()).sum();
-        self.blocks.capacity() * size_of::<usize>() + names * size_of::<Name>()
+        let slots = if self.blocks.len() > 1 { self.blocks.len() * BLOCK } else { self.len.next_power_of_two() };
+        self.blocks.len() * (size_of::<usize>() + arc_size(size_of::<Vec<Name>>())) + slots * size_of::<Name>()
     }
 }
 

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::footprint::arc_size;
 use structures::hash::Map;
 use structures::undo::{LogSlot, Meter, Record};
 
@@ -122,10 +123,12 @@ impl<T: Clone + Default> Rows<T> {
         self.pages.truncate(rows.div_ceil(1 << self.shift));
     }
 
-    /// The bytes allocated.
+    /// The bytes allocated. O(1).
+    #[inline]
     pub(super) fn memory(&self) -> usize {
-        let cells: usize = self.pages.iter().map(|page| page.len()).sum();
-        self.pages.capacity() * size_of::<Arc<[T]>>() + cells * size_of::<T>()
+        let Some((last, full)) = self.pages.split_last() else { return 0 };
+        let page = arc_size((self.width << self.shift) * size_of::<T>());
+        self.pages.capacity() * size_of::<Arc<[T]>>() + full.len() * page + arc_size(size_of_val(&**last))
     }
 
     /// No row beyond this one was reached.

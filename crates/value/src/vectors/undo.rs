@@ -14,6 +14,7 @@ use super::{Parts, VectorSet};
 pub(super) struct Undo {
     steps: Vec<Step>,
     described: usize,
+    label_bytes: usize,
     top: Option<u32>,
     meter: Meter,
 }
@@ -50,7 +51,13 @@ impl Record for VectorSet {
     fn record(&mut self, meter: &Meter) {
         let parts = Arc::make_mut(&mut self.parts);
         let (described, top) = (parts.described, parts.graph.top);
-        parts.undo.start(|| Undo { steps: Vec::new(), described, top, meter: meter.clone() });
+        parts.undo.start(|| Undo {
+            steps: Vec::new(),
+            described,
+            label_bytes: parts.label_bytes,
+            top,
+            meter: meter.clone(),
+        });
         parts.tables().for_each(|table| table.record(meter));
     }
 
@@ -74,6 +81,7 @@ impl Record for VectorSet {
             }
         }
         (parts.described, parts.graph.top) = (undo.described, undo.top);
+        parts.label_bytes = undo.label_bytes;
         parts.tables().for_each(|table| table.rollback());
         parts.cut();
     }

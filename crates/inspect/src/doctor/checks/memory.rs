@@ -25,14 +25,27 @@ pub const CHECKS: &[Check] = &[
     Check {
         name: "machine-memory",
         gravity: Danger,
-        title: "The server uses most of the host's memory",
+        title: "The server uses most of the available memory",
         why: "When memory runs out, the OOM killer terminates the server.",
         look: Look::Data(|server| {
-            let (used, whole) = (server.info.int("used_memory")?, server.info.int("total_system_memory")?);
-            (whole > 0 && percent(used, whole) >= 80).then(|| {
-                Case::new(format!("{} of the host's {} used", bytes(used), bytes(whole)))
+            let (used, (whole, owner)) = (server.info.int("used_memory")?, available(server)?);
+            (percent(used, whole) >= 80).then(|| {
+                Case::new(format!("{} of the {owner}'s {} used", bytes(used), bytes(whole)))
                     .say("Add memory, shard the data with a cluster, or set a limit:")
                     .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE / 10 * 9))
+            })
+        }),
+    },
+    Check {
+        name: "container-memory",
+        gravity: Warning,
+        title: "maxmemory does not fit the container's memory limit",
+        why: "The OOM killer may terminate the server before it evicts a key or rejects a write.",
+        look: Look::Data(|server| {
+            let (limit, whole) = (limit(server)?, server.info.int("cgroup_memory_limit")?);
+            (whole > 0 && limit > whole / 10 * 9).then(|| {
+                Case::new(format!("maxmemory is {}, the container has {}", bytes(limit), bytes(whole)))
+                    .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE * 4 / 5))
             })
         }),
     },
@@ -88,10 +101,10 @@ pub const CHECKS: &[Check] = &[
         why: "The dataset can grow until the OOM killer terminates the server. With a limit, clients get an OOM \
               error instead.",
         look: Look::Data(|server| {
-            let whole = server.info.int("total_system_memory").filter(|whole| *whole > 0)?;
+            let (whole, owner) = available(server)?;
             let is_large = percent(server.info.int("used_memory")?, whole) >= 20;
             (limit(server)? == 0 && is_large).then(|| {
-                Case::new(format!("maxmemory is 0, the host has {}", bytes(whole)))
+                Case::new(format!("maxmemory is 0, the {owner} has {}", bytes(whole)))
                     .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE * 3 / 4))
             })
         }),
@@ -128,12 +141,18 @@ pub const CHECKS: &[Check] = &[
 /// Half as much again, if the machine has that.
 fn with_more(server: &Server, limit: i64, case: Case) -> Case {
     let better = limit / MEGABYTE * 3 / 2 + 1;
-    match server.info.int("total_system_memory") {
-        Some(whole) if better > whole / MEGABYTE / 5 * 4 => {
-            case.say("The host has no spare memory: add memory, or shard the data with a cluster.")
+    match available(server) {
+        Some((whole, owner)) if better > whole / MEGABYTE / 5 * 4 => {
+            case.say(format!("The {owner} has no spare memory: add memory, or shard the data with a cluster."))
         }
         _ => case.tell(server, &format!("CONFIG SET maxmemory {better}mb")),
     }
+}
+
+/// The memory that the server can get, and whose limit that is.
+fn available(server: &Server) -> Option<(i64, &'static str)> {
+    let of = |field, owner| server.info.int(field).filter(|bytes| *bytes > 0).map(|bytes| (bytes, owner));
+    of("cgroup_memory_limit", "container").or_else(|| of("total_system_memory", "host"))
 }
 
 fn limit(server: &Server) -> Option<i64> {
@@ -141,13 +160,16 @@ fn limit(server: &Server) -> Option<i64> {
 }
 
 fn used_of_limit(server: &Server) -> Option<(i64, i64)> {
-    Some((server.info.int("used_memory")?, limit(server).filter(|limit| *limit > 0)?))
+    let counted = server.info.int("used_memory")? - server.info.int("mem_not_counted_for_evict").unwrap_or(0);
+    Some((counted, limit(server).filter(|limit| *limit > 0)?))
 }
 
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("memory-full", "maxmemory_policy:noeviction; maxmemory:1050000000"),
     ("machine-memory", "total_system_memory:1100000000"),
+    ("machine-memory", "cgroup_memory_limit:1200000000; maxmemory:1050000000"),
+    ("container-memory", "cgroup_memory_limit:3000000000"),
     ("nothing-to-evict", "maxmemory_policy:volatile-lru; db0:keys=1000,expires=10"),
     ("evicts", "evicted_keys:9; keyspace_misses:9000"),
     ("evicts", "evicted_keys:9; maxmemory_policy:volatile-lru"),

@@ -164,7 +164,7 @@ fn htstats_key(call: &mut Call<'_, '_>) -> Done {
     let text = with_key(call, |view| match view.payload() {
         Payload::Value(value) if matches!(value.encoding(), "hashtable" | "skiplist") => {
             let elements = value.len();
-            let bytes = value.memory(0);
+            let bytes = value.memory();
             Some(format!(
                 "Hash table 0 stats (main hash table):\n number of elements: {elements}\n bytes: {bytes}\n rehashing \
                  index: -1\n"

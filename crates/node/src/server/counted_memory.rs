@@ -1,0 +1,70 @@
+//! What counts against `maxmemory`. Everything else is working memory, which never evicts a key or refuses a write.
+//!
+//! | Owner | Declared |
+//! |---|---|
+//! | The empty server and a fixed reserve | At startup |
+//! | The keyspace | In the ledger, by each operation before it releases its shards |
+//! | Normal and Pub/Sub clients | In the ledger, after each of their turns |
+//! | The texts of cached scripts | When the cache changes |
+//! | The backlog up to its size, function libraries, a site's change lists | By [`sample`], on each tick |
+
+use command::registry::Mode;
+use keyspace::Account;
+
+use crate::server::{LogLevel, Server};
+
+/// The reserve stands for the buffers and statistics that a server allocates on first use and keeps. With it, `used_memory` of a
+/// quiet, full cache is `maxmemory`, as on Redis.
+const RESERVE: usize = 384 << 10;
+const RESERVE_PER_THREAD: usize = 96 << 10;
+const MOST_RESERVE: usize = 1 << 20;
+
+/// What counts without any data or clients.
+pub(crate) fn base(server: &Server) -> u64 {
+    let reserve = RESERVE + RESERVE_PER_THREAD * server.clients.mailboxes.len();
+    (server.stats.startup_memory + reserve.min(MOST_RESERVE)) as u64
+}
+
+/// What counts apart from clients.
+fn stored(server: &Server) -> u64 {
+    base(server)
+        + server.engine.ledger.bytes(Account::Keyspace)
+        + server.scripts.source_bytes()
+        + server.pressure.sampled()
+}
+
+/// The bytes that count. Takes no lock.
+pub(crate) fn counted(server: &Server) -> u64 {
+    let stored = stored(server);
+    let clients = server.engine.ledger.bytes(Account::Clients).saturating_sub(server.clients.transient_bytes());
+    // Client buffers can refer to long values and to shared messages, which exist only once.
+    let allocated = (server.host.used_memory() as u64).saturating_sub(stored);
+    server.host.counted_memory(stored + clients.min(allocated))
+}
+
+/// Whether they are within `limit`. Usually faster than [`counted`].
+pub(crate) fn fits(server: &Server, limit: u64) -> bool {
+    server.host.counted_memory(stored(server) + server.engine.ledger.bytes(Account::Clients)) <= limit
+        || counted(server) <= limit
+}
+
+/// Updates the owners whose size takes a lock to read.
+pub(crate) fn sample(server: &Server) {
+    let backlog = server.journal.backlog().map_or(0, |backlog| backlog.memory.min(backlog.size));
+    let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
+    let site = server.site.as_ref().map_or(0, |site| site.change_list_bytes());
+    server.pressure.set_sampled(backlog + (functions + site) as u64);
+}
+
+/// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.
+pub(crate) fn check_cgroup_limit(server: &Server, maxmemory: u64) {
+    let Some(limit) = server.host.memory_limit() else { return };
+    if server.registry.mode() != Mode::Server || !server.pressure.are_new_limits(maxmemory, limit) {
+        return;
+    }
+    if maxmemory == 0 {
+        server.host.log(LogLevel::Notice, &log_text::process::cgroup_limit_without_maxmemory(limit));
+    } else if maxmemory > limit / 10 * 9 {
+        server.host.log(LogLevel::Warning, &log_text::process::maxmemory_near_cgroup_limit(maxmemory, limit));
+    }
+}

@@ -1,0 +1,61 @@
+//! The memory limit that a container or a systemd unit puts on this process.
+
+use std::fs::read_to_string;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+/// A limit can change at any time, so it is read again after this long.
+const MAX_AGE: Duration = Duration::from_secs(1);
+
+/// The lowest limit of the process's cgroup and its ancestors, in bytes, if it is below the host's memory.
+pub fn memory_limit() -> Option<u64> {
+    static CACHED: Mutex<Option<(Instant, Option<u64>)>> = Mutex::new(None);
+    let mut cached = CACHED.lock();
+    cached.take_if(|(at, _)| at.elapsed() > MAX_AGE);
+    let read = || {
+        let limit = lowest_limit(Path::new("/sys/fs/cgroup"), &read_to_string("/proc/self/cgroup").ok()?);
+        limit.filter(|limit| *limit < crate::usage::system_memory())
+    };
+    cached.get_or_insert_with(|| (Instant::now(), read())).1
+}
+
+/// `membership` has the lines `id:controllers:path`. In a container the path may not exist, because the mount starts at its cgroup.
+fn lowest_limit(mount: &Path, membership: &str) -> Option<u64> {
+    let of_line = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let (root, file) = match controllers {
+            "" => (mount.to_owned(), "memory.max"),
+            _ if controllers.split(',').any(|name| name == "memory") => (mount.join("memory"), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let limit = |group: &Path| read_to_string(root.join(group).join(file)).ok()?.trim().parse::<u64>().ok();
+        Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).min()
+    };
+    membership.lines().filter_map(of_line).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_on_the_path_applies() {
+        for (membership, files, expected) in [
+            ("0::/", &[("memory.max", "100")][..], Some(100)),
+            ("0::/", &[("memory.max", "max")], None),
+            ("0::/a/b", &[("a/b/memory.max", "300"), ("a/memory.max", "200"), ("c/memory.max", "1")], Some(200)),
+            ("5:cpu:/\n4:memory:/docker/id\n0::/", &[("memory/memory.limit_in_bytes", "100")], Some(100)),
+            ("nonsense", &[("memory.max", "100")], None),
+        ] {
+            let mount = tempfile::tempdir().unwrap();
+            for (name, text) in files {
+                let path = mount.path().join(name);
+                std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+                std::fs::write(path, format!("{text}\n")).unwrap();
+            }
+            assert_eq!(lowest_limit(mount.path(), membership), expected, "{membership} {files:?}");
+        }
+    }
+}
