@@ -33,7 +33,7 @@ pub trait Keyed: Clone {
     /// The element's key; it never changes while the element is in a sequence.
     fn key(&self) -> Self::Key;
 
-    /// The bytes that a change of the element copies while a clone of it exists.
+    /// The bytes that the element owns. A change copies them while a clone of it exists.
     fn shared_bytes(&self) -> usize {
         0
     }

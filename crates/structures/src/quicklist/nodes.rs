@@ -11,7 +11,7 @@ use crate::defrag::Defrag;
 use crate::undo::{LogSlot, Meter};
 
 /// See the module's page. It is read as the deque that it is.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(super) struct Nodes {
     deque: VecDeque<Node>,
     /// The memory of all nodes but the open one; see [`crate::footprint`].
@@ -86,6 +86,17 @@ impl Log {
         };
         self.shift(index, rank, -1);
         self.push(Step::Removed(index, node));
+    }
+}
+
+/// Which node is open is no part of the state.
+impl std::fmt::Debug for Nodes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Nodes")
+            .field("deque", &self.deque)
+            .field("bytes", &self.bytes())
+            .field("log", &self.log)
+            .finish()
     }
 }
 
