@@ -3,9 +3,11 @@
 //! Other units wait behind a place: behind the head of a shard's FIFO, behind a pass at the gate, behind a request for the
 //! global lock. A place that its owner forgets therefore stops the server. Two properties of the type rule that out:
 //!
-//! 1. An [`Attempt`] has at most one place. A unit may need other locks when it is retried (a script that has turned out to
+//! 1. An [`Attempt`] has at most one place at a lock. A unit may need other locks when it is retried (a script that has turned out to
 //!    need the global lock, say); taking the new place gives up the old one, so a unit never waits for itself.
 //! 2. A place is given up when it is dropped: with its client, with its executor, or by [`Attempt::reset`].
+//!
+//! Its entry in the [`WaitQueue`] is dropped in the same way, but outlasts its places at shards and at the gate.
 
 use std::sync::Arc;
 
@@ -14,6 +16,8 @@ use keyspace::Shard;
 use crate::gate::Gate;
 use crate::id::ShardId;
 use crate::shard::{Shards, Turn};
+use crate::ticket::Ticket;
+use crate::wait_queue::{Cause, Conflict, WaitQueue};
 
 /// The queues in which a unit can wait.
 pub(crate) enum Queue {
@@ -51,22 +55,35 @@ impl Queue {
     }
 }
 
+/// An entry in the wait queue; dropping it releases its claims and wakes the next in line.
+struct Wait {
+    queue: Arc<WaitQueue>,
+    ticket: u64,
+    cause: Cause,
+    is_stalled: bool,
+}
+
+impl Drop for Wait {
+    fn drop(&mut self) {
+        self.queue.leave(self.ticket);
+    }
+}
+
 /// A unit's tries to get its locks; kept by the unit while it is parked.
 pub struct Attempt {
     place: Place,
     /// How often the unit has been parked at a shard.
     pub(crate) parked: u32,
-    /// The client whose long script holds a key that this unit needs; 0 if there is none.
-    keeper: u64,
+    wait: Option<Box<Wait>>,
 }
 
 impl Attempt {
     /// The first try of a unit. `ticket` is unique among the units that may be parked at the same time.
     pub fn new(ticket: u64) -> Self {
-        Attempt { place: Place { ticket, queue: None }, parked: 0, keeper: 0 }
+        Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None }
     }
 
-    /// Whether the unit is in a queue, so that it will be woken.
+    /// Whether the unit is in the queue of a lock, so that it will be woken.
     #[inline]
     pub fn is_queued(&self) -> bool {
         self.place.queue.is_some()
@@ -84,21 +101,47 @@ impl Attempt {
         matches!(self.place.queue, Some(Queue::World(_)))
     }
 
-    /// The unit waits for the end of this client's long script. The engine will not wake it; its owner is notified.
-    pub fn wait_for(&mut self, keeper: u64) {
-        self.keeper = keeper;
+    /// Whether the unit is in the queue of a lock or in the wait queue.
+    #[inline]
+    pub fn is_waiting(&self) -> bool {
+        self.is_queued() || self.wait.is_some()
     }
 
-    /// The client whose long script the unit waits for; 0 if there is none.
-    pub fn keeper(&self) -> u64 {
-        self.keeper
+    /// The shard that the unit is parked at.
+    pub fn shard(&self) -> Option<ShardId> {
+        self.turn().map(|turn| turn.shard)
+    }
+
+    /// Whether the unit's entry in the wait queue may depend on the end of this long script.
+    pub fn waits_for_script(&self, script: u64) -> bool {
+        let depends = |wait: &Wait| wait.cause == Cause::Script(script) || wait.is_stalled;
+        !self.is_queued() && self.wait.as_deref().is_some_and(depends)
+    }
+
+    /// Records whether the eviction that the unit waits for finds no key. Any long script may hold them.
+    pub fn set_stalled(&mut self, is_stalled: bool) {
+        if let Some(wait) = &mut self.wait {
+            wait.is_stalled = is_stalled;
+        }
     }
 
     /// The unit has run or was given up: it leaves its queue, and the owner's next unit starts afresh.
     #[inline]
     pub fn reset(&mut self) {
         self.leave();
-        (self.parked, self.keeper) = (0, 0);
+        (self.parked, self.wait) = (0, None);
+    }
+
+    /// Gives up the place at a lock, and joins the wait queue or renews the entry there.
+    pub(crate) fn wait(&mut self, queue: &Arc<WaitQueue>, ticket: Ticket, conflict: Conflict) {
+        self.leave();
+        self.parked = 0;
+        let (cause, is_stalled) = (conflict.cause, false);
+        match &mut self.wait {
+            Some(wait) => (wait.cause, wait.is_stalled) = (cause, is_stalled),
+            None => self.wait = Some(Box::new(Wait { queue: queue.clone(), ticket: ticket.id, cause, is_stalled })),
+        }
+        queue.wait(ticket, conflict);
     }
 
     pub(crate) fn ticket(&self) -> u64 {
@@ -115,6 +158,10 @@ impl Attempt {
 
     /// Gives up the present place for one in `queue`. The caller enqueues the ticket next.
     pub(crate) fn move_to(&mut self, queue: Queue) {
+        if matches!(queue, Queue::World(_)) {
+            // The global lock waits for all long scripts, in an order of its own. Younger waiters must not wait with it.
+            self.wait = None;
+        }
         self.place = Place { ticket: self.ticket(), queue: Some(queue) };
     }
 

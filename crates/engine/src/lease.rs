@@ -26,6 +26,7 @@ use crate::id::{ExecutorId, ShardId};
 use crate::shard::Held;
 use crate::sync::{RUN, SPINS, spin_loop};
 use crate::ticket::{Parking, Ticket, Wake};
+use crate::wait_queue::{Conflict, WaitQueue};
 
 /// After so many times in a shard's queue a unit goes through the barrier, where nobody can pass it.
 const PARKED_ENOUGH: u32 = 3;
@@ -293,6 +294,11 @@ impl<'e> Lease<'e> {
         }
     }
 
+    /// Puts a unit into the wait queue, from which it is woken like one that is parked at a lock.
+    pub fn wait(&self, queue: &Arc<WaitQueue>, conflict: Conflict, attempt: &mut Attempt) {
+        attempt.wait(queue, self.ticket(attempt), conflict);
+    }
+
     /// The engine.
     pub fn engine(&self) -> &'e Engine {
         self.engine
@@ -311,6 +317,11 @@ impl<'e> Lease<'e> {
     /// The shards that the lease holds.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + '_ {
         self.held.iter().flat_map(Held::ids)
+    }
+
+    /// Whether the lease holds every shard.
+    pub fn holds_all(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.count() == self.engine.shards.count())
     }
 
     /// Whether the lease holds all of these.

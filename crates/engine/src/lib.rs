@@ -23,5 +23,6 @@ pub mod shard;
 pub mod sync;
 pub mod ticket;
 pub mod unit;
+pub mod wait_queue;
 
 pub use engine::{Clock, Engine};

@@ -10,6 +10,7 @@
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
 
+mod blocked;
 mod footprint;
 mod messages;
 mod undo;
@@ -18,11 +19,9 @@ use std::sync::Arc;
 
 use command::context::{Block, Context, Done, Env, Handler, Random, Stop};
 use command::effects::{Effects, Event, Later, Propagate, class};
-use command::row::{Flags, Group, Row};
+use command::row::Row;
 use journal::{Journal, Kind};
-use keyspace::{
-    Changes, Db, DbIndex, Deletion, Key, Lookup, OnExpired, Space, SpaceStats, Undo, UnixMillis, WaitEntry, WaitState,
-};
+use keyspace::{Changes, Db, DbIndex, Deletion, Key, OnExpired, Space, SpaceStats, Undo, UnixMillis, WaitEntry};
 use resp::args::Args;
 use resp::reply::Reply;
 use value::Value;
@@ -126,6 +125,11 @@ impl Scratch {
     /// Counts changes that no handler has counted.
     pub fn count_dirty(&mut self, by: u64) {
         self.dirty += by;
+    }
+
+    /// The keys whose blocked clients the commit will serve.
+    pub fn ready(&self) -> impl Iterator<Item = (DbIndex, &[u8])> {
+        self.ready.iter().map(|(db, key)| (*db, &**key))
     }
 
     /// The commit serves the clients that are blocked on this key, though no command has changed it.
@@ -419,10 +423,9 @@ impl<'u> Unit<'u> {
 
     /// Registers a client that has to wait with each of its keys, under the locks under which it found nothing.
     pub fn wait(&mut self, entry: &Arc<WaitEntry>) {
-        for name in &entry.keys {
-            let id = self.space.map().of_key(name);
-            if let Some(shard) = self.space.shard_mut(id) {
-                shard.waiting.wait(entry.db, name, entry);
+        for name in entry.keys.awaited() {
+            if let Some(waiting) = self.waiting(name) {
+                waiting.wait(entry.db, name, entry);
             }
         }
     }
@@ -520,96 +523,6 @@ impl<'u> Unit<'u> {
         if self.scratch.has_notifications() {
             self.scratch.send_notifications(hooks, end.unwrap_or_else(|| self.sink.end()));
         }
-    }
-
-    /// Serves blocked clients: key by key in the order in which the keys became ready, for each key the clients in the
-    /// order in which they blocked, at most those that waited when serving it began. The whole command of each is run
-    /// again, so that BLPOP looks at its keys in its own order. What they change may make further keys ready. For them the
-    /// time is not the unit's but theirs: a key that has expired while a long transaction ran is no longer there.
-    #[inline(never)]
-    fn serve(&mut self, hooks: &mut dyn Hooks, end: &mut Option<u64>) {
-        let (db, lookup, now) = (self.space.db, self.space.lookup, self.space.now);
-        self.space.now = now.max(hooks.now());
-        let mut next = 0;
-        while let Some((key_db, name)) = self.scratch.ready.get(next).cloned() {
-            next += 1;
-            let id = self.space.map().of_key(&name);
-            let waiters = match self.space.shard_mut(id) {
-                Some(shard) => shard.waiting.of(key_db, &name),
-                None => continue,
-            };
-            for waiter in waiters {
-                if self.meets_kept(&waiter) {
-                    hooks.put_off(&waiter);
-                    continue;
-                }
-                let Some(admitted) = hooks.admit(&waiter) else { continue };
-                self.space.select(waiter.db);
-                // A key whose time has come is left to the next one who looks at it.
-                let kind = self.space.glance(&self.space.key(&name)).map(|view| view.type_name());
-                if kind.is_none() && hooks.may_have_migrated(&name) {
-                    hooks.put_off(&waiter);
-                    continue;
-                }
-                if !serves(admitted.row, kind) || !waiter.end(WaitState::Claimed) {
-                    continue;
-                }
-                self.space.lookup = Lookup::Touch;
-                let mut reply = Reply::new(waiter.proto);
-                let args = waiter.args.as_args();
-                let call = Call { row: admitted.row, handler: admitted.handler, args, env: &admitted.env };
-                match self.call(&call, &mut reply) {
-                    Ok(()) => {
-                        for name in &waiter.keys {
-                            let id = self.space.map().of_key(name);
-                            if let Some(shard) = self.space.shard_mut(id) {
-                                shard.waiting.leave(waiter.db, name, &waiter);
-                            }
-                        }
-                        let own = self.append(hooks);
-                        self.notify(hooks, own);
-                        *end = own.or(*end);
-                        let offset = own.unwrap_or_else(|| self.sink.end());
-                        hooks.served(&waiter, reply, offset);
-                        self.tell_changes(hooks, own, Some(&waiter));
-                        if admitted.row.has(Flags::READONLY) {
-                            hooks.has_read(&waiter, &mut self.space);
-                        }
-                    }
-                    Err(_) => waiter.release(),
-                }
-            }
-        }
-        // Keys whose end was met by those who could not be served after all.
-        let own = self.append(hooks);
-        self.notify(hooks, own);
-        *end = own.or(*end);
-        self.tell_changes(hooks, *end, None);
-        self.scratch.ready.clear();
-        self.space.select(db);
-        self.space.lookup = lookup;
-        self.space.now = now;
-    }
-}
-
-impl Unit<'_> {
-    /// Whether a blocked client's command touches a key that a unit under way keeps.
-    fn meets_kept(&self, waiter: &WaitEntry) -> bool {
-        waiter.touches.iter().any(|name| {
-            let shard = self.space.shard_ref(self.space.map().of_key(name));
-            shard.is_some_and(|s| !s.kept.is_empty() && s.kept.keeper(self.space.key(name).hash).is_some())
-        })
-    }
-}
-
-/// Whether a key of this type can serve those who wait with this command. Who waits for a list does not notice that there is a
-/// string now, instead of being told that it is the wrong type. A group is gone with its stream: its readers are told.
-fn serves(row: &Row, kind: Option<&str>) -> bool {
-    match row.group {
-        Group::List => kind == Some("list"),
-        Group::SortedSet => kind == Some("zset"),
-        Group::Stream => kind == Some("stream") || row.has(Flags::WRITE),
-        _ => true,
     }
 }
 

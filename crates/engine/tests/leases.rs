@@ -56,6 +56,9 @@ mod sync;
 #[allow(dead_code)]
 #[path = "../src/ticket.rs"]
 mod ticket;
+#[allow(dead_code)]
+#[path = "../src/wait_queue.rs"]
+mod wait_queue;
 
 use background::{Background, Sleeper};
 use gate::Gate;

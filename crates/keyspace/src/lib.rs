@@ -62,5 +62,5 @@ pub use structures::defrag::Heap;
 pub use timed::ExpiredFields;
 pub use tracked::{Changed, Changes, Readers, Tracked, TrackedTotals};
 pub use undo::Undo;
-pub use waiting::{WaitEntry, WaitState, Waiting};
+pub use waiting::{Lane, WaitEntry, WaitKeys, WaitState, Waiting};
 pub use watched::{WatchFlag, Watched};

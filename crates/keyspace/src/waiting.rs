@@ -5,10 +5,13 @@
 //! CLIENT KILL or a lost connection, and a change of role. Each must win one compare-exchange on the entry's state; only
 //! the winner replies. What the losers leave in other shards are tombstones, dropped by the next visitor and at the latest
 //! by the owner when it leaves the wait.
+//!
+//! Costs: blocking, leaving and finding the next client take `O(log clients)` per key.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use resp::args::OwnedArgs;
 use resp::reply::Proto;
@@ -16,7 +19,7 @@ use resp::reply::Proto;
 use structures::hash::Map;
 use structures::trim::Trim;
 
-use crate::{DbIndex, UnixMillis};
+use crate::{DbIndex, ShardMap, UnixMillis};
 
 /// Who has ended a wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,6 +37,67 @@ pub enum WaitState {
     Killed,
 }
 
+/// Clients that wait for the same thing: if a key has nothing for one of them, it has nothing for the later ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Lane {
+    /// An element of a list.
+    List,
+    /// A member of a sorted set.
+    SortedSet,
+    /// A new entry for a consumer group, by the hash of its name.
+    Group(u64),
+    /// A condition of this client alone.
+    Client(u64),
+}
+
+/// The keys of a blocked command.
+#[derive(Debug)]
+pub struct WaitKeys {
+    /// The awaited keys, then the destinations.
+    names: Vec<Box<[u8]>>,
+    awaited: usize,
+    hashes: Vec<u64>,
+    /// Equal for commands with the same keys, in any order.
+    digest: u64,
+}
+
+impl WaitKeys {
+    /// The keys that a command waits for, and those that it pushes to when it is served.
+    pub fn new<'a>(
+        map: ShardMap,
+        awaited: impl IntoIterator<Item = &'a [u8]>,
+        destinations: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Self {
+        let mut names: Vec<Box<[u8]>> = awaited.into_iter().map(Box::from).collect();
+        let awaited = names.len();
+        names.extend(destinations.into_iter().map(Box::from));
+        let hashes: Vec<u64> = names.iter().map(|name| map.hash(name)).collect();
+        let sum = |hashes: &[u64]| hashes.iter().copied().fold(0, u64::wrapping_add);
+        let digest = sum(&hashes[..awaited]) ^ sum(&hashes[awaited..]).rotate_left(17);
+        WaitKeys { names, awaited, hashes, digest }
+    }
+
+    /// The keys that it waits for, in the order in which it names them.
+    pub fn awaited(&self) -> &[Box<[u8]>] {
+        &self.names[..self.awaited]
+    }
+
+    /// The keys that it pushes to.
+    pub fn destinations(&self) -> &[Box<[u8]>] {
+        &self.names[self.awaited..]
+    }
+
+    /// The keys of both kinds.
+    pub fn all(&self) -> &[Box<[u8]>] {
+        &self.names
+    }
+
+    /// Their hashes.
+    pub fn hashes(&self) -> &[u64] {
+        &self.hashes
+    }
+}
+
 /// One blocked client.
 #[derive(Debug)]
 pub struct WaitEntry {
@@ -45,10 +109,10 @@ pub struct WaitEntry {
     pub db: DbIndex,
     /// The whole command; it is run again when a key is ready.
     pub args: OwnedArgs,
-    /// The keys it waits for, in the order in which it names them.
-    pub keys: Vec<Box<[u8]>>,
-    /// Every key that running the command again may touch, the destination included.
-    pub touches: Vec<Box<[u8]>>,
+    /// The command's keys.
+    pub keys: Arc<WaitKeys>,
+    lane: Lane,
+    number: u64,
     /// The form of the reply.
     pub proto: Proto,
     /// When it blocked.
@@ -61,22 +125,42 @@ pub struct WaitEntry {
 }
 
 impl WaitEntry {
-    /// A client that begins to wait.
+    /// A client that begins to wait. The shards of its keys are locked.
     #[allow(clippy::too_many_arguments)]
     pub fn new(
         client: u64,
         thread: usize,
         db: DbIndex,
         args: OwnedArgs,
-        keys: Vec<Box<[u8]>>,
-        touches: Vec<Box<[u8]>>,
+        keys: WaitKeys,
+        lane: Lane,
         proto: Proto,
         since: UnixMillis,
         deadline: Option<UnixMillis>,
         begins_again: bool,
     ) -> Arc<Self> {
+        static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+        let (keys, number) = (Arc::new(keys), NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
         let state = AtomicU8::new(WaitState::Waiting as u8);
-        Arc::new(WaitEntry { client, thread, db, args, keys, touches, proto, since, deadline, begins_again, state })
+        Arc::new(WaitEntry {
+            client,
+            thread,
+            db,
+            args,
+            keys,
+            lane,
+            number,
+            proto,
+            since,
+            deadline,
+            begins_again,
+            state,
+        })
+    }
+
+    /// The order of blocking; lower is earlier.
+    pub fn number(&self) -> u64 {
+        self.number
     }
 
     /// Whether nobody has ended the wait yet.
@@ -107,13 +191,18 @@ impl WaitEntry {
     }
 }
 
-/// The clients that wait for each key, those who came first in front.
-type Queues = Map<(DbIndex, Box<[u8]>), VecDeque<Arc<WaitEntry>>>;
+/// The clients that are blocked on one key.
+#[derive(Default)]
+struct Queue {
+    clients: BTreeMap<(Lane, u64), Arc<WaitEntry>>,
+    /// The different sets of several keys among them, by digest, each with its number of clients.
+    key_sets: BTreeMap<u64, (Arc<WaitKeys>, usize)>,
+}
 
 /// The blocked clients of one shard.
 #[derive(Default)]
 pub struct Waiting {
-    keys: Queues,
+    keys: Map<(DbIndex, Box<[u8]>), Queue>,
 }
 
 impl Waiting {
@@ -125,40 +214,60 @@ impl Waiting {
     /// Registers a client with one of its keys, behind those who came before.
     pub fn wait(&mut self, db: DbIndex, key: &[u8], entry: &Arc<WaitEntry>) {
         let queue = self.keys.entry((db, key.into())).or_default();
-        if !queue.iter().any(|e| Arc::ptr_eq(e, entry)) {
-            queue.push_back(entry.clone());
+        if queue.clients.insert((entry.lane, entry.number), entry.clone()).is_none() && entry.keys.names.len() > 1 {
+            queue.key_sets.entry(entry.keys.digest).or_insert_with(|| (entry.keys.clone(), 0)).1 += 1;
         }
     }
 
-    /// Whether somebody still waits for this key.
+    /// Whether a client is still blocked on this key.
     pub fn has(&self, db: DbIndex, key: &[u8]) -> bool {
-        !self.is_empty() && self.keys.get(&(db, key.into())).is_some_and(|queue| queue.iter().any(|e| e.is_waiting()))
+        self.queue(db, key).is_some_and(|queue| queue.clients.values().any(|entry| entry.is_waiting()))
     }
 
-    /// Those who wait for this key, in the order in which they blocked; drops tombstones on the way.
-    pub fn of(&mut self, db: DbIndex, key: &[u8]) -> Vec<Arc<WaitEntry>> {
-        let at = (db, key.into());
-        let Some(queue) = self.keys.get_mut(&at) else { return Vec::new() };
-        queue.retain(|e| e.is_waiting());
-        queue.trim();
-        if queue.is_empty() {
-            self.keys.remove(&at);
-            self.keys.trim();
-            return Vec::new();
-        }
-        queue.iter().cloned().collect()
+    /// The first client of each lane of a key. Its wait may have ended.
+    pub fn heads<'w>(&'w self, db: DbIndex, key: &[u8]) -> impl Iterator<Item = &'w Arc<WaitEntry>> + use<'w> {
+        let clients = self.queue(db, key).map(|queue| &queue.clients);
+        std::iter::successors(clients.and_then(|clients| clients.values().next()), move |head| {
+            clients?.range((head.lane, u64::MAX)..).next().map(|(_, next)| next)
+        })
     }
 
-    /// Forgets a client at one of its keys.
+    /// The client that follows `entry` in its lane, whether or not `entry` has left.
+    pub fn after(&self, key: &[u8], entry: &WaitEntry) -> Option<&Arc<WaitEntry>> {
+        let later = (entry.lane, entry.number + 1)..(entry.lane, u64::MAX);
+        self.queue(entry.db, key)?.clients.range(later).next().map(|(_, next)| next)
+    }
+
+    /// The different sets of keys of the clients that are blocked on this key and have others too; `None` if there is no such client.
+    pub fn key_sets<'w>(
+        &'w self,
+        db: DbIndex,
+        key: &[u8],
+    ) -> Option<impl ExactSizeIterator<Item = &'w WaitKeys> + use<'w>> {
+        let sets = &self.queue(db, key)?.key_sets;
+        (!sets.is_empty()).then(|| sets.values().map(|(keys, _)| &**keys))
+    }
+
+    /// Removes a client from one of its keys.
     pub fn leave(&mut self, db: DbIndex, key: &[u8], entry: &WaitEntry) {
         let at = (db, key.into());
-        if let Some(queue) = self.keys.get_mut(&at) {
-            queue.retain(|e| !std::ptr::eq(&**e, entry));
-            if queue.is_empty() {
-                self.keys.remove(&at);
-                self.keys.trim();
+        let Some(queue) = self.keys.get_mut(&at) else { return };
+        if queue.clients.remove(&(entry.lane, entry.number)).is_some()
+            && let Entry::Occupied(mut set) = queue.key_sets.entry(entry.keys.digest)
+        {
+            set.get_mut().1 -= 1;
+            if set.get().1 == 0 {
+                set.remove();
             }
         }
+        if queue.clients.is_empty() {
+            self.keys.remove(&at);
+            self.keys.trim();
+        }
+    }
+
+    fn queue(&self, db: DbIndex, key: &[u8]) -> Option<&Queue> {
+        if self.is_empty() { None } else { self.keys.get(&(db, key.into())) }
     }
 
     /// Every key that somebody waits for (FLUSHALL, SWAPDB, DEBUG).
@@ -171,44 +280,48 @@ impl Waiting {
 mod tests {
     use super::*;
 
-    fn entry(client: u64) -> Arc<WaitEntry> {
-        let args = OwnedArgs::from_slices(&["BLPOP", "k", "0"]);
-        WaitEntry::new(
-            client,
-            0,
-            DbIndex(0),
-            args,
-            vec![(*b"k").into()],
-            vec![],
-            Proto::Resp2,
-            UnixMillis(0),
-            None,
-            false,
-        )
+    const DB: DbIndex = DbIndex(0);
+
+    fn entry(client: u64, lane: Lane, awaited: &str, destination: Option<&str>) -> Arc<WaitEntry> {
+        let keys =
+            WaitKeys::new(ShardMap::new(1), awaited.split(' ').map(str::as_bytes), destination.map(str::as_bytes));
+        WaitEntry::new(client, 0, DB, OwnedArgs::default(), keys, lane, Proto::Resp2, UnixMillis(0), None, false)
     }
 
     #[test]
     fn only_one_party_ends_a_wait() {
-        let e = entry(1);
+        let e = entry(1, Lane::List, "k", None);
         assert!(e.end(WaitState::TimedOut));
         assert!(!e.end(WaitState::Claimed));
         assert!(!e.is_waiting());
     }
 
     #[test]
-    fn clients_come_in_the_order_of_blocking_and_tombstones_go() {
+    fn each_lane_is_in_the_order_of_blocking() {
         let mut waiting = Waiting::default();
-        let (a, b, c) = (entry(1), entry(2), entry(3));
-        for e in [&a, &b, &c] {
-            waiting.wait(DbIndex(0), b"k", e);
-        }
-        assert!(b.end(WaitState::Killed));
-        let ids: Vec<u64> = waiting.of(DbIndex(0), b"k").iter().map(|e| e.client).collect();
-        assert_eq!(ids, [1, 3]);
-        waiting.leave(DbIndex(0), b"k", &a);
-        assert!(c.end(WaitState::Claimed));
-        assert!(!waiting.has(DbIndex(0), b"k"));
-        assert!(waiting.of(DbIndex(0), b"k").is_empty());
+        let entries =
+            [(1, Lane::List), (2, Lane::SortedSet), (3, Lane::List)].map(|(id, lane)| entry(id, lane, "k", None));
+        entries.iter().for_each(|entry| waiting.wait(DB, b"k", entry));
+        assert_eq!(waiting.heads(DB, b"k").map(|head| head.client).collect::<Vec<_>>(), [1, 2]);
+        waiting.leave(DB, b"k", &entries[0]);
+        assert_eq!(entries.each_ref().map(|entry| Some(waiting.after(b"k", entry)?.client)), [Some(3), None, None]);
+        assert!(waiting.has(DB, b"k"));
+        assert!(entries.iter().all(|entry| entry.end(WaitState::Killed)));
+        assert!(!waiting.has(DB, b"k"));
+        entries.iter().for_each(|entry| waiting.leave(DB, b"k", entry));
         assert!(waiting.is_empty());
+    }
+
+    #[test]
+    fn clients_with_the_same_keys_count_once_until_the_last_has_left() {
+        let mut waiting = Waiting::default();
+        let entries = [("k a", None), ("a k", None), ("k", Some("a")), ("k", None)]
+            .map(|(awaited, destination)| entry(1, Lane::List, awaited, destination));
+        entries.iter().chain(&entries).for_each(|entry| waiting.wait(DB, b"k", entry));
+        for (entry, sets) in entries.iter().zip([2, 2, 1, 0]) {
+            assert_eq!(waiting.key_sets(DB, b"k").map_or(0, Iterator::count), sets);
+            waiting.leave(DB, b"k", entry);
+            waiting.leave(DB, b"k", entry);
+        }
     }
 }

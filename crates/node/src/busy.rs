@@ -3,9 +3,11 @@
 //! `run/busy.rs` serves other clients while one runs, and `run/script/keeping.rs` lets a long script hold only its keys.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use engine::lease::Attempt;
+use engine::wait_queue::WaitQueue;
+use keyspace::ShardId;
 use parking_lot::Mutex;
 use resp::error::{self, Error};
 
@@ -17,8 +19,8 @@ pub struct Busy {
     units: Mutex<Vec<Arc<LongUnit>>>,
     /// How many they are.
     count: AtomicUsize,
-    /// Scripts that let others run, long before that.
-    pub(crate) keepers: Keepers,
+    /// The scripts that hold keys, which they do long before that, and the requests that wait.
+    pub(crate) queue: Arc<WaitQueue>,
 }
 
 /// What a unit that runs for long does, for those who ask.
@@ -48,6 +50,8 @@ pub struct LongUnit {
     client: u64,
     /// It lets others run who do not need what it keeps.
     makes_way: bool,
+    /// The shards that it keeps locked all the same, as on a replica.
+    shards: Mutex<Vec<ShardId>>,
     fate: AtomicU8,
 }
 
@@ -60,6 +64,26 @@ impl LongUnit {
     /// It can no longer be rolled back, and so not be killed. False if it has been killed already.
     pub(crate) fn settle(&self) -> bool {
         self.decide(FINAL)
+    }
+
+    /// Makes it end and roll back. False if it cannot.
+    pub(crate) fn kill(&self) -> bool {
+        !self.about.is_obeyed && self.decide(KILLED)
+    }
+
+    /// Records the shards that it keeps locked. Returns whether they have changed.
+    pub(crate) fn set_shards(&self, shards: Vec<ShardId>) -> bool {
+        let mut known = self.shards.lock();
+        std::mem::replace(&mut *known, shards) != *known
+    }
+
+    fn holds_up(&self, attempt: &Attempt) -> bool {
+        if !self.makes_way {
+            return attempt.is_waiting();
+        }
+        attempt.waits_for_all()
+            || attempt.waits_for_script(self.client)
+            || attempt.shard().is_some_and(|id| self.shards.lock().contains(&id))
     }
 
     pub(crate) fn is_killed(&self) -> bool {
@@ -76,7 +100,7 @@ impl Busy {
     /// Registers the operation of `client`, which began at `began`. `makes_way`: others run beside it.
     pub(crate) fn add(&self, about: About, began: u64, client: u64, makes_way: bool) -> Arc<LongUnit> {
         let fate = AtomicU8::new(if about.is_final { FINAL } else { OPEN });
-        let unit = Arc::new(LongUnit { about, began, client, makes_way, fate });
+        let unit = Arc::new(LongUnit { about, began, client, makes_way, shards: Mutex::default(), fate });
         self.units.lock().push(unit.clone());
         self.count.fetch_add(1, Ordering::AcqRel);
         unit
@@ -95,12 +119,7 @@ impl Busy {
 
     /// Whether a parked unit waits for one of them.
     pub fn holds_up(&self, attempt: &Attempt) -> bool {
-        self.is_busy()
-            && self.units.lock().iter().any(|unit| match attempt.keeper() {
-                0 if unit.makes_way => attempt.waits_for_all(),
-                0 => attempt.is_queued(),
-                keeper => keeper == unit.client,
-            })
+        self.is_busy() && self.units.lock().iter().any(|unit| unit.holds_up(attempt))
     }
 
     /// The one that has run for longest.
@@ -108,10 +127,11 @@ impl Busy {
         self.units.lock().first().cloned()
     }
 
-    /// SCRIPT KILL, or FUNCTION KILL: tells them to end.
+    /// `SCRIPT KILL` or `FUNCTION KILL`: ends the script or function that has run for longest.
     pub fn kill(&self, functions: bool) -> Result<(), Error> {
         let units = self.units.lock();
-        let first = units.first().ok_or(error::script::NOTBUSY)?;
+        let first = units.iter().min_by_key(|unit| (unit.about.is_function != functions, unit.is_killed(), unit.began));
+        let first = first.ok_or(error::script::NOTBUSY)?;
         if first.about.is_obeyed {
             return Err(error::script::UNKILLABLE_PRIMARY);
         }
@@ -121,9 +141,7 @@ impl Busy {
         if first.about.is_function != functions {
             return Err(first.refusal());
         }
-        let mut any = false;
-        units.iter().filter(|unit| unit.about.is_function == functions).for_each(|unit| any |= unit.decide(KILLED));
-        if any { Ok(()) } else { Err(error::script::UNKILLABLE_WROTE) }
+        if first.kill() { Ok(()) } else { Err(error::script::UNKILLABLE_WROTE) }
     }
 
     /// The reply that other clients get meanwhile.
@@ -139,49 +157,5 @@ impl LongUnit {
             true => error::common::busy_function(PRODUCT),
             false => error::common::busy_script(PRODUCT),
         }
-    }
-}
-
-/// Clients whose scripts run for long and let others run.
-#[derive(Debug, Default)]
-pub struct Keepers {
-    count: AtomicUsize,
-    clients: Mutex<Vec<u64>>,
-    /// A client waits for one to end.
-    awaited: AtomicBool,
-}
-
-impl Keepers {
-    /// Whether there is none; one load.
-    #[inline]
-    pub fn is_empty(&self) -> bool {
-        self.count.load(Ordering::Acquire) == 0
-    }
-
-    /// Whether this client's script still runs. If so, whoever asks waits for its end, and is told by a recheck.
-    pub fn goes_on(&self, client: u64) -> bool {
-        self.note_waiter();
-        self.clients.lock().contains(&client)
-    }
-
-    /// A client waits for the end of one of them.
-    pub(crate) fn note_waiter(&self) {
-        self.awaited.store(true, Ordering::SeqCst);
-    }
-
-    /// A long script holds its keys from now on.
-    pub(crate) fn add(&self, client: u64) {
-        let mut clients = self.clients.lock();
-        clients.push(client);
-        self.count.store(clients.len(), Ordering::Release);
-    }
-
-    /// A long script has ended. Returns whether a client waits for that, and so has to be woken.
-    pub(crate) fn remove(&self, client: u64) -> bool {
-        let mut clients = self.clients.lock();
-        clients.retain(|other| *other != client);
-        self.count.store(clients.len(), Ordering::Release);
-        drop(clients);
-        self.awaited.swap(false, Ordering::SeqCst)
     }
 }

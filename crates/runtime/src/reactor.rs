@@ -25,7 +25,7 @@
 //! Invariants
 //! 1. `received` is called for a token only while `wants_input` is true for it, and never within itself for the same token.
 //! 2. What the peer sent before it closed its side is given to the handler, and what that answers is written (once, without
-//!    waiting for room) before the connection is closed.
+//!    waiting for room) before the connection is closed. With `drains_input`, the input is delivered after a reset too.
 //! 3. After `closed` the token is not named to the handler again until `accepted` or [`Reenter::connect`] gives it out anew.
 //! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
 
@@ -109,6 +109,10 @@ pub trait Connections {
     /// When it becomes true again the handler reports the token as touched, and `received` is called. (A handler that wants
     /// input without looking at it looks again by itself.)
     fn wants_input(&self, token: usize) -> bool;
+    /// Whether input that has arrived is still delivered after an error has ended the connection. Output is discarded meanwhile.
+    fn drains_input(&self, _token: usize) -> bool {
+        false
+    }
     /// Calls `send` with the bytes that may leave now, at most [`MAX_SLICES`] slices at a time, until it takes fewer than
     /// it was given or nothing is left. It answers how many bytes it took. Returns whether all output has left, held output included.
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool;
@@ -459,7 +463,7 @@ impl Core {
         let mut read = 0;
         loop {
             let Some(Some(conn)) = self.conns.get_mut(token) else { return };
-            if conn.broken.is_some() {
+            if conn.broken.is_some() && !handler.drains_input(token) {
                 break;
             }
             if !handler.wants_input(token) {
@@ -552,6 +556,9 @@ impl Core {
         }
         self.streams |= conn.full;
         if let Some(why) = conn.broken {
+            if self.drain(handler, token) {
+                return;
+            }
             handler.broken(token, why);
             return self.close(handler, token);
         }
@@ -579,6 +586,21 @@ impl Core {
             conn.queued = true;
             self.ready.push_back(token);
         }
+    }
+
+    /// Keeps a broken connection while its input is being executed. Returns false when it can be closed.
+    fn drain<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) -> bool {
+        let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
+        let has_input = conn.paused || conn.readable && !conn.eof || !handler.wants_input(token);
+        if !has_input || !handler.drains_input(token) || handler.verdict(token) != Verdict::Keep {
+            return false;
+        }
+        handler.output(token, &mut |slices| slices.iter().map(|slice| slice.len()).sum());
+        conn.paused = true;
+        if handler.wants_input(token) && !std::mem::replace(&mut conn.queued, true) {
+            self.ready.push_back(token);
+        }
+        true
     }
 
     fn abort<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use acl::UserId;
 use command::unpacked::Unpacked;
 use engine::lease::Attempt;
+use engine::wait_queue::Conflict;
 use keyspace::{DbIndex, ShardId, UnixMillis, WaitEntry};
 use pubsub::Kind;
 use resp::args::{ArgRange, OwnedArgs};
@@ -98,8 +99,10 @@ pub struct Rerun {
     pub lines: usize,
     /// It runs for long, and notes its keys from the start.
     pub keeps: bool,
-    /// It begins when the long script of this client is over; 0: at once.
-    pub waits_for: u64,
+    /// What it waits for before it begins.
+    pub conflict: Option<Conflict>,
+    /// How often it has been rolled back at a key that another operation held or had claimed.
+    pub conflicts: u32,
 }
 
 /// One client of one thread.
@@ -167,6 +170,8 @@ pub struct Client {
     pub attempt: Attempt,
     /// When its parked command runs again, if it waits for eviction.
     pub retry_at: Option<UnixMillis>,
+    /// Admission holds its parked command back, as during `CLIENT PAUSE`.
+    pub is_postponed: bool,
     /// The delay of its writes for a lagging replica.
     pub throttled: Option<Throttled>,
     /// Its scripts are debugged.
@@ -239,6 +244,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(card_id),
             retry_at: None,
+            is_postponed: false,
             throttled: None,
             debugs: false,
             rerun: None,
@@ -294,12 +300,13 @@ impl Client {
             && !self.card.is(Flag::CloseAsap)
     }
 
-    /// Whether the client waits for others, or for the end of a pause, and not just for its turn. Its further input is read
-    /// meanwhile but not looked at: so its end is noticed.
+    /// Whether the client is blocked or paused, as it would be in Redis. Its input is then read but not executed, so that a disconnect is
+    /// noticed and cancels its commands. During any other wait the input stays in the socket, and runs even after a disconnect.
     pub fn waits_long(&self) -> bool {
         match self.waiting {
             Waiting::No | Waiting::Reader(_) => false,
-            Waiting::Parked(_) => self.card.is(Flag::Paused),
+            Waiting::Parked(_) => self.card.is(Flag::Paused) && (self.is_postponed || self.card.is(Flag::SlotImport)),
+            Waiting::Action => self.input.is_empty(),
             _ => true,
         }
     }

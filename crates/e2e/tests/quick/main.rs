@@ -47,3 +47,4 @@ mod told;
 mod topology;
 mod tutorial;
 mod vectors;
+mod waiting;

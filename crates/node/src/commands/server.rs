@@ -1,11 +1,11 @@
 //! INFO, TIME, DBSIZE by itself, LOLWUT.
 
-use super::{Call, ControlBinding, Done, free};
+use super::{Call, ControlBinding, Done, free, keys};
 use crate::info;
 use platform::product::COMPATIBLE_VERSION;
 
 pub(super) const TABLE: &[ControlBinding] =
-    &[free("info", information), free("time", time), free("dbsize", dbsize), free("lolwut", lolwut)];
+    &[free("info", information), free("time", time), keys("dbsize", dbsize), free("lolwut", lolwut)];
 
 fn information(call: &mut Call<'_, '_>) -> Done {
     let text = info::page(call.executor, call.args.from(1));
@@ -30,7 +30,7 @@ fn time(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// The sum of what the shards last told. Within a transaction or a script, where it has to be exact, the command of the keyspace
+/// Runs with all shards locked, so it counts no key of an unfinished operation. Within a transaction or a script the data command
 /// serves instead ([`Executor::bound`](crate::run::Executor::bound)).
 fn dbsize(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use command::context::Block;
-use command::row::Row;
+use command::row::{Group, Row};
 use engine::unit::{Committed, Hooks, Unit};
-use keyspace::{UnixMillis, WaitEntry};
+use keyspace::{Lane, ShardMap, Space, WaitEntry, WaitKeys};
 use resp::args::{Args, OwnedArgs};
 use session::{Client, Flag, Waiting};
 
@@ -16,27 +16,41 @@ pub(super) fn entry(
     args: Args<'_>,
     row: &Row,
     block: &Block,
-    now: UnixMillis,
+    space: &Space<'_>,
 ) -> Arc<WaitEntry> {
-    let keys = block.keys.clone().map(|at| args.at(at).into()).collect();
+    let named = row.keys_of(&args).into_iter().flatten().map(|at| at.index as usize);
+    let destinations = named.filter(|at| !block.keys.contains(at)).map(|at| args.at(at));
+    let keys = WaitKeys::new(space.map(), block.keys.clone().map(|at| args.at(at)), destinations);
     let replaced = (!block.replaced.is_empty()).then(|| {
         let mut words: Vec<&[u8]> = args.iter().collect();
         block.replaced.iter().for_each(|(at, word)| words[*at] = word);
         OwnedArgs::from_slices(&words)
     });
-    let touches = row.keys_of(&args).into_iter().flatten().map(|at| args.at(at.index as usize).into()).collect();
     WaitEntry::new(
         client.id(),
         thread,
         client.db,
         replaced.unwrap_or_else(|| args.to_owned_args()),
         keys,
-        touches,
+        shared_lane(space.map(), row, args, block).unwrap_or(Lane::Client(client.id())),
         client.out.proto,
-        now,
+        space.now,
         block.deadline,
         block.begins_again,
     )
+}
+
+/// The lane of a command, unless it has a condition of its own: the ID of `XREAD`, or the idle time of `XREADGROUP ... CLAIM`.
+fn shared_lane(map: ShardMap, row: &Row, args: Args<'_>, block: &Block) -> Option<Lane> {
+    let is = |at: usize, word: &str| args.at(at).eq_ignore_ascii_case(word.as_bytes());
+    match row.group {
+        Group::List => Some(Lane::List),
+        Group::SortedSet => Some(Lane::SortedSet),
+        Group::Stream if is(1, "group") && !(4..block.keys.start).any(|at| is(at, "claim") || is(at, "group")) => {
+            Some(Lane::Group(map.key(args.at(2)).hash))
+        }
+        _ => None,
+    }
 }
 
 /// Commits the unit of a command that has to wait for keys.

@@ -33,6 +33,7 @@ use session::Client;
 
 use crate::busy::{About, LongUnit};
 use crate::handlers::Bound;
+use crate::life::shutdown::Stage;
 use crate::run::admission::{Admission, Circumstances, judge};
 use crate::run::call::Call;
 use crate::run::{Executor, Pending};
@@ -144,6 +145,17 @@ impl<'s> Stopwatch<'s> {
                 server.recheck();
                 executor.start_flush(0);
             }
+            if let Some(unit) = &self.unit {
+                if self.makes_way && unit.set_shards(executor.lease.shards().collect()) {
+                    server.recheck();
+                }
+                if delays_shutdown(server) && !unit.is_killed() && unit.kill() {
+                    server.host.log(
+                        LogLevel::Warning,
+                        "Killing a slow script that delays the shutdown. Its writes are rolled back.",
+                    );
+                }
+            }
             self.serve(executor, meanwhile);
         }
         !self.is_killed() && !server.is_over()
@@ -187,6 +199,11 @@ impl Drop for Stopwatch<'_> {
     fn drop(&mut self) {
         self.withdraw();
     }
+}
+
+/// Whether a shutdown needs the global lock for its final snapshot or its failover.
+fn delays_shutdown(server: &Server) -> bool {
+    server.life.shutdown.progress().is_some_and(|it| matches!(it.stage, Stage::Save | Stage::Saves | Stage::HandOver))
 }
 
 /// Answers a request while a unit runs for long. `executor` is a spare one.

@@ -166,8 +166,7 @@ impl Executor<'_> {
         }
     }
 
-    /// What serves a command. DBSIZE, when it is a unit of its own, adds up what the shards tell of themselves: nobody has to
-    /// stop for it.
+    /// What serves a command. DBSIZE, when it is a unit of its own, locks the shards instead of taking the global lock.
     fn bound(&self, id: RowId) -> Bound {
         let table =
             if self.op.purpose == Purpose::Client { &self.server.handlers.alone } else { &self.server.handlers.bound };
@@ -228,14 +227,14 @@ impl Executor<'_> {
             crate::run::subscriptions::hear_last(self, client);
         }
         match judge(self.server, control, client, id, row, args, &how) {
-            Admission::Run
-                if !room.delays(self.server, client, row, how.flags)
-                    && !super::throttle::delays(self.server, client, row, how.flags) =>
-            {
-                Ok(())
+            Admission::Run if self.waits_for_memory(room, client, row, how.flags) => {
+                self.lease.end_unit();
+                Err(Outcome::Parked)
             }
+            Admission::Run if !super::throttle::delays(self.server, client, row, how.flags) => Ok(()),
             // A command that was parked before may have a place in a queue, which it gives up.
-            Admission::Run | Admission::Pause => {
+            admission @ (Admission::Run | Admission::Pause) => {
+                client.is_postponed = matches!(admission, Admission::Pause);
                 client.attempt.reset();
                 self.lease.end_unit();
                 Err(Outcome::Parked)
@@ -267,11 +266,10 @@ impl Executor<'_> {
         meanwhile: &mut dyn Meanwhile,
     ) -> Option<Outcome> {
         let Ready { row, bound, .. } = *ready;
-        if self.scripts.beside != 0
-            && row.is(Traits::RUNS_SCRIPT)
-            && self.find_program(row, &ready.args).is_some_and(|program| program.habits().runs_long())
-            && self.waits_for(client, self.scripts.beside)
+        if row.is(Traits::RUNS_SCRIPT)
+            && let Some(conflict) = self.long_script_conflict(client, ready)
         {
+            self.wait(client, conflict);
             return Some(Outcome::Parked);
         }
         let touches_keys = matches!(bound, Bound::Data(..)) || row.is(Traits::RUNS_SCRIPT);
@@ -284,11 +282,12 @@ impl Executor<'_> {
         if std::mem::take(&mut self.scripts.begins_again) { self.restart(client) } else { Some(Outcome::Done) }
     }
 
-    /// The request was rolled back. It begins again at once (`None`), or after the long script that its client's `rerun` names.
+    /// The request was rolled back. It begins again at once (`None`), or waits as its client's `rerun` says.
     pub(super) fn restart(&mut self, client: &mut Client) -> Option<Outcome> {
         self.lease.release();
-        let keeper = client.rerun.as_mut().map_or(0, |rerun| std::mem::take(&mut rerun.waits_for));
-        (keeper != 0 && self.waits_for(client, keeper)).then_some(Outcome::Parked)
+        let conflict = client.rerun.as_mut()?.conflict.take()?;
+        self.wait(client, conflict);
+        Some(Outcome::Parked)
     }
 
     /// Takes the shards of a command that is a unit of its own. The error is what has become of it instead; `None`: it has to begin
@@ -323,16 +322,6 @@ impl Executor<'_> {
         }
         self.fetch_many(client.db, ready.row, ready.args);
         Ok(())
-    }
-
-    /// Lets a client's script wait for the end of another's; false if that is over.
-    fn waits_for(&mut self, client: &mut Client, keeper: u64) -> bool {
-        let goes_on = self.server.busy.keepers.goes_on(keeper);
-        if goes_on {
-            client.attempt.reset();
-            client.attempt.wait_for(keeper);
-        }
-        goes_on
     }
 
     #[inline(never)]

@@ -2,6 +2,7 @@
 //! the background, counts to the thread's counters.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use acl::Asked;
 use bytes::Bytes;
@@ -102,6 +103,7 @@ impl Hooks for NodeHooks<'_> {
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64) {
         let failed = reply.error_at(0).map(|text| self.counters.note_error(stats::code_of(text))).is_some();
         let Some(card) = self.server.clients.cards.get(waiter.client) else { return };
+        card.last_seen.store(self.server.engine.now().0, Ordering::Relaxed);
         // It may ask others about itself as soon as it has its reply.
         card.set(Flag::Blocked, false);
         let reply = Bytes::from(reply.bytes.into_vec());
@@ -114,7 +116,7 @@ impl Hooks for NodeHooks<'_> {
             return;
         };
         let max = self.control.config.clients.tracking_table_max_keys;
-        for name in &waiter.keys {
+        for name in waiter.keys.awaited() {
             if let Some(shard) = space.shard_mut(self.server.engine.map.of_key(name)) {
                 self.server.tracker(self.counters).remember_served(&card, name, shard, max);
             }

@@ -22,7 +22,7 @@ use command::row::{Flags, Group, Row};
 use config::OutputBufferLimit;
 use keyspace::UnixMillis;
 use resp::error::{self, Error};
-use session::{Client, ClientCard, ClientKind, Flag};
+use session::{Client, ClientCard, ClientKind, Flag, Waiting};
 
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
@@ -200,7 +200,8 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
 pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Client, now: UnixMillis) {
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
-    if timeout == 0 || !client.replies.is_empty() || exempt.iter().any(|flag| client.card.is(*flag)) {
+    let waits_for_server = !client.replies.is_empty() || matches!(client.waiting, Waiting::Parked(_));
+    if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.card.is(*flag)) {
         return;
     }
     let is_syncing = || executor.server.replication.with(|state| state.announced(client.id()).awaits_channel);

@@ -1,11 +1,10 @@
 //! Which shards a command needs, and how it comes by them.
 //!
 //! The key specifications name the keys, the keys their shards. If clients wait for one of the keys that the command may
-//! write, serving them may need the shards of their other keys: the command is *widened* by those before it runs. What
-//! stays taken parks the command (`engine::lease`).
+//! write, serving them may need the shards of their other keys: the command is *widened* by those before it runs
+//! (`reach.rs`). What stays taken parks the command (`engine::lease`).
 
 use command::binding::Class;
-use command::keyspec::KeyFlags;
 use command::registry::RowId;
 use command::row::{Flags, Row};
 use command::traits::Traits;
@@ -13,14 +12,10 @@ use engine::lease::Taken;
 use keyspace::{DbIndex, ShardId, ShardMap};
 use resp::args::Args;
 use session::Client;
-use smallvec::SmallVec;
 use structures::number;
 
 use crate::run::{Executor, Shards};
 use crate::server::Server;
-
-/// A key of a database.
-pub(crate) type Name = (DbIndex, Box<[u8]>);
 
 /// These shards in order, each once.
 pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
@@ -78,15 +73,22 @@ impl Executor<'_> {
                 let slot = args.get(2).and_then(number::parse_i64).and_then(|n| u16::try_from(n).ok());
                 shards.extend(slot.filter(|_| map.is_by_slot()).map(|slot| map.of_slot(slot)));
             }
+            // DBSIZE reads the keyspace without naming a key.
+            Class::Keys if row.has(Flags::READONLY) && !row.has_keys() => return self.every_shard(),
             Class::Keys | Class::Patterns | Class::Cursor => match &row.keys_of(&args) {
                 Ok(keys) => return ascending(keys.iter().map(|at| map.of_key(args.at(at.index as usize)))),
                 // A script takes what it touches.
                 Err(_) if row.is(Traits::RUNS_SCRIPT) => {}
                 // Its arguments make no sense; what is wrong with them the command itself says best.
-                Err(_) => shards.extend((0..map.shards() as u16).map(ShardId)),
+                Err(_) => return self.every_shard(),
             },
         }
         shards
+    }
+
+    /// All shards, ascending.
+    pub(super) fn every_shard(&self) -> Shards {
+        (0..self.server.engine.map.shards() as u16).map(ShardId).collect()
     }
 
     /// Takes the shards, and those of every blocked client that the commands may serve: when the unit has run, whoever can
@@ -95,8 +97,7 @@ impl Executor<'_> {
     pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.lease.take(shards, &mut client.attempt);
         let server = self.server;
-        if taken == Taken::Yes
-            && (self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.keepers.is_empty())
+        if taken == Taken::Yes && (self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.queue.is_idle())
         {
             return self.mind_others(client, shards, commands);
         }
@@ -127,10 +128,9 @@ impl Executor<'_> {
             return Taken::Parked;
         }
         if taken == Taken::Yes
-            && let Some(keeper) = self.keeper_of(commands, shards, client.id())
+            && let Some(conflict) = self.conflict(client, shards, commands)
         {
-            client.attempt.reset();
-            client.attempt.wait_for(keeper);
+            self.wait(client, conflict);
             self.lease.end_unit();
             return Taken::Parked;
         }
@@ -139,7 +139,7 @@ impl Executor<'_> {
 
     /// Whether a unit has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
     /// unit has its shards.
-    fn meets_frozen(&mut self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
+    fn meets_frozen(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
         let server = self.server;
         if server.frozen.is_empty() || self.obeys() {
             return false;
@@ -148,7 +148,6 @@ impl Executor<'_> {
         if self.lease.world().is_some() && commands.iter().any(|(row, _)| may_write(row)) {
             return true;
         }
-        let map = server.engine.map;
         let databases = self.databases(db, commands);
         for (row, args) in commands {
             for at in row.keys_of(args).into_iter().flatten() {
@@ -158,30 +157,15 @@ impl Executor<'_> {
                 }
             }
         }
-        let mut keys = self.written(db, commands);
-        let mut next = 0;
-        while let Some((db, name)) = keys.get(next).cloned() {
-            next += 1;
-            let Some(shard) = self.lease.shard_mut(map.of_key(&name)) else { continue };
-            for waiter in shard.waiting.of(db, &name) {
-                for touched in &waiter.touches {
-                    if server.frozen.holds(waiter.db, touched) {
-                        return true;
-                    }
-                    if !keys.iter().any(|(d, k)| *d == waiter.db && k == touched) {
-                        keys.push((waiter.db, touched.clone()));
-                    }
-                }
-            }
-        }
-        false
+        let reached = self.reached(self.fed_keys(db, commands));
+        reached.iter().any(|(db, keys)| keys.all().iter().any(|name| server.frozen.holds(*db, name)))
     }
 
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let mut widened = 0;
         while self.widen(client.db, shards, commands) {
             if widened == 2 {
-                return self.lease.take_world_after_all(&mut client.attempt);
+                *shards = self.every_shard();
             }
             widened += 1;
             // The gate is not left: the command has been judged behind it.
@@ -192,73 +176,6 @@ impl Executor<'_> {
             }
         }
         Taken::Yes
-    }
-
-    /// The databases in which commands may touch their keys: the selected one, and all that MOVE, COPY, or SELECT inside a
-    /// transaction name. Which of them a key is touched in is not found out.
-    fn databases(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> SmallVec<[DbIndex; 2]> {
-        let count = u32::from(self.seen.latest().env.databases);
-        let mut all = SmallVec::from_slice(&[db]);
-        for (row, args) in commands {
-            all.extend(row.databases.among(args, count).iter().map(|db| DbIndex(*db as u16)));
-        }
-        all.sort_unstable();
-        all.dedup();
-        all
-    }
-
-    /// The keys that commands may write.
-    fn written(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> Vec<Name> {
-        let databases = self.databases(db, commands);
-        let mut keys = Vec::new();
-        for (row, args) in commands {
-            for at in row.keys_of(args).into_iter().flatten() {
-                if !at.flags.contains(KeyFlags::RO) {
-                    keys.extend(databases.iter().map(|db| (*db, args.at(at.index as usize).into())));
-                }
-            }
-        }
-        keys
-    }
-
-    /// Whether clients wait for keys of these shards, which are held, and serving them may need others.
-    #[inline(always)]
-    pub(super) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
-        self.server.engine.map.shards() > 1
-            && self.lease.world().is_none()
-            && self.lease.all_shards().any(|shard| !shard.waiting.is_empty())
-            && shards.iter().any(|id| self.lease.shard_mut(*id).is_some_and(|shard| !shard.waiting.is_empty()))
-    }
-
-    /// Adds the shards of the clients that wait for keys which these commands may write. True when more are needed than
-    /// are held.
-    pub(super) fn widen(&mut self, db: DbIndex, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> bool {
-        let map = self.server.engine.map;
-        if !self.is_awaited(shards) {
-            return false;
-        }
-        let mut keys = self.written(db, commands);
-        let mut more = false;
-        let mut next = 0;
-        while next < keys.len() {
-            let (db, key) = keys[next].clone();
-            next += 1;
-            let Some(shard) = self.lease.shard_mut(map.of_key(&key)) else { continue };
-            for waiter in shard.waiting.of(db, &key) {
-                for touched in &waiter.touches {
-                    let id = map.of_key(touched);
-                    if !shards.contains(&id) {
-                        shards.push(id);
-                        more = true;
-                    }
-                    if !keys.iter().any(|(d, k)| *d == waiter.db && k == touched) {
-                        keys.push((waiter.db, touched.clone()));
-                    }
-                }
-            }
-        }
-        shards.sort_unstable();
-        more
     }
 }
 

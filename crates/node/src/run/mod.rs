@@ -15,6 +15,8 @@
 //! | whether a command may run | `admission.rs` |
 //! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
+//! | the keys of the blocked clients that it may serve | `reach.rs` |
+//! | when it waits for a long script or for eviction | `conflicts.rs` |
 //! | what others get while a unit runs for long | `busy.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
@@ -48,6 +50,7 @@ mod blocking;
 pub mod busy;
 pub mod call;
 mod client;
+mod conflicts;
 mod dataset;
 pub mod denials;
 pub(crate) mod durability;
@@ -62,6 +65,7 @@ mod lookup;
 mod parking_tests;
 mod pending;
 pub(crate) mod publication;
+mod reach;
 mod scan;
 pub(crate) mod script;
 pub(crate) mod slot_keys;
@@ -71,6 +75,8 @@ mod throttle;
 mod tracking;
 pub mod transaction;
 mod unpack;
+#[cfg(test)]
+mod waiting_tests;
 pub(crate) mod write_check;
 
 pub(crate) use self::client::show_command;
@@ -290,7 +296,7 @@ impl<'s> Executor<'s> {
         Some(match result {
             Ok(()) => unit.commit_in_place(&mut hooks),
             Err(block) => {
-                let entry = blocking::entry(client, self.me, args, row, &block, unit.space.now);
+                let entry = blocking::entry(client, self.me, args, row, &block, &unit.space);
                 blocking::begin_wait(client, entry, &mut unit, &mut hooks)
             }
         })

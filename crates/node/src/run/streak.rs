@@ -154,6 +154,7 @@ fn is_ordinary(client: &Client) -> bool {
         subscriptions: _,
         waiting: _,
         retry_at: _,
+        is_postponed: _,
         throttled: _,
         write_offset: _,
         replies: _,

@@ -15,7 +15,7 @@ use std::sync::{Arc, atomic::Ordering};
 use keyspace::{UnixMillis, WaitState};
 use session::{Client, ClientCard, Flag, Letter, Waiting};
 
-use structures::hash::Map;
+use structures::hash::{Map, Set};
 use structures::trim::Trim;
 
 use self::release::{Held, awaits_acks};
@@ -207,6 +207,9 @@ impl<'s> Worker<'s> {
         client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
         if client.card.is(Flag::Replica) {
             add(&self.executor.counters.repl_bytes_out, n as u64);
+        } else if n > 0 && !client.card.is(Flag::SlotImport) {
+            // On a link between servers only input shows that the other side is alive.
+            client.card.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
         }
         client.is_heedless &= n == 0;
         client.is_deaf &= n == 0;
@@ -502,13 +505,7 @@ impl<'s> Worker<'s> {
         if !matches!(client.waiting, Waiting::Parked(_)) || client.card.is(Flag::CloseAsap) {
             return;
         }
-        let keeper = client.attempt.keeper();
-        if keeper != 0 && self.executor.server.busy.keepers.goes_on(keeper) {
-            self.paused.push_back(client.id());
-            return;
-        }
-        client.attempt.wait_for(0);
-        client.retry_at = None;
+        (client.retry_at, client.is_postponed) = (None, false);
         let Waiting::Parked(args) = std::mem::take(&mut client.waiting) else { return };
         client.card.set(Flag::Blocked, false);
         client.card.set(Flag::Paused, false);
@@ -593,7 +590,7 @@ impl<'s> Worker<'s> {
         if client.attempt.waits_for_world() && !self.wants_world.contains(&client.id()) {
             self.wants_world.push_back(client.id());
         }
-        if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_queued() && client.retry_at.is_none() {
+        if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_waiting() && client.retry_at.is_none() {
             client.card.set(Flag::Paused, true);
             client.card.set(Flag::Blocked, true);
             self.paused.push_back(client.id());
@@ -618,10 +615,14 @@ impl<'s> Worker<'s> {
     fn care(&mut self, now: UnixMillis) {
         let control = self.executor.control();
         let mut again = control.config.network.timeout > 0;
+        let touched: Set<usize> = self.touched.iter().copied().collect();
         let mut clients = std::mem::take(&mut self.clients);
         for (token, client) in clients.iter_mut().enumerate() {
             let Some(client) = client else { continue };
-            limits::check_idle(&self.executor, &control, client, now);
+            // A reply of this iteration has not been offered to the socket yet.
+            if client.out.is_empty() || !touched.contains(&token) {
+                limits::check_idle(&self.executor, &control, client, now);
+            }
             limits::check_output(&mut self.executor, client);
             if client.owns_input && !self.executor.server.life.switches.cron_paused.is_on() {
                 limits::shrink_input(client, now);

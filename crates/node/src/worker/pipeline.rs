@@ -99,7 +99,7 @@ impl<'s> Worker<'s> {
             client.attempt.reset();
             client.card.set(Flag::Blocked, false);
             client.card.set(Flag::Paused, false);
-            (client.unpacked, client.rerun) = (None, None);
+            (client.unpacked, client.rerun, client.retry_at) = (None, None, None);
             self.answer(client, args.as_args());
         }
     }
@@ -112,7 +112,7 @@ impl<'s> Worker<'s> {
             return self.executor.server.clients.mailboxes[client.card.thread]
                 .post(Letter::Post { client: client.id() });
         }
-        if turn.is_none() && client.attempt.is_queued() {
+        if turn.is_none() && client.attempt.is_waiting() {
             self.answer_parked_command(client);
         }
         // One read may bring megabytes, and with them the end of a request that is too long.
@@ -153,6 +153,9 @@ impl<'s> Worker<'s> {
                     std::iter::empty(),
                     &mut Others::new(self, &mut **turn),
                 );
+                if self.is_behind_a_busy_unit(client) {
+                    self.answer_parked_command(client);
+                }
             }
         }
         while client.is_ready() && at < input.len() {

@@ -191,7 +191,7 @@ pub fn sweep(executor: &mut Executor<'_>) {
     executor.lease.drop_shards();
     executor.pending.tombstones.retain(|entry| {
         let mut all = true;
-        for name in &entry.keys {
+        for name in entry.keys.awaited() {
             all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
         }
         !all

@@ -149,6 +149,10 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
         self.worker.borrow().peek(token).is_some_and(|client| client.is_ready() || client.waits_long())
     }
 
+    fn drains_input(&self, token: usize) -> bool {
+        self.worker.borrow().peek(token).is_none_or(|client| !client.card.is(Flag::Replica))
+    }
+
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
         if self.server.is_mute() {
             return true;

@@ -60,6 +60,7 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
         }
         Err(e) => {
             conn.broken = Some(e.kind());
+            conn.readable = false;
             0
         }
     }

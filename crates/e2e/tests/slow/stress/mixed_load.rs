@@ -1,12 +1,13 @@
 //! Many clients send random mixes of scripts, functions, transactions, blocking commands, flushes, pauses and saves, and disconnect
-//! at any moment. Three things must hold:
+//! at any moment, with the archive and active defragmentation on. Four things must hold:
 //!
 //! - Liveness: every request is answered within [`DEADLINE`].
 //! - Atomicity: the accounts sum to zero, and the two queues hold as many items as were counted, in every read. Both hold for
 //!   an empty database too, so flushes need no coordination.
-//! - Replication: at the end the replica has the primary's digest, and so has the primary after reloading its AOF.
+//! - Fairness: waiting is bounded, and a write that was received runs although its client has closed (`waiting.rs`).
+//! - Replication: at the end the replica, a restore of the archive and the reloaded AOF have the primary's digest.
 //!
-//! `STRESS_SECONDS` sets the duration of each test, `SEED` the clients' choices.
+//! `STRESS_SECONDS` sets the duration of the mixed load, to which the fairness checks add half, `SEED` the clients' choices.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -15,6 +16,8 @@ use e2e::dataset::{digest, wait_until_equal};
 use e2e::{Connection, Reply, Server, encode, words};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+
+use crate::support::archive::{self, Archive};
 
 const CLIENTS: u64 = 24;
 const ACCOUNTS: u32 = 16;
@@ -187,8 +190,13 @@ fn stress(threads: &str) {
         ["--appendonly", "yes"],
         ["--busy-reply-threshold", "600000"],
         ["--watchdog-period", "10000"],
+        ["--archive-base-interval", "5"],
+        ["--activedefrag", "yes"],
+        ["--active-defrag-ignore-bytes", "1"],
+        ["--active-defrag-threshold-lower", "0"],
     ];
-    let server = Server::start(settings.as_flattened());
+    let archive = Archive::in_directory();
+    let server = archive.start(settings.as_flattened());
     let replica = Server::start(&["--threads", threads, "--replicaof", "127.0.0.1", &server.port().to_string()]);
     replica.wait_for_info("master_link_status", "up");
     server.connect().expect(&format!("FUNCTION LOAD \"{LIBRARY}\""), "\"bank\"");
@@ -210,11 +218,16 @@ fn stress(threads: &str) {
     let (steps, slowest_ms) = (run.steps.load(Ordering::Relaxed), run.slowest_ms.load(Ordering::Relaxed));
     println!("{threads} threads, SEED={seed}: {steps} steps in {seconds} s, the slowest took {slowest_ms} ms");
 
-    // Only this connection is left, so nothing changes any more once the cache keys have expired.
     e2e::wait::until("all clients are gone", || server.info("connected_clients") == "1");
+    super::waiting::check(&server, seed, Duration::from_secs(seconds) / 4);
+    // Only this connection is left, so nothing changes any more once the cache keys have expired.
     e2e::wait::until("the cache keys have expired", || server.run("KEYS cache:*").items().is_empty());
     wait_until_equal(&server, &replica);
     let before = digest(&server);
+    archive::flush(&server);
+    assert_eq!(digest(&archive.restore(&[])[0]), before, "the archive holds the same data");
+    let visited = ["active_defrag_key_hits", "active_defrag_key_misses"].map(|field| server.info(field));
+    assert_ne!(visited, ["0", "0"], "defragmentation has run");
     server.connect().expect("DEBUG LOADAOF", "OK");
     assert_eq!(digest(&server), before, "the AOF holds the same data");
 }

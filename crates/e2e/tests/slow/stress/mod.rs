@@ -3,3 +3,4 @@
 mod chaos;
 mod load;
 mod mixed_load;
+mod waiting;

@@ -39,7 +39,7 @@ impl Calls<'_, '_> {
             return Ok(());
         }
         self.executor.lease.renew_now();
-        // A long script would let go of the shard again, and meet the same conflict.
-        if self.keeping.is_some() { self.begin_again_alone() } else { self.begin_again(&[], false) }
+        // A long script would release the shard again and meet the same conflict, in its next calls too. So they take the global lock.
+        self.begin_again(&[], self.keeping.is_some())
     }
 }

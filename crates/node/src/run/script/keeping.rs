@@ -16,21 +16,22 @@
 //! Invariants
 //! 1. What a keeper has touched is kept, or its shard is held, until it ends (two-phase locking). It waits for shards, but holds
 //!    none meanwhile; at a key of another keeper it is taken back. So keepers never wait for each other in a circle.
-//! 2. Who is to wait for a keeper says so before it looks whether that still runs (`Keepers::goes_on`), or under the lock of a shard
-//!    that the keeper needs to end. A keeper looks whether anybody waits when it is no longer one. So nobody waits in vain.
+//! 2. It is registered in the wait queue for as long as it holds a key, and takes no key that an older waiter has claimed.
 //!
 //! On a replica the primary's stream goes before everything and does not ask who keeps what: there a script goes on holding its shards.
 //!
 //! Costs: nothing for short scripts. One that turns out to be long loses its first five milliseconds; the next time it is expected.
 
 use command::row::Row;
-use command::traits::Traits;
+use engine::wait_queue::{Arrival, Cause, Conflict, Resource};
 use keyspace::{ShardId, ShardMap};
 use resp::args::Args;
 use script::Ended;
+use session::Rerun;
 
 use super::{Calls, End};
-use crate::run::{Executor, Purpose, Ready};
+use crate::run::conflicts::hashes_of;
+use crate::run::{Purpose, Ready};
 
 /// After so many looks, which are half a millisecond apart or more, a script runs for long.
 pub(super) const LONG: u32 = 10;
@@ -38,6 +39,8 @@ pub(super) const LONG: u32 = 10;
 const EXPECTED: u32 = 2;
 /// So many keys, some of them twice, are noted for one script: some hundred megabytes.
 const MOST_NOTED: usize = 4 << 20;
+/// A script that is rolled back at a key this often claims the whole keyspace, because it may need other keys each time.
+const MOST_CONFLICTS: u32 = 3;
 
 /// What a script keeps, or is going to.
 #[derive(Debug, Default)]
@@ -48,7 +51,9 @@ pub(super) struct Keeping {
     fresh: Vec<u64>,
     /// How many there have been.
     noted: usize,
-    /// It is one of the `Keepers`.
+    /// When this run began.
+    began: Arrival,
+    /// It is registered in the wait queue.
     is_known: bool,
     /// It holds its shards all the time.
     holds: bool,
@@ -56,8 +61,7 @@ pub(super) struct Keeping {
 
 impl Keeping {
     fn note(&mut self, map: ShardMap, row: &Row, args: &Args<'_>) {
-        for at in row.keys_of(args).into_iter().flatten() {
-            let hash = map.key(args.at(at.index as usize)).hash;
+        for hash in hashes_of(map, row, *args) {
             if self.fresh.last() != Some(&hash) {
                 self.fresh.push(hash);
                 self.noted += 1;
@@ -69,46 +73,14 @@ impl Keeping {
     }
 }
 
-impl Executor<'_> {
-    /// Whose script keeps a key that these commands name, or any key of `shards` if they name none. `me` is who asks.
-    pub(crate) fn keeper_of(&mut self, commands: &[(&Row, Args<'_>)], shards: &[ShardId], me: u64) -> Option<u64> {
-        if self.server.busy.keepers.is_empty() {
-            return None;
-        }
-        let map = self.server.engine.map;
-        let mut names_some = false;
-        for (row, args) in commands {
-            // A script without keys is asked again at each of its commands.
-            names_some |= row.is(Traits::RUNS_SCRIPT);
-            for at in row.keys_of(args).into_iter().flatten() {
-                names_some = true;
-                let hash = map.key(args.at(at.index as usize)).hash;
-                let keeper = self.lease.shard_mut(map.of(hash)).and_then(|shard| shard.kept.keeper(hash));
-                if keeper.is_some_and(|keeper| keeper != me) {
-                    return self.await_keeper(keeper);
-                }
-            }
-        }
-        let mut shards = shards.iter().filter(|_| !names_some);
-        let any = shards.find_map(|id| self.lease.shard_mut(*id)?.kept.another(me));
-        self.await_keeper(any)
-    }
-
-    /// A key was found kept, under the lock that its keeper needs to end.
-    fn await_keeper(&self, keeper: Option<u64>) -> Option<u64> {
-        if keeper.is_some() {
-            self.server.busy.keepers.note_waiter();
-        }
-        keeper
-    }
-}
-
 impl Calls<'_, '_> {
     /// It is expected to run for long: its keys are noted from the start, the declared ones first.
     pub(crate) fn expect_long(&mut self, row: &Row, args: Args<'_>) {
         let is_alone = self.executor.lease.world().is_some() || self.outer == Purpose::Exec;
         if !self.is_final && !is_alone && self.executor.scripts.beside == 0 && !self.executor.control().is_replica() {
-            self.keeping.get_or_insert_default().note(self.executor.server.engine.map, row, &args);
+            let server = self.executor.server;
+            let keeping = Keeping { began: server.busy.queue.now(), ..Keeping::default() };
+            self.keeping.insert(keeping).note(server.engine.map, row, &args);
         }
     }
 
@@ -119,7 +91,10 @@ impl Calls<'_, '_> {
             return Ok(());
         }
         if self.executor.scripts.beside != 0 {
-            return self.begin_again_behind(self.executor.scripts.beside);
+            let cause = Cause::Script(self.executor.scripts.beside);
+            let conflict = Some(Conflict { cause, claims: vec![Resource::Thread(self.executor.me)] });
+            self.ended = Some(End::Again(Rerun { conflict, keeps: true, ..self.rerun() }));
+            return Err(Ended);
         }
         if self.keeping.is_none() {
             if !self.executor.control().is_replica() {
@@ -160,12 +135,30 @@ impl Calls<'_, '_> {
         Ok(())
     }
 
-    /// A key that another keeps: it begins again when that one is over.
-    pub(super) fn meet_keepers(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
-        match self.executor.keeper_of(&[(ready.row, ready.args)], &[], self.client.id()) {
-            Some(keeper) => self.begin_again_behind(keeper),
-            None => Ok(()),
+    /// Ends the run if a command needs a key that another script holds, or if this script would hold one that an older waiter has claimed.
+    #[inline]
+    pub(super) fn check_conflicts(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
+        if self.executor.server.busy.queue.is_idle() {
+            return Ok(());
         }
+        let Some(conflict) = self.conflict(ready) else { return Ok(()) };
+        self.begin_again_after(conflict);
+        Err(Ended)
+    }
+
+    fn conflict(&self, &Ready { row, args, .. }: &Ready<'_>) -> Option<Conflict> {
+        let (executor, me) = (&*self.executor, self.client.id());
+        let named = || hashes_of(executor.server.engine.map, row, args);
+        // The keys of blocked clients are checked at the end of a script that has released its shards.
+        let keys =
+            if self.has_let_go() { named().collect() } else { executor.needed_keys(self.client.db, &[(row, args)]) };
+        executor.held_by_script(&keys, me).or_else(|| {
+            let began = self.keeping.as_ref()?.began;
+            let mut new = named().filter(|hash| executor.holder(*hash).is_none()).map(Resource::Key).peekable();
+            new.peek()?;
+            let cause = executor.server.busy.queue.obstacle(me, began, new)?;
+            Some(Conflict { cause, claims: named().map(Resource::Key).collect() })
+        })
     }
 
     /// Keeps the keys that it has touched, and lets go of all shards.
@@ -174,7 +167,7 @@ impl Calls<'_, '_> {
         let (server, me) = (self.executor.server, self.client.id());
         if !keeping.is_known {
             keeping.is_known = true;
-            server.busy.keepers.add(me);
+            server.busy.queue.begin_script(me);
             self.executor.lease.run_long();
             self.watch.make_way();
         }
@@ -202,17 +195,23 @@ impl Calls<'_, '_> {
         let Some(keeping) = self.keeping.take() else { return };
         let (server, me) = (self.executor.server, self.client.id());
         if !keeping.holds {
-            self.take_all(&keeping.shards);
-            if self.executor.is_awaited(&keeping.shards) {
-                // Who waits for what it has written is served with all that is needed for that.
-                let all: Vec<ShardId> = (0..server.engine.map.shards() as u16).map(ShardId).collect();
-                self.take_all(&all);
+            if self.ended.is_none() && self.executor.scratch.ready().next().is_some() {
+                self.take_for_blocked_clients();
+            } else {
+                self.take_all(&keeping.shards);
             }
             self.executor.lease.all_shards().for_each(|shard| shard.kept.release(me));
         }
         self.executor.lease.end_long();
-        if server.busy.keepers.remove(me) {
-            server.recheck();
+        server.busy.queue.end_script(me);
+    }
+
+    /// The commit will serve blocked clients. If another script holds one of their keys, this one runs again after it.
+    fn take_for_blocked_clients(&mut self) {
+        self.take_all(&self.executor.every_shard());
+        let keys = self.executor.reached_keys(self.executor.scratch.ready().collect());
+        if let Some(conflict) = self.executor.held_by_script(&keys, self.client.id()) {
+            self.begin_again_after(conflict);
         }
     }
 
@@ -230,11 +229,14 @@ impl Calls<'_, '_> {
         Err(Ended)
     }
 
-    fn begin_again_behind(&mut self, keeper: u64) -> Result<(), Ended> {
+    fn begin_again_after(&mut self, mut conflict: Conflict) {
         let mut rerun = self.rerun();
-        rerun.waits_for = keeper;
+        rerun.conflicts += 1;
+        if rerun.conflicts >= MOST_CONFLICTS {
+            conflict.claims.push(Resource::Keyspace);
+        }
+        rerun.conflict = Some(conflict);
         self.ended = Some(End::Again(rerun));
-        Err(Ended)
     }
 }
 
@@ -281,7 +283,7 @@ mod tests {
             assert_eq!(node.heard(b), "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$3\r\nnew\r\n");
             assert_eq!(node.heard(c), "$3\r\nnew\r\n$1\r\n1\r\n");
             assert!(is_logged(&node, &["other", "more", "new"]));
-            assert!(node.server.busy.keepers.is_empty());
+            assert!(node.server.busy.queue.is_idle());
         });
     }
 

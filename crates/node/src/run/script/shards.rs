@@ -93,7 +93,7 @@ impl Calls<'_, '_> {
         if self.has_let_go() {
             self.take_again(&shards)?;
         }
-        self.meet_keepers(ready)?;
+        self.check_conflicts(ready)?;
         if is_late || self.follows != i64::MIN {
             self.note_late_keys(ready);
             self.check_time(ready)?;
