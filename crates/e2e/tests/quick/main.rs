@@ -48,3 +48,4 @@ mod told;
 mod topology;
 mod tutorial;
 mod vectors;
+mod waiting;
