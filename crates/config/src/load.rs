@@ -96,6 +96,8 @@ pub fn load_all(
     }
     let mut loader = Loader { loaded, mode, surroundings, follows_include: false, included: Vec::new() };
     for (place, text) in texts {
+        // Seeds on the command line replace those in the file, which may belong to another deployment.
+        loader.loaded.given.retain(|name| *name != "upstream");
         loader.text(text, place)?;
     }
     let Loader { mut loaded, included, .. } = loader;

@@ -64,6 +64,14 @@ pub fn reply(bytes: &[u8]) {
     }
 }
 
+/// A script that the proxy reads. No part of the text is visited twice.
+pub fn script_text(bytes: &[u8]) {
+    for function in [None, Some(&b"f"[..])] {
+        let calls = proxy::script_text::calls(bytes, function);
+        assert!(calls.commands.iter().map(|name| name.len()).sum::<usize>() <= bytes.len());
+    }
+}
+
 /// Replies on their way through the proxy. Whole or in pieces they end at the same bytes, where the decoder ends them too.
 pub fn reply_frames(bytes: &[u8]) {
     let Some((&choice, stream)) = bytes.split_first() else { return };

@@ -44,6 +44,10 @@ pub enum Class {
     Primaries(Merge),
     /// Sent to every node, including replicas.
     Nodes(Merge),
+    /// `PUBSUB`. In a cluster, subscribers stay on a primary that has become a replica.
+    Subscribers(Merge),
+    /// `CONFIG SET`, which is allowed for keyspace notifications only.
+    ConfigSet,
     /// Describes one node, so it has no meaning in front of a cluster.
     PerNode,
     Refused,
@@ -58,6 +62,8 @@ pub enum Class {
     /// `HIMPORT` keeps state in the connection.
     Stateful,
     Scan,
+    /// `HSCAN` and the like.
+    ScanKey,
     Wait,
     Multi,
     Exec,
@@ -117,9 +123,9 @@ fn class(row: &Row) -> Class {
         "unsubscribe" => Class::Unsubscribe(Topic::Channel),
         "punsubscribe" => Class::Unsubscribe(Topic::Pattern),
         "sunsubscribe" => Class::Unsubscribe(Topic::ShardChannel),
-        "pubsub|channels" | "pubsub|shardchannels" => Class::Primaries(Merge::Union),
-        "pubsub|numsub" | "pubsub|shardnumsub" => Class::Primaries(Merge::SumPairs),
-        "pubsub|numpat" => Class::Primaries(Merge::Max),
+        "pubsub|channels" | "pubsub|shardchannels" => Class::Subscribers(Merge::Union),
+        "pubsub|numsub" | "pubsub|shardnumsub" => Class::Subscribers(Merge::SumPairs),
+        "pubsub|numpat" => Class::Subscribers(Merge::Max),
         "randomkey" => Class::Primaries(Merge::Random),
         "himport|prepare" | "himport|discard" | "himport|discardall" => Class::Stateful,
         "auth" => Class::Auth,
@@ -133,11 +139,13 @@ fn class(row: &Row) -> Class {
         "info" => Class::Info,
         "config|get" | "module|list" | "acl|list" | "acl|users" | "acl|getuser" | "acl|dryrun" => Class::Forward,
         "acl|log" => Class::PerNode,
-        "script|debug" | "config|set" | "config|rewrite" | "config|resetstat" => Class::Refused,
+        "config|set" => Class::ConfigSet,
+        "script|debug" | "config|rewrite" | "config|resetstat" => Class::Refused,
         _ if row.name() == "help" && row.group != Group::Cluster => Class::Forward,
         _ if row.parent() == Some("client") => Class::Client,
         _ if row.group == Group::Cluster => Class::Refused,
         _ if row.has(Flags::BLOCKING) => Class::Blocking,
+        _ if row.args.get(1).is_some_and(|arg| arg.name == "cursor") => Class::ScanKey,
         _ => by_tips(row),
     }
 }

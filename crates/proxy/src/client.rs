@@ -6,16 +6,20 @@ use std::rc::Rc;
 use resp::{Error, OwnedArgs, Reply};
 use smallvec::SmallVec;
 
+use crate::cursors::Cursors;
 use crate::part::{Delivery, Join, Part, State, Via};
 use crate::pool::Pool;
 use crate::slab::Key;
 use crate::subscription::Subscriptions;
+use crate::topology::{Endpoint, Instance};
 
 /// No request is forwarded while so many bytes of requests and replies are buffered.
 pub const WINDOW_BYTES: usize = 4 << 20;
 /// The number of parts in the queue starts small, because reply sizes are unknown, and grows with each small reply.
 const FIRST_WINDOW: usize = 4;
 const LARGEST_WINDOW: usize = 256;
+/// After a reply of this size a client gets private links, so that its next one delays no other client.
+const HUGE_REPLY: usize = 8 << 20;
 
 /// Whether a client may send commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +43,7 @@ pub struct Transaction {
     pub joins: Vec<Option<Join>>,
     pub bytes: usize,
     pub is_aborted: bool,
+    pub calls_scripts: bool,
 }
 
 /// Consecutive commands of a transaction that are in one slot.
@@ -80,6 +85,26 @@ pub struct Recovery {
     pub may_be_overtaken: bool,
     /// Retries wait for the client to read its replies.
     pub is_stalled: bool,
+    /// The server that last dropped a link with one of its reads.
+    pub lost_on: Option<Instance>,
+}
+
+/// How an unavailable server affects a client.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    None,
+    /// Its requests wait for a failover. If it leaves now it has given them up, and may repeat them elsewhere.
+    Held,
+    /// It gets the replies that are complete, and is disconnected.
+    Fatal,
+}
+
+/// A link that has carried writes.
+#[derive(Clone, Copy)]
+pub struct Written {
+    pub link: Key,
+    pub endpoint: Endpoint,
+    pub instance: Option<Instance>,
 }
 
 pub struct Client {
@@ -109,15 +134,18 @@ pub struct Client {
     /// Later requests wait until the queue is empty.
     pub is_exclusive: bool,
     pub recovery: Recovery,
+    pub outage: Outage,
     /// The finished parts of the running task.
     pub results: Vec<Part>,
 
     /// The links that belong to this client.
     pub links: Vec<Key>,
+    /// The list waiters in whose queues it may be.
+    pub awaited: Vec<Key>,
     /// All requests use private links.
     pub is_dedicated: bool,
     /// The links that carried writes since the last `WAIT`.
-    pub written: SmallVec<[Key; 4]>,
+    pub written: SmallVec<[Written; 4]>,
     /// The links that the last `WAIT` covered.
     pub waited: Vec<Key>,
     /// A link in `written` was lost.
@@ -125,8 +153,13 @@ pub struct Client {
 
     pub transaction: Option<Transaction>,
     pub watch: Option<Watch>,
-    /// Why the servers could not be asked about the current request's command.
-    pub lookup_error: Option<Error>,
+    /// Whether the current request may run, once the servers have been asked about its command or its script.
+    pub lookup: Option<Result<(), Error>>,
+    pub last_command: Option<&'static str>,
+    /// The router's epoch when it first sent a script.
+    pub scripts_epoch: Option<u64>,
+    /// Scans of other clients may have the same cursors.
+    pub cursors: Cursors<4>,
     pub subscriptions: Subscriptions,
     /// The subscriber link whose ordinary messages it receives.
     pub home: Option<Key>,
@@ -170,15 +203,20 @@ impl Client {
             reads_replicas: false,
             is_exclusive: false,
             recovery: Recovery::default(),
+            outage: Outage::None,
             results: Vec::new(),
             links: Vec::new(),
+            awaited: Vec::new(),
             is_dedicated: false,
             written: SmallVec::new(),
             waited: Vec::new(),
             has_lost_writes: false,
             transaction: None,
             watch: None,
-            lookup_error: None,
+            lookup: None,
+            last_command: None,
+            scripts_epoch: None,
+            cursors: Cursors::default(),
             subscriptions: Subscriptions::default(),
             home: None,
             tracking: None,
@@ -215,7 +253,27 @@ impl Client {
         self.window = (self.window + 1).min(LARGEST_WINDOW);
         if len > WINDOW_BYTES / LARGEST_WINDOW {
             self.window = self.window.min(WINDOW_BYTES / len).max(1);
+            if len >= HUGE_REPLY {
+                self.dedicate();
+            }
         }
+    }
+
+    /// Makes its later requests use private links, after those in the queue.
+    pub fn dedicate(&mut self) {
+        (self.is_dedicated, self.is_exclusive) = (true, true);
+    }
+
+    /// Notes that its requests wait for a failover, until its queue is empty.
+    pub fn hold(&mut self) {
+        if self.outage == Outage::None {
+            (self.outage, self.is_exclusive) = (Outage::Held, true);
+        }
+    }
+
+    #[inline]
+    pub fn has_written_on(&self, link: Key) -> bool {
+        self.written.iter().any(|written| written.link == link)
     }
 
     /// The link that an ordinary request uses.

@@ -6,11 +6,13 @@ mod fan_out;
 mod foreign;
 mod forward;
 mod info;
+mod keyless;
 mod list_pop;
 pub mod merge;
 mod scan;
 pub mod session;
 mod split;
+mod stream_read;
 mod subscribe;
 pub mod task;
 mod tracking;
@@ -45,6 +47,7 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
     };
     let row = router.shared.registry.row(id);
     let handling = router.shared.handling[id.index()];
+    client.last_command = Some(row.fullname);
     if !row.accepts(args.len()) {
         return reject(client, &common::wrong_arity(row.fullname));
     }
@@ -73,9 +76,15 @@ fn dispatch_slowly(
         return reject(client, &common::not_in_pubsub(row.fullname));
     }
     match class {
-        Class::Eval => remember_script(router, &args[1]),
-        Class::ScriptLoad => remember_script(router, &args[2]),
+        Class::Eval => remember_script(router, client, &args[1]),
+        Class::ScriptLoad => remember_script(router, client, &args[2]),
         _ => {}
+    }
+    if matches!(class, Class::Eval | Class::EvalSha | Class::Fcall)
+        && &args[2] == b"0"
+        && let Some(flow) = keyless::check(router, client, class, args)
+    {
+        return flow;
     }
     if client.transaction.is_some() && !matches!(class, Class::Exec | Class::Discard | Class::Reset | Class::Quit) {
         if row.has(Flags::NO_MULTI) {
@@ -87,22 +96,34 @@ fn dispatch_slowly(
     match class {
         // Tools and libraries recognise a standalone server by this error.
         Class::Refused if row.group == Group::Cluster => reject(client, &cluster::DISABLED),
-        Class::Refused => reject(client, &errors::unsupported(row.fullname)),
         Class::PerNode if is_cluster => reject(client, &errors::unsupported(row.fullname)),
         Class::Split(merge) if is_cluster => split::command(router, client, row, args, merge, writes),
         Class::Scan if is_cluster => scan::scan(client, args),
+        // A cursor is valid on one server only, so scans do not use replicas.
+        Class::Scan => forward::command(router, client, row, args, writes, Form::Scan(1)),
+        Class::ScanKey => forward::command(router, client, row, args, writes, Form::Scan(2)),
+        Class::Subscribers(merge) if is_cluster => fan_out::subscribers(args, merge),
+        Class::ConfigSet
+            if args.from(2).iter().step_by(2).all(|name| name.eq_ignore_ascii_case(b"notify-keyspace-events")) =>
+        {
+            fan_out::nodes(args, Merge::First, true)
+        }
+        Class::Refused | Class::ConfigSet => reject(client, &errors::unsupported(row.fullname)),
         Class::Primaries(merge) if is_cluster => fan_out::primaries(args, merge, writes, client.via()),
         Class::ScriptFlush => fan_out::flush_scripts(args),
-        Class::ScriptLoad if is_cluster => fan_out::primaries(args, Merge::First, false, client.via()),
+        Class::ScriptLoad if is_cluster => fan_out::load_script(args),
         Class::Nodes(merge) => fan_out::nodes(args, merge, writes),
         Class::Kill => fan_out::primaries(args, Merge::Any, false, Via::Private),
         Class::Stateful => {
             client.is_dedicated = true;
             fan_out::primaries(args, Merge::First, false, Via::Private)
         }
-        Class::Forward | Class::PerNode | Class::Split(_) | Class::Scan | Class::Primaries(_) | Class::ScriptLoad => {
-            forward::command(router, client, row, args, writes, Form::Command)
-        }
+        Class::Forward
+        | Class::PerNode
+        | Class::Split(_)
+        | Class::Subscribers(_)
+        | Class::Primaries(_)
+        | Class::ScriptLoad => forward::command(router, client, row, args, writes, Form::Command),
         Class::Eval | Class::EvalSha | Class::Fcall => {
             forward::command(router, client, row, args, writes, Form::Script)
         }
@@ -139,7 +160,8 @@ fn dispatch_slowly(
     }
 }
 
-fn remember_script(router: &Router, body: &[u8]) {
+fn remember_script(router: &Router, client: &mut Client, body: &[u8]) {
+    client.scripts_epoch.get_or_insert(router.epoch);
     let sha = scripts::sha(body);
     router.shared.scripts.lock().insert(sha, body);
 }

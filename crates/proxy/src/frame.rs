@@ -122,6 +122,11 @@ impl<'a> Iterator for Elements<'a> {
     }
 }
 
+/// The frames that follow each other in `bytes`.
+pub(crate) fn sequence(bytes: &[u8]) -> Elements<'_> {
+    Elements(bytes)
+}
+
 /// The elements of an array, a set or a push, or the names and values of a map.
 pub(crate) fn elements(frame: &[u8]) -> Option<Elements<'_>> {
     if !matches!(frame.first()?, b'*' | b'~' | b'>' | b'%') {
@@ -135,6 +140,11 @@ pub(crate) fn elements(frame: &[u8]) -> Option<Elements<'_>> {
 pub(crate) fn bulk(frame: &[u8]) -> Option<&[u8]> {
     let (start, len) = frame.starts_with(b"$").then(|| length(frame, 0).ok()?)??;
     frame.get(start..start + len?)
+}
+
+/// The arguments of a request.
+pub(crate) fn words(request: &[u8]) -> impl Iterator<Item = &[u8]> {
+    elements(request).into_iter().flatten().filter_map(bulk)
 }
 
 pub(crate) fn int(frame: &[u8]) -> Option<i64> {

@@ -16,6 +16,7 @@
 //! 3. A write that was sent and not answered is never sent again.
 //! 4. A shared link is read whatever its clients do, and carries nothing that blocks or changes its state.
 //! 5. Requests run with their client's credentials only.
+//! 6. Nothing more is sent for a client that has left while its requests were held for a failover.
 //!
 //! The crate does no I/O and reads no clock. Times are milliseconds of a monotonic clock. Each module uses only those
 //! listed before it below.
@@ -28,6 +29,8 @@ mod slab;
 mod topology;
 
 mod class;
+mod cursors;
+pub mod script_text;
 mod scripts;
 mod shared;
 mod stats;

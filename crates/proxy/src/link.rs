@@ -7,23 +7,26 @@
 //! Requests are queued from the start but leave only after the greeting is confirmed, because a server that refuses
 //! `AUTH` or `SELECT` still runs what follows.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use discovery::Address;
+use discovery::{Address, NodeId};
 use resp::chain::Chain;
 use resp::encode;
 
 use crate::frame::Framer;
 use crate::pool::{Login, Pool};
+use crate::scripts::Sha;
 use crate::slab::Key;
 use crate::subscription::Subscriptions;
-use crate::topology::NodeIndex;
+use crate::topology::{Endpoint, NodeIndex};
 
-/// What a link is for. All but `Shared` belong to one client.
+/// What a link is for. Private and subscriber links belong to one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Shared,
+    /// Replaces a stalled shared link once its greeting is confirmed.
+    Spare,
     /// Blocking commands, `WATCH`, tracking and large requests.
     Private,
     Subscriber,
@@ -32,7 +35,7 @@ pub enum Purpose {
 }
 
 /// What a reply to the greeting must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Check {
     Succeeds,
     /// Any reply but one that demands a password or rejects the connection.
@@ -41,6 +44,8 @@ pub enum Check {
     Role,
     /// `CLIENT ID`, which may be forbidden.
     Id,
+    /// `CLUSTER MYID`, which may be forbidden, names this node.
+    Node(NodeId),
 }
 
 /// Who receives a reply.
@@ -55,9 +60,11 @@ pub enum Recipient {
         client: Key,
         number: u64,
     },
-    /// The reply wakes the owner's task.
-    Task,
-    /// The reply is dropped, but an error closes the link.
+    /// The reply wakes a client that waits for the link's list.
+    ListWaiter,
+    /// The reply to a `SCRIPT LOAD` that precedes a request.
+    ScriptLoad,
+    /// The reply is dropped, but an error closes a subscriber link.
     Nobody,
 }
 
@@ -65,11 +72,12 @@ pub enum Recipient {
 #[derive(Clone, Copy, Debug)]
 pub struct Pending {
     pub recipient: Recipient,
-    /// How many replies precede it that are of no interest: `ASKING`, `SCRIPT LOAD`, `CLIENT CACHING`.
+    /// How many replies precede it that are of no interest: `ASKING`, `CLIENT CACHING`.
     pub ignored: u32,
     /// How many replies of `MULTI` and queued commands precede it after those.
     pub queued: u32,
-    /// The position in the stream after the request's last byte.
+    /// The positions in the stream of the request's first byte, and after its last.
+    start: u64,
     pub end: u64,
     /// The server may stay silent until this time.
     pub blocks_until: u64,
@@ -90,6 +98,7 @@ pub struct Link {
     pub key: Key,
     pub token: Option<usize>,
     pub address: Address,
+    pub endpoint: Endpoint,
     /// Its node in the current topology. `None` means that it is retired: it gets no new requests.
     pub node: Option<NodeIndex>,
     pub to_replica: bool,
@@ -102,6 +111,8 @@ pub struct Link {
     out: Chain,
     /// How many bytes of requests have left.
     sent: u64,
+    /// The position in the stream after the last whole request.
+    queued_end: u64,
     pub input: Vec<u8>,
     pub framer: Framer,
     pub pending: VecDeque<Pending>,
@@ -114,6 +125,13 @@ pub struct Link {
     pub id: Option<i64>,
     /// What the server has confirmed.
     pub subscriptions: Subscriptions,
+    /// The scripts that were loaded through it, since this many `SCRIPT FLUSH` commands.
+    pub scripts: BTreeSet<Sha>,
+    pub script_flushes: u64,
+    /// Of a list waiter: its clients, in order of arrival.
+    pub sleepers: VecDeque<Key>,
+    /// Of a stalled link: its replacement, and when that was opened.
+    pub spare: Option<(Key, u64)>,
     /// When the oldest pending request was queued, or last made progress.
     pub active_at: u64,
     pub is_touched: bool,
@@ -122,12 +140,13 @@ pub struct Link {
 
 impl Link {
     /// A link with the greeting that its pool's profile needs.
-    pub fn new(key: Key, address: Address, node: Option<NodeIndex>, pool: Rc<Pool>, now: u64) -> Link {
+    pub fn new(key: Key, address: Address, endpoint: Endpoint, pool: Rc<Pool>, now: u64) -> Link {
         let mut link = Link {
             key,
             token: None,
             address,
-            node,
+            endpoint,
+            node: None,
             to_replica: false,
             purpose: Purpose::Shared,
             owner: None,
@@ -136,6 +155,7 @@ impl Link {
             greeting: Chain::default(),
             out: Chain::default(),
             sent: 0,
+            queued_end: 0,
             input: Vec::new(),
             framer: Framer::default(),
             pending: VecDeque::new(),
@@ -144,6 +164,10 @@ impl Link {
             accepts_transactions: false,
             id: None,
             subscriptions: Subscriptions::default(),
+            scripts: BTreeSet::new(),
+            script_flushes: 0,
+            sleepers: VecDeque::new(),
+            spare: None,
             active_at: now,
             is_touched: false,
             end: None,
@@ -173,6 +197,11 @@ impl Link {
         self.node.is_some() && self.end.is_none()
     }
 
+    /// Whether the server has refused the credentials of its pool.
+    pub fn has_failed_login(&self) -> bool {
+        matches!(&self.end, Some(End::Rejected(error)) if resp::error::proxy::is_login_failure(error))
+    }
+
     #[inline]
     pub fn put(&mut self, bytes: &[u8]) {
         self.out.put(bytes);
@@ -185,7 +214,33 @@ impl Link {
             self.active_at = now;
         }
         let end = self.sent + self.out.len() as u64;
-        self.pending.push_back(Pending { recipient, ignored, queued, end, blocks_until });
+        let start = std::mem::replace(&mut self.queued_end, end);
+        self.pending.push_back(Pending { recipient, ignored, queued, start, end, blocks_until });
+    }
+
+    /// Removes the client's requests of which no byte has left.
+    pub fn withdraw(&mut self, leaver: Key) {
+        let sent = self.sent;
+        let is_withdrawn = |pending: &Pending| {
+            pending.start >= sent && matches!(pending.recipient, Recipient::Part { client, .. } if client == leaver)
+        };
+        if !self.pending.iter().any(is_withdrawn) {
+            return;
+        }
+        let bytes = std::mem::take(&mut self.out).into_vec();
+        let (mut copied, mut removed) = (0, 0);
+        self.pending.retain_mut(|pending| {
+            if is_withdrawn(pending) {
+                self.out.put(&bytes[copied..(pending.start - sent) as usize]);
+                copied = (pending.end - sent) as usize;
+                removed += pending.end - pending.start;
+                return false;
+            }
+            (pending.start, pending.end) = (pending.start - removed, pending.end - removed);
+            true
+        });
+        self.out.put(&bytes[copied..]);
+        self.queued_end -= removed;
     }
 
     /// Whether the server may have received the whole request.

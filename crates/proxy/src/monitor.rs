@@ -3,21 +3,34 @@
 //! One *source* at a time is asked: every second, and sooner when a worker is redirected or loses a connection. The next
 //! candidate takes over if the source fails, if its view is older than the current one, or if workers keep complaining
 //! while its view stays the same. With Sentinels, one more connection to each of them listens for failovers.
+//!
+//! No source is believed alone. Its view must describe the known deployment (`identity`), and each node is asked about
+//! itself (`probe`).
 
+mod compare;
+mod connections;
+mod identity;
+mod probe;
+mod probes;
 mod survey;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use discovery::Address;
 use discovery::sentinel::SwitchMaster;
 use newtypes::LogLevel;
-use resp::{Decoder, Value, encode};
+use resp::Value;
 
-use self::survey::{Finding, Question};
+use self::connections::Connections;
+pub use self::connections::{Action, ConnId};
+use self::identity::{Identity, Relation, Votes};
+use self::probes::Probes;
+use self::survey::{Finding, Question, View};
 use crate::shared::Shared;
 use crate::stats::Stat;
-use crate::topology::{Kind, Topology};
+use crate::topology::{Health, Kind, Topology};
 
 const POLL_MS: u64 = 1000;
 /// The least time between two refreshes.
@@ -26,7 +39,7 @@ const PAUSE_MS: u64 = 20;
 const ROUND_MS: u64 = 250;
 /// How long a source gets to connect and answer.
 const ANSWER_MS: u64 = 2000;
-/// Older views are ignored for this long. After that the deployment is taken to have been recreated.
+/// Older and doubtful views are ignored until there has been no better one for this long.
 const STALE_MS: u64 = 10_000;
 /// The longest time for which a Sentinel's announcement of a failover holds requests back.
 const HOLD_MS: u64 = 10_000;
@@ -36,28 +49,6 @@ const SETTLE_MS: u64 = 300;
 /// The first event of a failover. The Sentinel will soon pause the primary and disconnect its clients.
 const FAILOVER_BEGINS: &str = "+elected-leader";
 const PROMOTED: &str = "+promoted-slave";
-
-/// Names one of the monitor's connections. No number is used twice.
-pub type ConnId = u64;
-
-/// What the driver has to do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    Connect(ConnId, Address),
-    /// Sends the bytes, once the connection is established.
-    Send(ConnId, Vec<u8>),
-    Close(ConnId),
-}
-
-struct Connection {
-    address: Address,
-    decoder: Decoder,
-    input: Vec<u8>,
-    /// The reply to `AUTH` is still to come.
-    is_logging_in: bool,
-    /// Why `AUTH` failed. That matters only if the server then demands it.
-    login_error: Option<String>,
-}
 
 /// A refresh in progress.
 struct Refresh {
@@ -78,9 +69,14 @@ struct Hold {
 /// The state machine that reads the topology and publishes it to the workers.
 pub struct Monitor {
     shared: Arc<Shared>,
-    actions: Vec<Action>,
-    connections: BTreeMap<ConnId, Connection>,
-    last_id: ConnId,
+    connections: Connections,
+    /// The connections that listen for Sentinels' events.
+    listeners: BTreeMap<ConnId, Address>,
+    probes: Probes,
+    /// The topology as the source reported it.
+    view: Topology,
+    identity: Identity,
+    votes: Votes,
     source: Option<ConnId>,
     source_since: u64,
     /// The servers that can be asked. The first is the source, or will be.
@@ -100,9 +96,12 @@ pub struct Monitor {
 impl Monitor {
     pub fn new(shared: Arc<Shared>) -> Monitor {
         Monitor {
-            actions: Vec::new(),
-            connections: BTreeMap::new(),
-            last_id: 0,
+            connections: Connections::new(shared.settings.login.clone()),
+            listeners: BTreeMap::new(),
+            probes: Probes::default(),
+            view: Topology::default(),
+            identity: Identity::None,
+            votes: Votes::default(),
             source: None,
             source_since: 0,
             candidates: shared.settings.seeds.clone(),
@@ -119,24 +118,27 @@ impl Monitor {
     }
 
     pub fn take_actions(&mut self) -> Vec<Action> {
-        std::mem::take(&mut self.actions)
+        std::mem::take(&mut self.connections.actions)
     }
 
     /// When [`Monitor::tick`] is due.
     pub fn deadline(&self) -> u64 {
-        let next = match &self.refresh {
+        self.refresh_at().min(self.probes.deadline()).min(self.hold.as_ref().map_or(u64::MAX, |hold| hold.until))
+    }
+
+    fn refresh_at(&self) -> u64 {
+        match &self.refresh {
             Some(refresh) => refresh.deadline,
             None if self.shared.wants_refresh() && self.failures == 0 => self.poll_at.min(self.refreshed_at + PAUSE_MS),
             None => self.poll_at,
-        };
-        self.hold.as_ref().map_or(next, |hold| next.min(hold.until))
+        }
     }
 
     pub fn tick(&mut self, now: u64) {
-        if self.hold.take_if(|hold| now >= hold.until).is_some() {
-            self.amend(|topology| topology.is_held = false);
+        if self.hold.take_if(|hold| now >= hold.until).is_some() | self.probes.tick(&mut self.connections, now) {
+            self.publish(now);
         }
-        if now < self.deadline() {
+        if now < self.refresh_at() {
         } else if self.refresh.is_some() {
             self.fail("it did not answer in time", now);
         } else {
@@ -145,65 +147,57 @@ impl Monitor {
     }
 
     pub fn received(&mut self, id: ConnId, bytes: &[u8], now: u64) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        connection.input.extend_from_slice(bytes);
-        while let Some(connection) = self.connections.get_mut(&id) {
-            let Ok((used, value)) = connection.decoder.decode(&connection.input) else {
-                self.actions.push(Action::Close(id));
-                return self.closed(id, "its reply is not valid RESP", now);
-            };
-            connection.input.drain(..used);
-            let Some(value) = value else { return };
-            if std::mem::take(&mut connection.is_logging_in) {
-                connection.login_error = value.as_error().map(|error| String::from_utf8_lossy(error).into_owned());
-            } else if self.source == Some(id) {
-                self.read_reply(id, value, now);
-            } else {
-                let sentinel = connection.address.clone();
-                self.read_event(sentinel, &value, now);
+        self.connections.received(id, bytes);
+        while let Some(reply) = self.connections.next_reply(id).transpose() {
+            let Ok(reply) = reply else { return self.closed(id, "its reply is not valid RESP", now) };
+            if self.source == Some(id) {
+                self.read_reply(id, reply, now);
+            } else if let Some(sentinel) = self.listeners.get(&id) {
+                self.read_event(sentinel.clone(), &reply, now);
+            } else if self
+                .probes
+                .with_connection(id)
+                .is_some_and(|probe| probe.read(&reply, &mut self.connections, now))
+            {
+                self.publish(now);
             }
         }
     }
 
     /// The connection has ended, or could not be made.
     pub fn closed(&mut self, id: ConnId, reason: &str, now: u64) {
-        self.connections.remove(&id);
-        if self.source.take_if(|source| *source == id).is_some() && self.refresh.is_some() {
+        self.connections.close(id);
+        self.listeners.remove(&id);
+        if let Some(probe) = self.probes.with_connection(id) {
+            probe.disconnect(&mut self.connections, now);
+            self.publish(now);
+        } else if self.source.take_if(|source| *source == id).is_some() && self.refresh.is_some() {
             self.fail(reason, now);
         }
     }
 
-    fn open(&mut self, address: Address) -> ConnId {
-        self.last_id += 1;
-        let (id, login) = (self.last_id, self.shared.settings.login.clone());
-        self.actions.push(Action::Connect(id, address.clone()));
-        let is_logging_in = !login.is_empty();
-        self.connections.insert(
-            id,
-            Connection { address, decoder: Decoder::default(), input: Vec::new(), is_logging_in, login_error: None },
-        );
-        if is_logging_in {
-            self.send(id, &[&[b"AUTH".to_vec()], &login[..]].concat());
+    /// The addresses in use, whose host names the driver has to watch.
+    pub fn addresses(&self) -> impl Iterator<Item = &Address> {
+        self.connections.addresses().map(|(_, address)| address)
+    }
+
+    /// The host name in `address` now leads to another IP address. All connections follow it, or a client's requests would
+    /// reach two servers.
+    pub fn name_moved(&mut self, address: &Address, now: u64) {
+        self.probes.name_moved(address);
+        let old: Vec<ConnId> =
+            self.connections.addresses().filter(|(_, to)| *to == address).map(|(id, _)| id).collect();
+        for id in old {
+            if self.source == Some(id) { self.switch_source(0) } else { self.closed(id, "its name has moved", now) }
         }
-        id
-    }
-
-    fn send(&mut self, id: ConnId, words: &[impl AsRef<[u8]>]) {
-        let mut request = Vec::new();
-        encode::command(&mut request, words);
-        self.actions.push(Action::Send(id, request));
-    }
-
-    fn close(&mut self, id: ConnId) {
-        self.connections.remove(&id);
-        self.actions.push(Action::Close(id));
+        self.publish(now);
     }
 
     /// Makes the candidate at `index` the next source.
     fn switch_source(&mut self, index: usize) {
         self.refresh = None;
         if let Some(source) = self.source.take() {
-            self.close(source);
+            self.connections.close(source);
         }
         let len = self.candidates.len();
         self.candidates.rotate_left(index % len);
@@ -212,12 +206,12 @@ impl Monitor {
     fn ask(&mut self, now: u64) {
         let source = self.source.unwrap_or_else(|| {
             self.source_since = now;
-            self.open(self.candidates[0].clone())
+            self.connections.open(self.candidates[0].clone())
         });
         self.source = Some(source);
         let question = Question::new(self.kind, self.name.clone());
         let commands = question.commands();
-        commands.iter().for_each(|command| self.send(source, command));
+        commands.iter().for_each(|command| self.connections.send(source, command));
         let (expected, was_requested) = (commands.len(), self.shared.take_refresh_request());
         self.refresh =
             Some(Refresh { question, replies: Vec::new(), expected, deadline: now + ANSWER_MS, was_requested });
@@ -227,7 +221,7 @@ impl Monitor {
         let Some(refresh) = &mut self.refresh else { return self.switch_source(0) };
         refresh.replies.push(reply);
         let Some(refresh) = self.refresh.take_if(|refresh| refresh.replies.len() == refresh.expected) else { return };
-        let connection = &self.connections[&id];
+        let Some(connection) = self.connections.get(id) else { return };
         let has_choice = self.shared.settings.seeds.len() > 1;
         match refresh.question.read(
             &refresh.replies,
@@ -240,31 +234,81 @@ impl Monitor {
                 self.ask(now);
             }
             Ok(Finding::Changing) => self.ask(now),
-            Ok(Finding::View { epoch, .. }) if epoch < self.epoch.0 && now < self.epoch.1 + STALE_MS => {
-                self.switch_source(1);
-                (self.refreshed_at, self.poll_at) = (now, now + ROUND_MS);
-            }
-            Ok(Finding::View { topology, epoch, is_failing_over }) => {
-                self.epoch = (epoch, now);
-                self.accept(topology, is_failing_over, refresh.was_requested, now);
-            }
+            Ok(Finding::View(view)) => self.judge(*view, refresh.was_requested, now),
             Err(reason) => self.fail(&reason, now),
         }
     }
 
-    fn accept(&mut self, mut topology: Topology, is_failing_over: bool, was_requested: bool, now: u64) {
+    fn judge(&mut self, view: View, was_requested: bool, now: u64) {
+        if self.identity == Identity::None && view.topology.kind != Kind::Standalone && !self.is_elected(&view) {
+            self.switch_source(1);
+            (self.refreshed_at, self.poll_at) = (now, now + PAUSE_MS);
+            return;
+        }
+        let is_stale = now >= self.epoch.1 + STALE_MS;
+        match self.identity.relation(&view.identity) {
+            Relation::Foreign if view.identity == Identity::None => self.fail("it knows no node with hash slots", now),
+            Relation::Foreign if is_stale && self.is_recreated(&view.topology) => {
+                let line =
+                    format!("The deployment is gone. Using the one that has replaced it at {}", self.candidates[0]);
+                self.shared.process.log(LogLevel::Warning, &line);
+                self.accept(view, was_requested, now);
+            }
+            Relation::Foreign => {
+                self.hold.take_if(|hold| hold.leader == self.candidates[0]);
+                self.fail("it belongs to another deployment; restart the proxy to use that one", now);
+            }
+            relation if !is_stale && (relation == Relation::Doubtful || view.epoch < self.epoch.0) => {
+                self.switch_source(1);
+                (self.refreshed_at, self.poll_at) = (now, now + ROUND_MS);
+            }
+            _ => self.accept(view, was_requested, now),
+        }
+    }
+
+    /// Whether the seeds agree on this view, as the first one. Those that it lists need not be asked.
+    fn is_elected(&mut self, view: &View) -> bool {
+        let seeds = &self.shared.settings.seeds;
+        self.votes.record(&self.candidates[0], view.identity.clone());
+        let listed = seeds.iter().filter(|seed| lists(&view.topology, seed)).count();
+        (view.identity != Identity::None && listed * 2 > seeds.len()) || self.votes.elects(&view.identity, seeds)
+    }
+
+    /// Whether an unknown deployment has taken the place of the known one, and not just one of its addresses: no known
+    /// server is left, and it has most of their addresses, or the name of a seed has followed it to others.
+    fn is_recreated(&self, other: &Topology) -> bool {
+        let (current, source) = (self.shared.topology(), &self.candidates[0]);
+        let taken = current.nodes.iter().filter(|node| lists(other, &node.address)).count();
+        let is_name = matches!(source, Address::Tcp { host, .. } if host.parse::<IpAddr>().is_err());
+        current.nodes.iter().all(|node| node.health != Health::Answering)
+            && (taken * 2 > current.nodes.len()
+                || (taken == 0 && is_name && self.shared.settings.seeds.contains(source)))
+    }
+
+    fn accept(&mut self, view: View, was_requested: bool, now: u64) {
+        let View { topology, identity, epoch, is_failing_over, down_after_ms } = view;
+        if self.view.kind == Kind::Unknown && (1..=down_after_ms).contains(&self.shared.settings.failover_wait_ms) {
+            let line = format!(
+                "The Sentinels' down-after-milliseconds is {down_after_ms}, so requests can fail before a hung primary is \
+                 replaced. Set failover-wait above it"
+            );
+            self.shared.process.log(LogLevel::Warning, &line);
+        }
+        (self.identity, self.epoch) = (identity, (epoch, now));
         let source = self.candidates[0].clone();
         if let Some(hold) = self.hold.as_mut().filter(|hold| topology.nodes[0].address != hold.primary) {
             hold.until = hold.until.min(now + SETTLE_MS);
         } else {
             self.hold.take_if(|hold| source == hold.leader && !is_failing_over);
         }
-        topology.is_held = self.hold.is_some();
         (self.kind, self.failures, self.refreshed_at) = (topology.kind, 0, now);
-        self.poll_at = now + if topology.is_held { 5 * PAUSE_MS } else { POLL_MS };
-        self.learn_candidates(&topology);
-        let is_news = self.publish(topology);
-        let may_be_cut_off = was_requested && !is_news && self.hold.is_none() && now >= self.source_since + ROUND_MS;
+        self.poll_at = now + if self.hold.is_some() { 5 * PAUSE_MS } else { POLL_MS };
+        let is_doubted = (was_requested || topology.gap().is_some()) && topology == self.view;
+        self.probes.follow(&topology, &mut self.connections);
+        self.view = topology;
+        self.publish(now);
+        self.learn_candidates(&self.shared.topology());
+        let may_be_cut_off = is_doubted && self.hold.is_none() && now >= self.source_since + ROUND_MS;
         if may_be_cut_off && self.kind != Kind::Standalone {
             self.switch_source(1);
         }
@@ -286,16 +330,19 @@ impl Monitor {
         if topology.kind != Kind::Sentinel {
             return;
         }
-        let listeners = self.connections.iter().filter(|(id, _)| self.source != Some(**id));
-        let listeners: Vec<(ConnId, Address)> =
-            listeners.map(|(id, connection)| (*id, connection.address.clone())).collect();
-        let wanted: Vec<Address> = self.candidates.clone();
-        for (id, _) in listeners.iter().filter(|(_, address)| !wanted.contains(address)) {
-            self.close(*id);
-        }
-        for address in wanted.into_iter().filter(|address| listeners.iter().all(|(_, known)| known != address)) {
-            let id = self.open(address);
-            self.send(id, &["SUBSCRIBE", SwitchMaster::CHANNEL, FAILOVER_BEGINS, PROMOTED]);
+        self.listeners.retain(|id, address| {
+            let is_wanted = self.candidates.contains(address);
+            if !is_wanted {
+                self.connections.close(*id);
+            }
+            is_wanted
+        });
+        for address in &self.candidates {
+            if self.listeners.values().all(|known| known != address) {
+                let id = self.connections.open(address.clone());
+                self.connections.send(id, &["SUBSCRIBE", SwitchMaster::CHANNEL, FAILOVER_BEGINS, PROMOTED]);
+                self.listeners.insert(id, address.clone());
+            }
         }
     }
 
@@ -309,7 +356,7 @@ impl Monitor {
         let primary = self.shared.topology().primaries().next().map(|node| node.address.clone());
         if let Some(primary) = primary.filter(|_| channel.as_str() == Some(FAILOVER_BEGINS)) {
             self.hold = Some(Hold { leader: sentinel.clone(), primary, until: now + HOLD_MS });
-            self.amend(|topology| topology.is_held = true);
+            self.publish(now);
         }
         self.switch_source(self.candidates.iter().position(|known| *known == sentinel).unwrap_or(0));
         self.ask(now);
@@ -317,6 +364,9 @@ impl Monitor {
 
     fn fail(&mut self, reason: &str, now: u64) {
         let problem = format!("cannot read the topology from {}: {reason}", self.candidates[0]);
+        if self.identity == Identity::None {
+            self.votes.record(&self.candidates[0], Identity::None);
+        }
         // A standalone server that is only unreachable may still take writes, so no other seed replaces it.
         let stays = self.kind == Kind::Standalone && reason != survey::IS_REPLICA && self.failures == 0;
         self.switch_source(usize::from(!stays));
@@ -326,24 +376,26 @@ impl Monitor {
         if stays || self.failures >= self.candidates.len() {
             self.poll_at += ROUND_MS;
             self.failures = if stays { 0 } else { self.failures };
-            if self.shared.topology().problem.is_none() {
+            if self.view.problem.is_none() {
                 self.shared.process.log(LogLevel::Warning, &format!("The proxy {problem}"));
-                self.amend(|topology| topology.problem = Some(problem));
+                self.view.problem = Some(problem);
+                self.publish(now);
             }
         }
     }
 
-    fn amend(&mut self, change: impl FnOnce(&mut Topology)) {
-        let mut topology = (*self.shared.topology()).clone();
-        change(&mut topology);
-        self.publish(topology);
-    }
-
-    /// Returns whether the topology differs from the current one.
-    fn publish(&mut self, topology: Topology) -> bool {
-        let current = self.shared.topology();
+    fn publish(&mut self, now: u64) {
+        let (current, mut topology) = (self.shared.topology(), self.probes.apply(&self.view, now));
+        topology.is_held = self.hold.is_some();
         if *current == topology {
-            return false;
+            return;
+        }
+        if let Some(difference) = topology.difference.as_ref().filter(|_| topology.difference != current.difference) {
+            self.shared.process.log(LogLevel::Warning, &format!("The nodes are not configured alike: {difference}"));
+        }
+        for subject in topology.uncompared.iter().filter(|subject| !current.uncompared.contains(subject)) {
+            let line = format!("Cannot compare the nodes' {subject}: upstream-user may not read them");
+            self.shared.process.log(LogLevel::Notice, &line);
         }
         if !topology.routes_like(&current) || (current.problem.is_some() && topology.problem.is_none()) {
             let primaries: Vec<String> = topology.primaries().map(|node| node.address.to_string()).collect();
@@ -355,6 +407,11 @@ impl Monitor {
             self.shared.count(Stat::Topologies);
         }
         self.shared.publish(topology);
-        true
     }
+}
+
+/// Whether a working node or Sentinel of the view has this address.
+fn lists(view: &Topology, address: &Address) -> bool {
+    view.find(address).is_some_and(|node| !view.nodes[node].is_failed)
+        || view.sentinels.iter().any(|(known, is_up)| known == address && *is_up)
 }

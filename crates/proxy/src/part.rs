@@ -4,14 +4,15 @@ use resp::{ArgRange, Args, Error, Parsed, Parser, RequestLimits, encode};
 
 use crate::class::Merge;
 use crate::frame;
+use crate::scripts::{self, Sha};
 use crate::slab::Key;
 
 /// Where a part goes. Except for `Link`, this is resolved again for every attempt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// The primary of this slot. Without a cluster every key is in slot 0.
     Slot(u16),
-    /// The primary of the first slot. Keyless writes and Pub/Sub channels go there, so that they have one order.
+    /// The first healthy primary. Keyless writes and Pub/Sub channels go there, so that they have one order.
     Home,
     /// Any primary that is reachable.
     Any,
@@ -69,6 +70,8 @@ pub struct Join {
 pub enum Form {
     Command,
     Script,
+    /// A command with a cursor at this index.
+    Scan(u8),
     /// `MULTI`, this many commands, and `EXEC`.
     Transaction(u32),
     Watch,
@@ -106,6 +109,10 @@ pub struct Part {
     pub caching: Option<bool>,
     /// No later request had been received when it was queued.
     pub ends_batch: bool,
+    /// It contains `EVALSHA`, or may.
+    pub calls_scripts: bool,
+    /// How often its link was lost after it was sent.
+    pub losses: u8,
     pub retries: u32,
     pub sent_at: u64,
     /// The link of the latest attempt.
@@ -128,6 +135,8 @@ impl Part {
             is_asking: false,
             caching: None,
             ends_batch: false,
+            calls_scripts: false,
+            losses: 0,
             retries: 0,
             sent_at: 0,
             link: None,
@@ -186,6 +195,27 @@ impl Part {
     pub fn set_reply(&mut self, reply: &[u8]) {
         self.data.truncate(self.request_len);
         self.data.extend_from_slice(reply);
+    }
+
+    pub fn set_request(&mut self, request: Vec<u8>) {
+        (self.request_len, self.data) = (request.len(), request);
+    }
+
+    /// The request, which is one command, with another argument at `index`.
+    pub fn request_with(&self, index: usize, argument: &[u8]) -> Vec<u8> {
+        let words =
+            frame::words(self.request()).enumerate().map(|(at, word)| if at == index { argument } else { word });
+        let mut request = Vec::new();
+        encode::command(&mut request, &words.collect::<Vec<_>>());
+        request
+    }
+
+    /// The scripts that the request calls by their digest.
+    pub fn scripts(&self) -> impl Iterator<Item = Sha> {
+        frame::sequence(self.request()).map(frame::words).filter_map(|mut words| {
+            words.next()?.get(..7).filter(|name| name.eq_ignore_ascii_case(b"evalsha"))?;
+            scripts::parse_sha(words.next()?)
+        })
     }
 
     pub fn set_error(&mut self, error: &Error) {

@@ -45,12 +45,18 @@ pub struct Pool {
     pub profile: Profile,
     /// By node of the current topology.
     links: RefCell<Vec<Option<Key>>>,
+    /// The links that wait for a list, by its key.
+    pub list_waiters: RefCell<BTreeMap<Vec<u8>, Key>>,
 }
 
 impl Pool {
     #[inline]
     pub fn link(&self, node: usize) -> Option<Key> {
         *self.links.borrow().get(node)?
+    }
+
+    pub fn has_links(&self) -> bool {
+        self.links.borrow().iter().any(Option::is_some)
     }
 
     pub fn set_link(&self, node: usize, link: Option<Key>) {
@@ -68,7 +74,9 @@ pub struct Pools(BTreeMap<Profile, Rc<Pool>>);
 
 impl Pools {
     pub fn get(&mut self, profile: Profile) -> Rc<Pool> {
-        let new = |profile: &Profile| Rc::new(Pool { profile: profile.clone(), links: RefCell::default() });
+        let new = |profile: &Profile| {
+            Rc::new(Pool { profile: profile.clone(), links: RefCell::default(), list_waiters: RefCell::default() })
+        };
         self.0.entry(profile).or_insert_with_key(new).clone()
     }
 

@@ -1,9 +1,12 @@
 //! A worker's upstream side: its links, and the rules for sending and retrying parts.
 
 mod admit;
+mod cursor;
 mod links;
+mod list_waiters;
 mod order;
 mod outcome;
+mod preload;
 mod restore;
 mod retry;
 mod send;

@@ -1,4 +1,4 @@
-//! The scripts that clients have sent, kept to repair `NOSCRIPT` on a node that has not seen them.
+//! The scripts that clients have sent, kept to load them on a node before they are called there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sha1::{Digest, Sha1};
 
 /// The oldest scripts are dropped above either limit.
-const MOST_SCRIPTS: usize = 10_000;
+pub const MOST_SCRIPTS: usize = 10_000;
 const MOST_BYTES: usize = 16 << 20;
 
 pub type Sha = [u8; 20];
@@ -37,10 +37,17 @@ impl Scripts {
         }
     }
 
-    /// The script with this hexadecimal digest.
-    pub fn get(&self, hex: &[u8]) -> Option<Arc<[u8]>> {
-        let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-        let sha: Vec<u8> = hex.chunks(2).take(21).map(byte).collect::<Option<_>>()?;
-        self.bodies.get(&Sha::try_from(sha).ok()?).cloned()
+    pub fn get(&self, sha: &Sha) -> Option<Arc<[u8]>> {
+        self.bodies.get(sha).cloned()
     }
+}
+
+/// Reads a digest in hexadecimal.
+pub fn parse_sha(hex: &[u8]) -> Option<Sha> {
+    let (hex, mut sha) = (<&[u8; 40]>::try_from(hex).ok()?, Sha::default());
+    let digit = |at: usize| char::from(hex[at]).to_digit(16);
+    for (index, byte) in sha.iter_mut().enumerate() {
+        *byte = (digit(2 * index)? * 16 + digit(2 * index + 1)?) as u8;
+    }
+    Some(sha)
 }

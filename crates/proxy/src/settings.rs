@@ -1,6 +1,6 @@
 //! The directives that the routing core reads.
 
-use config::directives::proxy::{CrossSlot, ReadFrom};
+use config::directives::proxy::{CrossSlot, ReadFrom, UnknownOutcome};
 use config::{Config, OutputBufferLimits};
 use discovery::Address;
 
@@ -18,6 +18,7 @@ pub struct Settings {
     pub(crate) failover_wait_ms: u64,
     pub(crate) reads_from_replicas: bool,
     pub(crate) splits: bool,
+    pub(crate) closes_on_unknown_outcome: bool,
     pub(crate) protected_mode: bool,
     pub(crate) port: u16,
     pub(crate) max_clients: u64,
@@ -51,6 +52,7 @@ impl Settings {
             failover_wait_ms: millis(proxy.failover_wait).unwrap_or(0),
             reads_from_replicas: proxy.read_from == ReadFrom::Replica,
             splits: proxy.cross_slot == CrossSlot::Split,
+            closes_on_unknown_outcome: proxy.unknown_outcome == UnknownOutcome::Close,
             protected_mode: config.network.protected_mode,
             port: config.main_port(),
             max_clients: config.clients.maxclients.into(),

@@ -10,6 +10,7 @@ use newtypes::LogLevel;
 use parking_lot::Mutex;
 
 use crate::class::Handling;
+use crate::cursors::Cursors;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
 use crate::stats::{self, Stat, Totals};
@@ -23,6 +24,10 @@ pub trait Process: Send + Sync {
     fn wake_monitor(&self);
     fn log(&self, level: LogLevel, line: &str);
     fn id(&self) -> u32;
+    /// The serial numbers of the server, client and CA certificates, each with the seconds until it expires.
+    fn certificates(&self) -> [Option<(String, i64)>; 3] {
+        Default::default()
+    }
 }
 
 /// Where a client connects from.
@@ -32,6 +37,7 @@ pub struct Peer {
     pub local_address: String,
     /// It uses a loopback address or a Unix socket.
     pub is_local: bool,
+    pub fd: i32,
 }
 
 /// What `CLIENT LIST` shows of a client.
@@ -48,6 +54,20 @@ pub(crate) struct Card {
     /// The numbers of channels, patterns and shard channels.
     pub subscriptions: [usize; 3],
     pub is_killed: bool,
+    pub activity: Activity,
+}
+
+/// What changes with every request. Workers copy it to the card periodically, to keep the lock off the request path.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Activity {
+    pub at: u64,
+    pub command: Option<&'static str>,
+    pub is_blocked: bool,
+    /// The number and the size of the commands after `MULTI`.
+    pub multi: Option<(usize, usize)>,
+    pub input_bytes: usize,
+    pub queued_bytes: usize,
+    pub output_bytes: usize,
 }
 
 /// The state of one proxy that all its threads use.
@@ -60,6 +80,10 @@ pub struct Shared {
     /// By row of the registry.
     pub(crate) handling: Vec<Handling>,
     pub(crate) scripts: Mutex<Scripts>,
+    /// The number of `SCRIPT FLUSH` commands so far.
+    pub(crate) script_flushes: AtomicU64,
+    /// A connection pool may continue a scan on any of its connections.
+    pub(crate) cursors: Mutex<Cursors<16_384>>,
     pub(crate) totals: Totals,
     /// By client ID.
     pub(crate) cards: Mutex<BTreeMap<u64, Card>>,
@@ -68,6 +92,7 @@ pub struct Shared {
     wants_refresh: AtomicBool,
     needs_password: AtomicBool,
     is_stopping: AtomicBool,
+    has_logged_cross_slot: AtomicBool,
 }
 
 impl Shared {
@@ -81,6 +106,9 @@ impl Shared {
             registry: Registry::new(Mode::Server),
             handling: command::table::rows().map(Handling::of).collect(),
             scripts: Mutex::default(),
+            script_flushes: AtomicU64::new(0),
+            cursors: Mutex::default(),
+            has_logged_cross_slot: AtomicBool::new(false),
             totals: Totals::default(),
             cards: Mutex::default(),
             last_id: AtomicU64::new(0),
@@ -145,13 +173,27 @@ impl Shared {
             "ready",
             "gauge",
             "1 if every slot has a primary that is not known to be down.",
-            topology.unready().is_none().into(),
+            (topology.gap().is_none() && topology.unready().is_none()).into(),
         );
+        metric("ok", "gauge", "1 if proxy_status is ok.", topology.fault().is_none().into());
         metric("primaries", "gauge", "Primaries that serve slots.", topology.shards.len() as i64);
         for &(stat, field, kind, help) in stats::ALL {
             metric(field, kind, help, self.totals.get(stat));
         }
         page
+    }
+
+    /// Logs the first such error, because job queues tend to retry or hide it.
+    #[cold]
+    pub(crate) fn log_cross_slot(&self, error: &[u8]) {
+        if !self.has_logged_cross_slot.swap(true, Ordering::Relaxed) {
+            let error = String::from_utf8_lossy(&error[..error.len().min(512)]).replace(char::is_control, " ");
+            let line = format!(
+                "A request needs keys of several hash slots ({error}). Put a hash tag in the application's key prefix, as in \
+                 {{jobs}}; if it has no such setting, use a Sentinel group. Later CROSSSLOT errors are not logged"
+            );
+            self.process.log(LogLevel::Warning, &line);
+        }
     }
 
     pub(crate) fn count(&self, stat: Stat) {

@@ -24,6 +24,7 @@ stats! {
     Retries: "retries", "counter", "Requests sent again after a redirection, a refusal or a lost connection.";
     Failed: "requests_failed", "counter", "Requests that failed unexecuted because they could not be retried.";
     Unknown: "unknown_outcomes", "counter", "Writes that were sent and not answered.";
+    Abandoned: "clients_abandoned", "counter", "Clients that left during a failover, whose unsent requests were dropped.";
     LinksLost: "upstream_connections_lost", "counter", "Connections to servers that failed or timed out.";
     Topologies: "topology_changes", "counter", "Changes of the primaries or of their slots.";
 }

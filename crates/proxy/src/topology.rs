@@ -1,6 +1,8 @@
 //! Which node serves what. The monitor publishes a new value for every change.
 
-use discovery::{Address, SlotMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use discovery::{Address, NodeId, SlotMap};
 use newtypes::Slot;
 
 /// An index into [`Topology::nodes`].
@@ -18,12 +20,55 @@ pub(crate) enum Kind {
     Cluster,
 }
 
+/// What the monitor finds at a node's address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Health {
+    #[default]
+    Answering,
+    Silent,
+    /// Another server has taken the address.
+    Replaced,
+}
+
+/// Where a node is reached. It differs for another node at the same address, and after a host name has moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Endpoint(pub u64);
+
+/// One run of a server. It differs whenever the server may have restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Instance(pub u64);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub address: Address,
+    /// A cluster node that announces a host name has two addresses, and redirections may name either.
+    pub alias: Option<Address>,
+    pub id: Option<NodeId>,
+    pub endpoint: Endpoint,
+    pub instance: Instance,
     pub is_replica: bool,
-    /// The cluster or the Sentinels report it as down.
+    /// The cluster or a Sentinel reports it as down.
     pub is_failed: bool,
+    pub health: Health,
+}
+
+impl Node {
+    pub fn new(address: Address, id: Option<NodeId>, is_replica: bool, is_failed: bool) -> Node {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((&address, &id));
+        let (endpoint, instance) = (Endpoint(hash), Instance(hash));
+        Node { address, alias: None, id, endpoint, instance, is_replica, is_failed, health: Health::Answering }
+    }
+
+    /// Whether nothing speaks against it, so that it is preferred where there is a choice.
+    pub fn is_healthy(&self) -> bool {
+        !self.is_failed && self.health == Health::Answering
+    }
+
+    /// Whether it gets no requests. A report alone is not enough, because its source may be the one that is cut off.
+    #[inline]
+    pub fn is_down(&self) -> bool {
+        self.health != Health::Answering && (self.is_failed || self.health == Health::Replaced)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,14 +89,16 @@ pub struct Topology {
     pub(crate) shards: Vec<Shard>,
     /// For each slot, an index into `shards`. Empty without a cluster.
     owners: Vec<u16>,
-    /// The host names by which redirections may name cluster nodes, each with the node's address.
-    aliases: Vec<(Address, Address)>,
     /// The Sentinels, and whether each is up.
     pub(crate) sentinels: Vec<(Address, bool)>,
     /// A Sentinel failover is in progress, so nothing may be sent to the primary.
     pub(crate) is_held: bool,
     /// Why the latest attempts to read the topology failed.
     pub(crate) problem: Option<String>,
+    /// What should be equal on all nodes and is not.
+    pub(crate) difference: Option<String>,
+    /// What the proxy has no permission to compare.
+    pub(crate) uncompared: Vec<&'static str>,
 }
 
 impl Topology {
@@ -72,7 +119,11 @@ impl Topology {
         shards.sort_by_key(|(first, shard)| (first.is_none(), *first, &shard.primary.address));
         for (first, shard) in shards {
             let mut add = |member: &discovery::Member, is_replica| {
-                topology.nodes.push(Node { address: member.address.clone(), is_replica, is_failed: !member.online });
+                let named = nodes.iter().find(|node| node.id == member.id && !node.hostname.is_empty());
+                topology.nodes.push(Node {
+                    alias: named.map(|node| Address::tcp(&node.hostname, node.port)),
+                    ..Node::new(member.address.clone(), Some(member.id.clone()), is_replica, !member.online)
+                });
                 member.online.then_some(topology.nodes.len() - 1).ok_or(topology.nodes.len() - 1)
             };
             let (Ok(primary) | Err(primary)) = add(&shard.primary, false);
@@ -85,10 +136,6 @@ impl Topology {
                 topology.shards.push(Shard { primary, replicas, first_slot: first.number() });
             }
         }
-        let named = nodes.iter().filter(|node| !node.hostname.is_empty());
-        topology.aliases =
-            named.map(|node| (Address::tcp(&node.hostname, node.port), Address::tcp(&node.host, node.port))).collect();
-        topology.aliases.sort();
         topology
     }
 
@@ -104,9 +151,18 @@ impl Topology {
 
     /// A failed node may have left its address to a new one, which is preferred.
     pub(crate) fn find(&self, address: &Address) -> Option<NodeIndex> {
-        let address = self.aliases.iter().find(|(alias, _)| alias == address).map_or(address, |(_, own)| own);
-        let matching = self.nodes.iter().enumerate().filter(|(_, node)| node.address == *address);
+        let has_address = |node: &Node| node.address == *address || node.alias.as_ref() == Some(address);
+        let matching = self.nodes.iter().enumerate().filter(|(_, node)| has_address(node));
         matching.min_by_key(|(_, node)| node.is_failed).map(|(index, _)| index)
+    }
+
+    pub(crate) fn node_at(&self, endpoint: Endpoint) -> Option<NodeIndex> {
+        self.nodes.iter().position(|node| node.endpoint == endpoint)
+    }
+
+    /// The shard for keyless writes and Pub/Sub channels.
+    pub(crate) fn home(&self) -> Option<&Shard> {
+        self.shards.iter().find(|shard| self.nodes[shard.primary].is_healthy()).or(self.shards.first())
     }
 
     pub(crate) fn primaries(&self) -> impl Iterator<Item = &Node> {
@@ -116,7 +172,7 @@ impl Topology {
     /// Whether every slot has the same primary in both.
     pub(crate) fn routes_like(&self, other: &Topology) -> bool {
         self.owners == other.owners
-            && self.primaries().map(|node| &node.address).eq(other.primaries().map(|node| &node.address))
+            && self.primaries().map(|node| node.endpoint).eq(other.primaries().map(|node| node.endpoint))
     }
 
     /// A checksum of which primary serves which slots, equal in all proxies.
@@ -138,14 +194,32 @@ impl Topology {
         }
     }
 
-    /// Why some requests cannot be served now.
+    /// Why no request can be served now. A fault that leaves some shard working affects all proxies alike, so a load
+    /// balancer must not remove them for it.
     pub fn unready(&self) -> Option<String> {
-        if let Some(problem) = &self.problem {
-            Some(problem.clone())
-        } else if self.kind == Kind::Unknown {
+        let serves = |node: &Node| match self.kind {
+            Kind::Sentinel => node.health == Health::Answering,
+            Kind::Standalone => self.problem.is_none(),
+            _ => node.is_healthy(),
+        };
+        self.fault().filter(|_| !self.primaries().any(serves))
+    }
+
+    /// The most serious thing that is wrong.
+    pub fn fault(&self) -> Option<String> {
+        self.problem.clone().or_else(|| self.gap()).or_else(|| self.difference.clone())
+    }
+
+    /// Why some slot has no working primary.
+    pub(crate) fn gap(&self) -> Option<String> {
+        if self.kind == Kind::Unknown {
             Some("no upstream has answered yet".to_owned())
-        } else if let Some(node) = self.primaries().find(|node| node.is_failed) {
-            Some(format!("the primary {} is down", node.address))
+        } else if let Some(node) = self.primaries().find(|node| !node.is_healthy()) {
+            Some(match node.health {
+                Health::Replaced => format!("the primary {} is down, and another server has its address", node.address),
+                _ if node.is_failed => format!("the primary {} is down", node.address),
+                _ => format!("the primary {} does not answer", node.address),
+            })
         } else {
             let unassigned = self.owners.iter().filter(|&&owner| owner == UNASSIGNED).count();
             (unassigned > 0).then(|| format!("{unassigned} hash slots are not assigned"))

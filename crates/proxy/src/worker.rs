@@ -8,7 +8,9 @@ mod advance;
 mod connection;
 mod input;
 mod limits;
+mod logins;
 mod replies;
+mod stalls;
 mod upkeep;
 
 use std::cmp::Reverse;
@@ -60,6 +62,7 @@ pub struct Worker {
     timers: BinaryHeap<Reverse<(u64, Key)>>,
     touched: Vec<usize>,
     upkeep_at: u64,
+    check_logins_at: u64,
     /// The memory of this worker's clients.
     memory: usize,
     is_stopping: bool,
@@ -79,6 +82,7 @@ impl Worker {
             timers: BinaryHeap::new(),
             touched: Vec::new(),
             upkeep_at: now,
+            check_logins_at: now,
             memory: 0,
             is_stopping: false,
             discarded: Vec::new(),
@@ -140,7 +144,13 @@ impl Worker {
     #[inline]
     pub fn wants_input(&self, token: usize) -> bool {
         match self.socket(token) {
-            Socket::Client(key) => !self.is_stopping && self.connections.get(key).is_some_and(Connection::wants_input),
+            Socket::Client(key) => {
+                !self.is_stopping
+                    && self
+                        .connections
+                        .get(key)
+                        .is_some_and(|connection| connection.wants_input(&self.router.shared.settings))
+            }
             Socket::Link(_) => true,
             Socket::Ended(_) => false,
         }
@@ -241,6 +251,14 @@ impl Worker {
         matches!(self.socket(token), Socket::Client(key) if self.connections.get(key).is_some_and(Connection::owes_replies))
     }
 
+    /// Whether the client's requests are waiting for their next attempt.
+    pub fn is_waiting(&self, token: usize) -> bool {
+        let Socket::Client(key) = self.socket(token) else { return false };
+        self.connections
+            .get(key)
+            .is_some_and(|connection| connection.client.waiting > 0 && connection.client.in_flight == 0)
+    }
+
     #[inline]
     pub fn verdict(&self, token: usize) -> Verdict {
         match self.socket(token) {
@@ -249,6 +267,16 @@ impl Worker {
             }
             Socket::Client(_) | Socket::Link(_) => Verdict::Keep,
             Socket::Ended(verdict) => verdict,
+        }
+    }
+
+    /// The peer has closed its sending side. That looks the same whether it has left or still reads.
+    pub fn input_ended(&mut self, token: usize) {
+        if let Socket::Client(key) = self.socket(token)
+            && let Some(connection) = self.connections.get_mut(key)
+            && !std::mem::replace(&mut connection.has_left, true)
+        {
+            self.schedule(key);
         }
     }
 

@@ -97,6 +97,8 @@ pub trait Connections {
     fn connected(&mut self, _token: usize, _result: io::Result<Option<SocketAddr>>) {}
     /// An error has ended the connection; `closed` follows. Without this, the peer has closed it, or the handler has.
     fn broken(&mut self, _token: usize, _why: io::ErrorKind) {}
+    /// The peer has closed its sending side, and all of its bytes have been read. This may be reported more than once.
+    fn input_ended(&mut self, _token: usize) {}
     /// The buffer to which bytes are appended as they are read. Bytes that the handler has consumed it removes before it
     /// returns from `received`; when none are left the reactor may take the memory.
     fn input(&mut self, token: usize) -> &mut Vec<u8>;
@@ -496,6 +498,9 @@ impl Core {
         if let Some(Some(conn)) = self.conns.get_mut(token) {
             let want = handler.want(token);
             self.streams |= want > 0;
+            if conn.eof {
+                handler.input_ended(token);
+            }
             if conn.eof || conn.broken.is_some() {
                 self.flush.push(token);
             }

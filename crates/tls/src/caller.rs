@@ -79,6 +79,11 @@ impl Caller {
         Ok(Caller { config: calling_config(&choice, own, authorities.map(Arc::new))?, name })
     }
 
+    /// The same, with `host` as the server name (SNI) if it is a DNS name.
+    pub fn for_host(&self, host: &str) -> Caller {
+        Caller { config: self.config.clone(), name: ServerName::try_from(host.to_owned()).ok() }
+    }
+
     /// A session with a server that is called now.
     pub fn session(&self) -> Result<Session, Error> {
         Session::client(self.config.clone(), self.name.clone())

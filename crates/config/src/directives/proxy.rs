@@ -1,7 +1,7 @@
 //! The directives of `rubellite proxy`. A server refuses to start with them.
 
 use super::INT_MAX;
-use crate::kind::{YES_NO, addresses, anything, choice, int, optional_text};
+use crate::kind::{YES_NO, anything, choice, int, optional_text, upstreams};
 
 choice! {
     /// Which nodes serve read-only commands.
@@ -23,15 +23,26 @@ choice! {
     }
 }
 
+choice! {
+    /// What a client sees when its write was sent and not answered.
+    UnknownOutcome {
+        /// An error that libraries do not retry.
+        Error = "error",
+        /// Its connection is closed, as by a failed server.
+        Close = "close",
+    }
+}
+
 section! {
     /// The proxy.
     Proxy in proxy;
 
-    /// The `host:port` addresses of cluster nodes, of Sentinels, or of a standalone server.
-    upstream: Vec<Vec<u8>> = Vec::new() => "upstream", addresses(), [immutable, hidden];
+    /// The `host:port` addresses of cluster nodes, of Sentinels, or of a standalone server, separated by spaces or
+    /// commas. Several lines add up; the command line replaces the file's.
+    upstream: Vec<Vec<u8>> = Vec::new() => "upstream", upstreams(), [immutable, hidden];
     /// The name under which the Sentinels monitor the primary. It may be omitted if they monitor only one.
     upstream_name: Option<Vec<u8>> = None => "upstream-name", optional_text(anything), [immutable, hidden];
-    /// The ACL user that reads the topology. Clients' requests never run as this user.
+    /// The ACL user that reads the topology and checks the nodes. Clients' requests never run as this user.
     upstream_user: Option<Vec<u8>> = None => "upstream-user", optional_text(anything), [immutable, hidden];
     /// The password of `upstream-user`, or of the default user.
     upstream_password: Option<Vec<u8>> = None => "upstream-password", optional_text(anything),
@@ -43,6 +54,9 @@ section! {
     upstream_timeout: u32 = 30 => "upstream-timeout", int(0, INT_MAX), [immutable, hidden];
     /// Seconds for which a request waits for an unavailable shard before it fails.
     failover_wait: u32 = 20 => "failover-wait", int(0, INT_MAX), [immutable, hidden];
+    /// What a client sees when its write was sent and not answered. After `close`, many libraries reconnect and repeat
+    /// the write.
+    unknown_outcome: UnknownOutcome = UnknownOutcome::Error => "unknown-outcome", choice(), [immutable, hidden];
     /// Which nodes serve read-only commands. Reads from a replica may be stale.
     read_from: ReadFrom = ReadFrom::Primary => "read-from", choice(), [immutable, hidden];
     /// Whether transactions and blocking list pops may span hash slots. `split` gives up the isolation of such a

@@ -252,6 +252,36 @@ impl Kind for Addresses {
     }
 }
 
+/// The proxy's seeds, separated by spaces or commas. A further line adds to them.
+pub(crate) struct Upstreams;
+
+pub(crate) const fn upstreams() -> Upstreams {
+    Upstreams
+}
+
+impl Kind for Upstreams {
+    type Value = Vec<Vec<u8>>;
+    const TAKES_WORDS: bool = true;
+
+    fn parse(&self, words: &[Vec<u8>], given: Given<'_, Self::Value>) -> Result<Self::Value, Reason> {
+        let mut all = if given.again { given.current.clone() } else { Vec::new() };
+        for word in words.iter().flat_map(|word| word.split(|&byte| byte == b',')) {
+            if !word.is_empty() && !all.iter().any(|known| known == word) {
+                all.push(word.to_vec());
+            }
+        }
+        Ok(all)
+    }
+
+    fn show(&self, value: &Self::Value) -> Vec<u8> {
+        Addresses.show(value)
+    }
+
+    fn lines(&self, name: &str, value: &Self::Value, default: &Self::Value) -> Vec<RewriteLine> {
+        Addresses.lines(name, value, default)
+    }
+}
+
 /// A host, by name or address, and its port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {

@@ -155,10 +155,12 @@ fn both_sides_speak_tls() {
     let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(tls::text);
     let files = ["--tls-cert-file", &certificate, "--tls-key-file", &key, "--tls-ca-cert-file", &authority];
     let arguments = [&["--upstream-tls", "yes", "--tls-port", &port.to_string()][..], &files].concat().join(" ");
-    let _proxy = Server::proxy(&[([127, 0, 0, 1], upstream).into()], &arguments.split(' ').collect::<Vec<_>>());
+    let proxy = Server::proxy(&[([127, 0, 0, 1], upstream).into()], &arguments.split(' ').collect::<Vec<_>>());
     assert_eq!(tls::call(port, Some("client"), &["SET", "k", "v"]), tls::simple("OK"));
     assert_eq!(server.run("GET k").text(), "v");
     assert!(tls::call(port, None, &["GET", "k"]).is_err());
+    assert_ne!(proxy.info("tls_server_cert_serial"), "none");
+    assert_eq!(Server::proxy(&[server.address()], &[]).info("tls_server_cert_serial"), "none");
 }
 
 #[test]
@@ -176,4 +178,51 @@ fn a_shutdown_answers_what_was_received() {
     control.run("CLIENT UNPAUSE");
     assert_eq!(writer.receive().unwrap().integer(), 1);
     assert!(proxy.wait_for_end().success());
+}
+
+#[test]
+fn the_ca_file_is_reloaded_without_a_certificate_of_the_proxy_s_own() {
+    let (server, upstream) = tls::server(&["--tls-auth-clients", "no"]);
+    let trusted = server.file("trusted.crt");
+    std::fs::copy(tls::certificate("client.crt"), &trusted).unwrap();
+    let arguments =
+        ["--upstream-tls", "yes", "--tls-auto-reload-interval", "1", "--tls-ca-cert-file", trusted.to_str().unwrap()];
+    let proxy = Server::proxy(&[([127, 0, 0, 1], upstream).into()], &arguments);
+    assert!(proxy.run("GET k").is_error());
+    std::fs::copy(tls::certificate("authority.crt"), &trusted).unwrap();
+    wait::until("the new CA to be trusted", || !proxy.run("GET k").is_error());
+}
+
+#[test]
+fn a_further_upstream_option_adds_seeds() {
+    let server = Server::start(&[]);
+    let dead = format!("127.0.0.1:{},127.0.0.1:{}", ports::claim(), ports::claim());
+    Server::proxy(&[server.address()], &["--upstream", &dead]).connect().expect("SET k v", "OK");
+}
+
+#[test]
+fn a_client_that_closes_its_connection_during_an_outage_is_dropped() {
+    let (mut server, proxy) = pair(&[], &["--failover-wait", "600"]);
+    let (mut client, mut observer) = (proxy.connect(), proxy.connect());
+    client.expect("PING", "PONG");
+    observer.expect("PING", "PONG");
+    server.kill();
+    client.send(&["INCR", "n"]).unwrap();
+    client.close();
+    wait::until("the client to be dropped", || observer.run("INFO proxy").text().contains("proxy_clients_abandoned:1"));
+    server.boot();
+    observer.expect("GET n", "(nil)");
+}
+
+#[test]
+fn client_list_shows_what_other_clients_are_doing() {
+    let (_server, proxy) = pair(&[], &[]);
+    let mut client = proxy.connect();
+    client.run("MULTI");
+    client.run("SET k v");
+    wait::until("the transaction to be listed", || {
+        let is_it =
+            |line: &str| [" flags=x ", " multi=1 ", " cmd=set ", " tot-mem="].iter().all(|field| line.contains(field));
+        proxy.run("CLIENT LIST").text().lines().any(is_it)
+    });
 }

@@ -2,12 +2,11 @@
 
 use command::row::ArgFlags;
 use command::{Group, Row};
-use resp::error::proxy as errors;
 use resp::{Args, integer};
 
 use super::forward::{self, CrossSlot};
-use super::list_pop;
 use super::task::{Flow, Task, call, deadline, encoded, finish, reject};
+use super::{list_pop, stream_read};
 use crate::client::Client;
 use crate::part::{Form, Part, Target, Timeout, Via};
 use crate::router::Router;
@@ -24,13 +23,20 @@ pub fn command(router: &mut Router, client: &mut Client, row: &Row, args: Args<'
             let pop = list_pop::Pop::new(row, args);
             return match (pop, timeout_ms) {
                 (Some(pop), Some(timeout_ms)) if router.shared.settings.splits => pop.start(timeout_ms),
-                (pop, _) => {
-                    reject(client, &errors::cross_slot(one, other, pop.is_some() && !router.shared.settings.splits))
-                }
+                (pop, _) => reject(
+                    client,
+                    &forward::cross_slot(router, one, other, pop.is_some() && !router.shared.settings.splits),
+                ),
             };
         }
     };
     let target = place.map_or(Target::Any, |place| Target::Slot(place.slot));
+    if !writes
+        && is_millis
+        && let Some(read) = stream_read::Read::new(row, args, target)
+    {
+        return read.start(index, timeout_ms.unwrap_or(0));
+    }
     // The server may accept a spelling that the proxy does not understand, so such a command gets a private link too.
     privately(encoded(args), target, writes, index, is_millis, timeout_ms.unwrap_or(0))
 }

@@ -11,9 +11,12 @@ use crate::client::Client;
 use crate::frame;
 use crate::part::{Form, Part, Target};
 use crate::router::Router;
-use crate::shared::Card;
+use crate::shared::{Activity, Card};
 
 pub fn command(router: &mut Router, client: &mut Client, row: &'static Row, args: Args<'_>) -> Flow {
+    update_card(router, client, |card| {
+        card.activity = Activity { at: router.now, command: client.last_command, ..Activity::default() }
+    });
     match row.name() {
         "id" => {
             let id = client.id as i64;
@@ -76,15 +79,27 @@ fn reply_mode(client: &mut Client, mode: &[u8]) -> Flow {
 
 fn describe(id: u64, card: &Card, now: u64) -> String {
     let [channels, patterns, shard_channels] = card.subscriptions;
+    let Activity { at, command, is_blocked, multi, input_bytes, queued_bytes, output_bytes } = card.activity;
+    let (multi_len, multi_bytes) = multi.map_or((-1, 0), |(len, bytes)| (len as i64, bytes));
+    let flags = [(is_subscriber(card), 'P'), (multi.is_some(), 'x'), (is_blocked, 'b')];
+    let flags: String = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
+    // The proxy has no fixed buffers and no reply list, but libraries require their fields.
     format!(
-        "id={id} addr={} laddr={} name={} age={} flags={} db={} sub={channels} psub={patterns} ssub={shard_channels} user={} \
-         resp={} lib-name={} lib-ver={}\n",
+        "id={id} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={channels} psub={patterns} \
+         ssub={shard_channels} multi={multi_len} qbuf={input_bytes} qbuf-free=0 argv-mem={queued_bytes} \
+         multi-mem={multi_bytes} obl=0 oll=0 omem={output_bytes} tot-mem={} events={} cmd={} user={} redir=-1 resp={} \
+         lib-name={} lib-ver={}\n",
         card.peer.address,
         card.peer.local_address,
+        card.peer.fd,
         String::from_utf8_lossy(&card.name),
         now.saturating_sub(card.connected_at) / 1000,
-        if is_subscriber(card) { 'P' } else { 'N' },
+        now.saturating_sub(at.max(card.connected_at)) / 1000,
+        if flags.is_empty() { "N" } else { &flags },
         card.db,
+        input_bytes + queued_bytes + multi_bytes + output_bytes,
+        if output_bytes > 0 { "rw" } else { "r" },
+        command.unwrap_or("NULL"),
         card.user.escape_ascii(),
         card.resp,
         String::from_utf8_lossy(&card.lib_name),

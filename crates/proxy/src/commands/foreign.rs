@@ -25,7 +25,7 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
         client.is_closing = true;
         return Flow::Done;
     }
-    if let Some(error) = client.lookup_error.take() {
+    if let Some(Err(error)) = client.lookup.take() {
         return reject(client, &error);
     }
     let known =
@@ -56,7 +56,7 @@ fn look_up(router: &mut Router, client: &mut Client, name: Vec<u8>) -> Option<Ta
     call(router, client, Part::ask(&[b"COMMAND", &b"INFO"[..], &name], Target::Any), |router, client, part| {
         // An error concerns this client alone, so it is not cached.
         if let Some(error) = frame::error(part.reply()) {
-            client.lookup_error = Some(Error::foreign(error));
+            client.lookup = Some(Err(Error::foreign(error)));
             return None;
         }
         if router.foreign.len() >= MOST_NAMES {

@@ -24,6 +24,14 @@ pub struct Place<'a> {
 /// Two keys in different slots.
 pub struct CrossSlot<'a>(pub &'a [u8], pub &'a [u8]);
 
+/// The error for two keys in different slots. `can_split` says whether `cross-slot split` would allow the request.
+#[cold]
+pub fn cross_slot(router: &Router, one: &[u8], other: &[u8], can_split: bool) -> resp::Error {
+    let error = errors::cross_slot(one, other, can_split);
+    router.shared.log_cross_slot(error.text());
+    error
+}
+
 /// `None` if the request has no keys. Malformed requests have none, and the server rejects them.
 #[inline]
 pub fn place<'a>(router: &Router, row: &Row, args: Args<'a>) -> Result<Option<Place<'a>>, CrossSlot<'a>> {
@@ -53,7 +61,7 @@ pub fn command(router: &mut Router, client: &mut Client, row: &Row, args: Args<'
             let is_keyed_read = form == Form::Command && row.has(Flags::READONLY) && row.has_keys();
             request(router, client, args, place, writes, form, is_keyed_read)
         }
-        Err(CrossSlot(one, other)) => reject(client, &errors::cross_slot(one, other, false)),
+        Err(CrossSlot(one, other)) => reject(client, &cross_slot(router, one, other, false)),
     }
 }
 
@@ -87,6 +95,7 @@ pub fn request(
     args.encode_into(&mut request);
     let mut part = Part::new(request, target, writes);
     (part.via, part.form, part.delivery) = (via, form, client.delivery());
+    part.calls_scripts = form == Form::Script;
     router.submit(client, part);
     Flow::Done
 }

@@ -49,8 +49,8 @@ pub fn info(args: Args<'_>) -> Flow {
     let has_own_section = is_diagnosis || words.len() == 1 || names("default");
     start(move |router, client| {
         // It is needed most during an outage, so it waits for no single shard.
-        let is_failed = |target| router.node_of(target, None).is_ok_and(|node| router.topology.nodes[node].is_failed);
-        let targets: Vec<_> = fan_out::shards(router).into_iter().filter(|&target| !is_failed(target)).collect();
+        let targets: Vec<_> =
+            fan_out::shards(router).into_iter().filter(|&target| fan_out::is_live(router, target)).collect();
         for target in targets {
             router.submit(client, Part::ask(&words, target).once());
         }
@@ -105,6 +105,7 @@ fn combine(router: &Router, pages: &[String]) -> String {
             "uptime_in_days" => Some((uptime / 86_400).to_string()),
             "connected_clients" => Some(router.shared.totals.get(Stat::Clients).to_string()),
             "maxclients" => Some(router.shared.settings.max_clients.to_string()),
+            _ if name.starts_with("tls_") => certificate_field(router, name),
             _ => sum(name).map(|n| n.to_string()).or_else(|| name.strip_suffix("_human").and_then(sum).map(human)),
         };
         let _ = match value {
@@ -116,6 +117,18 @@ fn combine(router: &Router, pages: &[String]) -> String {
         }
     }
     out
+}
+
+/// Clients see the proxy's certificates, not the servers'.
+fn certificate_field(router: &Router, name: &str) -> Option<String> {
+    let (which, field) = name.strip_prefix("tls_")?.split_once("_cert_")?;
+    let index = ["server", "client", "ca"].iter().position(|known| *known == which)?;
+    let (serial, seconds) = router.shared.process.certificates()[index].take().unwrap_or(("none".to_owned(), 0));
+    match field {
+        "serial" => Some(serial),
+        "expires_in_seconds" => Some(seconds.to_string()),
+        _ => None,
+    }
 }
 
 fn keyspace(pages: &[Fields], out: &mut String) {
@@ -150,9 +163,11 @@ fn own_section(router: &Router, out: &mut String) {
     field("process_id", &shared.process.id());
     field("threads", &shared.threads);
     field("upstream_kind", &topology.kind_name());
-    field("status", &topology.unready().map_or("ok".to_owned(), |why| why.replace(['\r', '\n', '='], " ")));
+    field("status", &topology.fault().map_or("ok".to_owned(), |why| why.replace(['\r', '\n', '='], " ")));
     field("read_from", &if shared.settings.reads_from_replicas { "replica" } else { "primary" });
     field("cross_slot", &if shared.settings.splits { "split" } else { "refuse" });
+    field("unknown_outcome", &if shared.settings.closes_on_unknown_outcome { "close" } else { "error" });
+    field("not_compared", &topology.uncompared.join(","));
     for &(stat, name, ..) in stats::ALL {
         field(name, &shared.totals.get(stat));
     }

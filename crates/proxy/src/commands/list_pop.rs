@@ -1,8 +1,7 @@
 //! `BLPOP`, `BRPOP` and `BLMPOP` across slots, with `cross-slot split`.
 //!
-//! The keys are tried in order without blocking. If all are empty, one link per key waits with `BLMOVE k k LEFT LEFT`,
-//! which consumes nothing, and the keys are tried again when one returns. Real pops are never raced, because the loser's
-//! element would be lost.
+//! The keys are tried in order without blocking. If all are empty, the client waits until one has an element
+//! (`router/list_waiters.rs`) and tries again. Real pops are never raced, because the loser's element would be lost.
 
 use command::Row;
 use resp::{Args, Reply};
@@ -10,15 +9,15 @@ use resp::{Args, Reply};
 use super::task::{Flow, Task, call, deadline, finish, start, words};
 use crate::client::Client;
 use crate::frame;
-use crate::link::{self, Purpose, Recipient};
+use crate::link;
 use crate::part::{Form, Part, Target};
 use crate::router::Router;
 
 /// Further keys are polled.
 const MOST_WAITERS: usize = 32;
 const POLL_MS: u64 = 100;
-/// A waiter outlives the command that started it, and serves the client's next one, for up to this long.
-const WAITER_SECONDS: u64 = 5;
+/// The keys are tried again after this time even if no waiter has answered.
+const RECHECK_MS: u64 = 30_000;
 
 pub struct Pop {
     keys: Vec<Vec<u8>>,
@@ -54,6 +53,7 @@ impl Pop {
             if frame::is_null(part.reply()) {
                 return self.attempt(router, client, index + 1);
             }
+            router.leave_lists(client);
             if frame::bulk(part.reply()).is_none() {
                 return finish(client, part.reply());
             }
@@ -69,24 +69,13 @@ impl Pop {
 
     fn wait(self, router: &mut Router, client: &mut Client) -> Option<Task> {
         if router.now >= self.until || router.shared.is_stopping() {
+            router.leave_lists(client);
             client.answer(Reply::null_array);
             return None;
         }
-        router.release(client, |link| matches!(&link.purpose, Purpose::ListWaiter(key) if !self.keys.contains(key)));
-        let armed = self.keys.iter().take(MOST_WAITERS).filter(|key| arm(router, client, key).is_some()).count();
-        let pause = if armed == self.keys.len() { WAITER_SECONDS * 1000 } else { POLL_MS };
+        let awaited = self.keys.iter().take(MOST_WAITERS).filter_map(|key| router.await_list(client, key)).count();
+        let pause = if awaited == self.keys.len() { RECHECK_MS } else { POLL_MS };
         let not_before = self.until.min(router.now + pause);
         Some(Task { not_before, ..Task::new(|router, client, _| self.attempt(router, client, 0)).blocking() })
     }
-}
-
-/// Makes sure that a link waits for the list.
-fn arm(router: &mut Router, client: &mut Client, key: &[u8]) -> Option<()> {
-    let node = router.node_of(Target::Slot(router.slot(key)), None).ok()?;
-    let link = router.ensure_link(client, node, Purpose::ListWaiter(key.to_vec()))?;
-    if router.links.get(link)?.pending.is_empty() {
-        let request = link::request(&[b"BLMOVE", key, key, b"LEFT", b"LEFT", WAITER_SECONDS.to_string().as_bytes()]);
-        router.send_aside(link, &request, 1, Recipient::Task, router.now + WAITER_SECONDS * 1000);
-    }
-    Some(())
 }

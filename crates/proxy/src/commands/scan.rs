@@ -17,7 +17,7 @@ use structures::crc16;
 use super::task::{Flow, Task, call, fail, finish, reject, start, words};
 use crate::client::Client;
 use crate::frame;
-use crate::part::{Part, Target};
+use crate::part::{Form, Part, Target};
 use crate::router::Router;
 
 const BY_SLOT: u64 = 1 << 62;
@@ -149,7 +149,7 @@ impl Scan {
         let Some(slot) = topology.shards.get(shard).map(|shard| shard.first_slot) else {
             return self.answer(client, 0);
         };
-        let part = self.request(client, "SCAN", cursor.to_string().into_bytes(), slot);
+        let part = self.request(client, "SCAN", cursor.to_string().into_bytes(), slot).form(Form::Scan(1));
         call(router, client, part, move |router, client, part| {
             let Some((text, keys)) = page(part.reply()) else { return finish(client, part.reply()) };
             self.take(keys);

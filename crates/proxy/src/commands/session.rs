@@ -11,7 +11,7 @@ use resp::{Args, Error, Proto, Reply, integer};
 use super::task::{Flow, Task, answer, call, fail, finish, reject, start, words};
 use crate::client::{Access, Client};
 use crate::frame;
-use crate::link::Purpose;
+use crate::link::{Link, Purpose};
 use crate::part::{Part, State, Target, Via};
 use crate::pool::{Login, Profile};
 use crate::router::Router;
@@ -91,11 +91,35 @@ fn authenticate(
         return fail(client, &acl::WRONGPASS);
     }
     let command = [&[b"AUTH".to_vec()], &credentials[..]].concat();
-    try_out(router, client, Profile { login: Login::Verifier, ..Profile::default() }, &command, |router, client, _| {
-        client.access = Access::Granted;
-        switch(router, client, Profile { login: Login::Auth(credentials), ..client.pool.profile.clone() });
-        next(router, client)
-    })
+    try_out(
+        router,
+        client,
+        Profile { login: Login::Verifier, ..Profile::default() },
+        &command.clone(),
+        move |router, client, _| {
+            client.access = Access::Granted;
+            // The client's own links log in again, so that they keep their subscriptions, watched keys and tracking.
+            for key in client.links.clone() {
+                if router.links.get(key).is_some_and(|link| {
+                    link.is_ready && link.node.is_some_and(|node| router.topology.nodes[node].is_healthy())
+                }) {
+                    router.submit(client, Part::ask(&command, Target::Link(key)));
+                }
+            }
+            Some(Task::new(|router, client, parts| {
+                let profile = Profile { login: Login::Auth(credentials), ..client.pool.profile.clone() };
+                for key in parts.iter().filter(|part| frame::error(part.reply()).is_none()).filter_map(|part| part.link)
+                {
+                    if let Some(link) = router.links.get_mut(key) {
+                        link.pool =
+                            router.pools.get(Profile { login: profile.login.clone(), ..link.pool.profile.clone() });
+                    }
+                }
+                switch(router, client, profile);
+                next(router, client)
+            }))
+        },
+    )
 }
 
 /// Sends a command on a link with this profile. Its error ends the task, and any other reply goes to `next`.
@@ -120,15 +144,20 @@ fn try_out(
     })
 }
 
-/// Moves the client to another pool. Its own links have the old state, so they are replaced.
+/// Moves the client to another pool. Those of its own links that have the old state are replaced.
 fn switch(router: &mut Router, client: &mut Client, profile: Profile) {
     let pool = router.pools.get(profile);
     if Rc::ptr_eq(&pool, &client.pool) {
         return;
     }
-    let old = std::mem::replace(&mut client.pool, pool.clone());
-    let keeps_subscribers = old.profile.login == pool.profile.login && old.profile.is_resp3 == pool.profile.is_resp3;
-    router.release(client, |link| link.purpose != Purpose::Subscriber || !keeps_subscribers);
+    client.pool = pool.clone();
+    let is_outdated = |link: &Link| {
+        let (old, new) = (&link.pool.profile, &pool.profile);
+        old.login != new.login
+            || old.is_resp3 != new.is_resp3
+            || (old.db != new.db && link.purpose != Purpose::Subscriber)
+    };
+    router.release(client, is_outdated);
     client.out.proto = pool.profile.proto();
     client.tracking = client.tracking.take().filter(|_| pool.profile.is_resp3);
     client.invalidate_all();

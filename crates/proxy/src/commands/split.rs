@@ -2,7 +2,7 @@
 
 use command::Row;
 use command::keyspec::Find;
-use resp::error::{common, proxy as errors};
+use resp::error::common;
 use resp::{Args, Error, encode};
 use smallvec::SmallVec;
 
@@ -33,7 +33,7 @@ impl<'a> Split<'a> {
         let (step, is_counted) = match row.key_specs.first().map(|spec| spec.find) {
             Some(Find::Range { step, .. }) => (step as usize, false),
             Some(Find::Keynum { step, .. }) => (step as usize, true),
-            _ => return Err(errors::cross_slot(cross.0, cross.1, false)),
+            _ => return Err(forward::cross_slot(router, cross.0, cross.1, false)),
         };
         let found = row.keys_of(&args).unwrap_or_default();
         let first = found.first().map_or(1, |key| key.index as usize);
@@ -44,7 +44,7 @@ impl<'a> Split<'a> {
         // A condition is about all keys together.
         if args.from(end).iter().any(|option| option.eq_ignore_ascii_case(b"nx") || option.eq_ignore_ascii_case(b"xx"))
         {
-            return Err(errors::cross_slot(cross.0, cross.1, false));
+            return Err(forward::cross_slot(router, cross.0, cross.1, false));
         }
         let mut keys: SmallVec<_> =
             found.iter().map(|key| (router.slot(&args[key.index as usize]), key.index)).collect();

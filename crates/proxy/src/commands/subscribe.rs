@@ -5,6 +5,7 @@
 
 use resp::Args;
 
+use super::fan_out;
 use super::session::update_card;
 use super::task::{Flow, Task, finish, start, words};
 use crate::class::Topic;
@@ -19,10 +20,15 @@ pub fn subscribe(topic: Topic, args: Args<'_>) -> Flow {
     start(move |router, client| {
         let epoch = router.epoch;
         client.is_subscribing = true;
-        let first = router.topology.shards.first().map(|shard| shard.primary);
+        let first = router.topology.home().map(|shard| shard.primary);
         let stayed = client.home.filter(|_| router.home_of(client).is_some_and(|node| Some(node) != first));
         for name in &names {
             for target in topic.targets(name, &router.topology) {
+                if topic != Topic::ShardChannel && target != Target::Home && !fan_out::is_live(router, target) {
+                    // The shard's notifications are subscribed to when it is back.
+                    client.needs_restore = true;
+                    continue;
+                }
                 let target = stayed.filter(|_| target == Target::Home).map_or(target, Target::Link);
                 router.submit(client, Part::ask(&[topic.subscribe(), name], target).via(Via::Subscriber));
             }

@@ -26,7 +26,7 @@ pub fn tracking(client: &mut Client, args: Args<'_>) -> Flow {
     }
     let command = args.to_owned_args();
     start(|router, client| {
-        for target in fan_out::shards(router) {
+        for target in fan_out::live_shards(router) {
             router.submit(client, Part::new(encoded(command.as_args()), target, false).via(Via::Private).for_task());
         }
         Some(Task::new(|router, client, parts| {

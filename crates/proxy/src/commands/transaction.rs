@@ -37,15 +37,19 @@ pub fn queue(router: &mut Router, client: &mut Client, row: &Row, handling: Hand
     use Class::*;
     let Handling { class, writes } = handling;
     match class {
-        Forward | Split(_) | Blocking | Eval | EvalSha | Fcall | Ping | Echo | Unwatch | Wait => {}
-        Primaries(_) | PerNode | Scan | ScriptLoad | ScriptFlush | Kill | Info if !router.topology.is_cluster() => {}
+        Eval | EvalSha | Fcall => client.transaction.get_or_insert_default().calls_scripts = true,
+        Forward | Split(_) | Blocking | Ping | Echo | Unwatch | Wait | ScanKey => {}
+        Primaries(_) | Subscribers(_) | PerNode | Scan | ScriptLoad | ScriptFlush | Kill | Info
+            if !router.topology.is_cluster() => {}
         Refused => return reject(client, &errors::unsupported(row.fullname)),
         _ => return reject(client, &errors::unsupported_in_multi(row.fullname)),
     }
     let (cross, how) = match (forward::place(router, row, args), class) {
         (Ok(place), _) => return queue_at(client, args, place, writes),
         (Err(cross), Split(how)) if router.shared.settings.splits => (cross, how),
-        (Err(cross), _) => return reject(client, &errors::cross_slot(cross.0, cross.1, matches!(class, Split(_)))),
+        (Err(cross), _) => {
+            return reject(client, &forward::cross_slot(router, cross.0, cross.1, matches!(class, Split(_))));
+        }
     };
     queue_split(router, client, row, args, &cross, how, writes)
 }
@@ -102,10 +106,12 @@ fn target_of(run: &Run) -> Target {
     run.place.as_ref().map_or(Target::Home, |(slot, _)| Target::Slot(*slot))
 }
 
-fn part_of(run: &Run, target: Target, via: Via) -> Part {
+fn part_of(transaction: &Transaction, run: &Run, target: Target, via: Via) -> Part {
     let (multi, exec) = EMPTY_TRANSACTION.split_at(b"*1\r\n$5\r\nMULTI\r\n".len());
     let request = [multi, &run.requests, exec].concat();
-    Part::new(request, target, run.writes).via(via).form(Form::Transaction(run.commands))
+    let mut part = Part::new(request, target, run.writes).via(via).form(Form::Transaction(run.commands));
+    part.calls_scripts = transaction.calls_scripts;
+    part
 }
 
 pub fn exec(router: &mut Router, client: &mut Client) -> Flow {
@@ -118,7 +124,7 @@ pub fn exec(router: &mut Router, client: &mut Client) -> Flow {
         return reject(client, &error);
     }
     if let Some(watch) = client.watch.take() {
-        return start(move |router, client| exec_watched(router, client, &transaction.runs[0], &watch));
+        return start(move |router, client| exec_watched(router, client, &transaction, &watch));
     }
     let [run] = &transaction.runs[..] else {
         return start(|router, client| exec_split(router, client, transaction, 0, Vec::new()));
@@ -133,7 +139,7 @@ pub fn exec(router: &mut Router, client: &mut Client) -> Flow {
     if run.has_several_keys {
         router.guard(client, target, run.writes);
     }
-    let mut part = part_of(run, target, via);
+    let mut part = part_of(&transaction, run, target, via);
     part.delivery = client.delivery();
     router.submit(client, part);
     Flow::Done
@@ -148,20 +154,20 @@ fn obstacle(router: &Router, client: &Client, transaction: &Transaction) -> Opti
     match &client.watch {
         Some(watch) => {
             let (_, other) = places.find(|(slot, _)| *slot != router.slot(&watch.key))?;
-            Some(errors::cross_slot(&watch.key, other, false))
+            Some(forward::cross_slot(router, &watch.key, other, false))
         }
         None if router.shared.settings.splits => None,
-        None => Some(errors::cross_slot(&places.next()?.1, &places.next()?.1, true)),
+        None => Some(forward::cross_slot(router, &places.next()?.1, &places.next()?.1, true)),
     }
 }
 
 /// If the watched keys have moved or their link is gone, they count as modified.
-fn exec_watched(router: &mut Router, client: &mut Client, run: &Run, watch: &Watch) -> Option<Task> {
+fn exec_watched(router: &mut Router, client: &mut Client, transaction: &Transaction, watch: &Watch) -> Option<Task> {
     let Some(link) = watch.link.filter(|&key| router.links.get(key).is_some_and(Link::is_usable)) else {
         client.answer(Reply::null_array);
         return None;
     };
-    let mut part = part_of(run, Target::Link(link), Via::Private);
+    let mut part = part_of(transaction, &transaction.runs[0], Target::Link(link), Via::Private);
     part.is_asking = watch.is_asking;
     call(router, client, part, |_, client, part| {
         client.answer(|reply| if part.state == State::Failed { reply.null_array() } else { reply.raw(part.reply()) });
@@ -192,7 +198,7 @@ fn exec_split(
         return None;
     };
     let via = if run.requests.len() >= forward::LARGE_REQUEST { Via::Private } else { client.via() };
-    let (part, commands) = (part_of(run, target_of(run), via), run.commands as usize);
+    let (part, commands) = (part_of(&transaction, run, target_of(run), via), run.commands as usize);
     call(router, client, part, move |router, client, part| {
         if frame::elements(part.reply()).is_some_and(|replies| replies.count() == commands) {
             done.push(part);
@@ -214,7 +220,7 @@ pub fn watch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flow {
     let key = client.watch.as_ref().map_or(&args[1], |watch| &watch.key).to_vec();
     let slot = router.slot(&key);
     if let Some(other) = args.from(1).iter().find(|other| router.slot(other) != slot) {
-        return reject(client, &errors::cross_slot(&key, other, false));
+        return reject(client, &forward::cross_slot(router, &key, other, false));
     }
     let part = Part::new(encoded(args), Target::Slot(slot), false).via(Via::Private).form(Form::Watch);
     start(|router, client| {

@@ -4,10 +4,11 @@
 //! writes. Those leave the pool first, and the client uses private links from then on. Other clients may need the same
 //! links for their own `WAIT`, so the wait is made in short slices.
 
+use resp::error::proxy as errors;
 use resp::{Args, integer};
 
 use super::fan_out;
-use super::task::{Flow, Task, deadline, finish, start, words};
+use super::task::{Flow, Task, deadline, fail, finish, start, words};
 use crate::client::Client;
 use crate::frame;
 use crate::link::Purpose;
@@ -33,13 +34,12 @@ pub fn wait(args: Args<'_>) -> Flow {
         let until = timeout_ms.map(|ms| deadline(router.now, ms));
         let wanted = counts.iter().map(|count| integer::parse(count).unwrap_or(0)).collect();
         let is_lost = std::mem::take(&mut client.has_lost_writes)
-            || client.written.iter().any(|&key| !is_on_primary(router, key));
-        client.waited.extend(client.written.drain(..));
-        client.waited.retain(|&key| is_on_primary(router, key));
-        let mut wait = Wait { words, wanted, targets: fan_out::shards(router), until };
+            || client.written.iter().any(|written| !router.leads_to_primary(written.link));
+        client.waited.extend(client.written.drain(..).map(|written| written.link));
+        client.waited.retain(|&key| router.leads_to_primary(key));
+        let mut wait = Wait { words, wanted, targets: fan_out::live_shards(router), until };
         if is_lost {
-            // Nothing can be said about writes whose connection or primary is gone.
-            return answer(client, &vec![0; wait.wanted.len()]);
+            return wait.lost(client);
         }
         if !client.waited.is_empty() {
             client.is_dedicated = true;
@@ -54,12 +54,16 @@ pub fn wait(args: Args<'_>) -> Flow {
     })
 }
 
-fn is_on_primary(router: &Router, key: crate::slab::Key) -> bool {
-    let node = router.links.get(key).and_then(|link| router.topology.find(&link.address));
-    node.is_some_and(|node| !router.topology.nodes[node].is_replica)
-}
-
 impl Wait {
+    /// Nothing can be said about writes whose connection or primary is gone.
+    fn lost(&self, client: &mut Client) -> Option<Task> {
+        if self.wanted.iter().any(|&count| count > 0) {
+            fail(client, &errors::WAIT_LOST)
+        } else {
+            answer(client, &vec![0; self.wanted.len()])
+        }
+    }
+
     fn slice(mut self, router: &mut Router, client: &mut Client) -> Option<Task> {
         if let Some((until, timeout)) = self.until.zip(self.words.last_mut()) {
             *timeout = until.saturating_sub(router.now).clamp(1, SLICE_MS).to_string().into_bytes();
@@ -74,8 +78,8 @@ impl Wait {
         let mut least = vec![i64::MAX; self.wanted.len()];
         for part in parts {
             if frame::error(part.reply()).is_some() {
-                let is_gone = matches!(part.target, Target::Link(key) if part.state == State::Failed || !is_on_primary(router, key));
-                return if is_gone { answer(client, &vec![0; least.len()]) } else { finish(client, part.reply()) };
+                let is_gone = matches!(part.target, Target::Link(key) if part.state == State::Failed || !router.leads_to_primary(key));
+                return if is_gone { self.lost(client) } else { finish(client, part.reply()) };
             }
             let counts: Vec<&[u8]> =
                 frame::elements(part.reply()).map_or_else(|| vec![part.reply()], Iterator::collect);

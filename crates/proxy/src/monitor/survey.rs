@@ -5,6 +5,7 @@ use discovery::{Address, Role};
 use resp::Value;
 use resp::error::{cluster, common};
 
+use super::identity::Identity;
 use crate::topology::{Kind, Node, Topology};
 
 pub const IS_REPLICA: &str = "it is a replica";
@@ -22,11 +23,18 @@ pub enum Finding {
     Sentinel(String),
     /// The primary changed between two of the replies.
     Changing,
-    View {
-        topology: Topology,
-        epoch: u64,
-        is_failing_over: bool,
-    },
+    View(Box<View>),
+}
+
+/// The deployment, as one source describes it.
+#[derive(Default)]
+pub struct View {
+    pub topology: Topology,
+    pub identity: Identity,
+    pub epoch: u64,
+    pub is_failing_over: bool,
+    /// The Sentinel's `down-after-milliseconds`.
+    pub down_after_ms: u64,
 }
 
 impl Question {
@@ -47,7 +55,9 @@ impl Question {
             Question::Sentinel(name) => {
                 ["GET-MASTER-ADDR-BY-NAME", "MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS", "SENTINELS"]
                     .map(|subcommand| vec!["SENTINEL", subcommand, name])
-                    .into()
+                    .into_iter()
+                    .chain([vec!["SENTINEL", "MYID"]])
+                    .collect()
             }
         }
     }
@@ -86,10 +96,10 @@ impl Question {
             (Question::Standalone, [role]) => standalone(role, asked, has_choice),
             (Question::Cluster, [nodes]) => cluster(nodes, asked).ok_or_else(|| explain(nodes)),
             (Question::Sentinel(_), [before, _, after, ..]) if before != after => Ok(Finding::Changing),
-            (Question::Sentinel(_), [address, group, _, replicas, sentinels]) => {
+            (Question::Sentinel(_), [address, group, _, replicas, sentinels, own_id]) => {
                 let found = sentinel::primary_address(address).ok().flatten().zip(Instance::parse(group));
                 let (address, group) = found.ok_or_else(|| explain(group))?;
-                Ok(monitored(address, &group, replicas, sentinels, asked))
+                Ok(monitored(address, &group, replicas, sentinels, own_id, asked))
             }
             _ => Err(explain(&Value::Null)),
         }
@@ -109,43 +119,56 @@ fn standalone(role: &Value, asked: &Address, has_choice: bool) -> Result<Finding
     if has_choice && matches!(Role::parse(role), Ok(Role::Replica { .. })) {
         return Err(IS_REPLICA.to_owned());
     }
-    let primary = Node { address: asked.clone(), is_replica: false, is_failed: false };
-    Ok(Finding::View {
-        topology: Topology::of_group(Kind::Standalone, primary, Vec::new()),
-        epoch: 0,
-        is_failing_over: false,
-    })
+    let topology = Topology::of_group(Kind::Standalone, Node::new(asked.clone(), None, false, false), Vec::new());
+    Ok(Finding::View(Box::new(View { topology, ..View::default() })))
 }
 
 fn cluster(reply: &Value, asked: &Address) -> Option<Finding> {
     let Address::Tcp { host, .. } = asked else { return None };
     let nodes = discovery::Node::parse_all(reply).ok()?;
     let topology = Topology::of_cluster(&nodes, host);
-    let epoch =
-        nodes.iter().filter(|node| !node.slots.is_empty()).map(|node| node.config_epoch.saturating_add(1)).max();
-    Some(Finding::View { topology, epoch: epoch.unwrap_or(0), is_failing_over: false })
+    let owners = || nodes.iter().filter(|node| !node.slots.is_empty());
+    let Some(epoch) = owners().map(|node| node.config_epoch).max() else {
+        return Some(Finding::View(Box::new(View { topology, ..View::default() })));
+    };
+    let id = |node: &discovery::Node| node.id.to_string();
+    let identity = Identity::Cluster { nodes: nodes.iter().map(id).collect(), owners: owners().map(id).collect() };
+    Some(Finding::View(Box::new(View { topology, identity, epoch, ..View::default() })))
 }
 
 /// After a promotion, and until the failover ends, `group` still describes the old primary.
-fn monitored(address: Address, group: &Instance, replicas: &Value, sentinels: &Value, asked: &Address) -> Finding {
+fn monitored(
+    address: Address,
+    group: &Instance,
+    replicas: &Value,
+    sentinels: &Value,
+    own_id: &Value,
+    asked: &Address,
+) -> Finding {
     let is_down = |instance: &Instance| instance.has_flag("s_down") || instance.has_flag("o_down");
     let mut others: Vec<Instance> = sentinel::instances(replicas).chain([group.clone()]).collect();
     others.sort_by(|one, other| one.address.cmp(&other.address));
+    let instances = others.iter().cloned().chain(sentinel::instances(sentinels));
+    let run_ids = instances.map(|instance| instance.fields.text("runid").to_owned());
+    let identity = Identity::Group {
+        run_ids: run_ids.chain(own_id.as_str().map(str::to_owned)).filter(|id| !id.is_empty()).collect(),
+        servers: others.iter().map(|instance| instance.address.clone()).chain([address.clone()]).collect(),
+        primary: address.clone(),
+    };
     let is_failed = others.iter().any(|instance| instance.address == address && is_down(instance));
     let replica = |instance: &Instance| {
-        (
-            Node { address: instance.address.clone(), is_replica: true, is_failed: is_down(instance) },
-            instance.is_healthy_replica(),
-        )
+        (Node::new(instance.address.clone(), None, true, is_down(instance)), instance.is_healthy_replica())
     };
     let others = others.iter().filter(|instance| instance.address != address).map(replica).collect();
-    let mut topology = Topology::of_group(Kind::Sentinel, Node { address, is_replica: false, is_failed }, others);
+    let mut topology = Topology::of_group(Kind::Sentinel, Node::new(address, None, false, is_failed), others);
     let known = sentinel::instances(sentinels).map(|instance| (instance.address.clone(), !is_down(&instance)));
     topology.sentinels = known.chain([(asked.clone(), true)]).collect();
     topology.sentinels.sort();
-    Finding::View {
+    Finding::View(Box::new(View {
         topology,
+        identity,
         epoch: group.fields.number("config-epoch"),
         is_failing_over: group.has_flag("failover_in_progress"),
-    }
+        down_after_ms: group.fields.number("down-after-milliseconds"),
+    }))
 }

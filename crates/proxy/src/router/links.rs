@@ -1,5 +1,6 @@
 //! Opening, retiring and closing links.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::link::{self, Check, End, Link, Purpose, Recipient};
 use crate::pool::{Login, Pool};
 use crate::slab::Key;
 use crate::stats::Stat;
-use crate::topology::{Kind, Node, NodeIndex, Topology};
+use crate::topology::{Endpoint, Kind, Node, NodeIndex, Topology};
 
 /// How long a node is left alone after a connection attempt failed. A replica is not needed, so it is left for longer.
 const PRIMARY_BACKOFF_MS: u64 = 50;
@@ -24,12 +25,25 @@ const GRACE_MS: u64 = 1000;
 impl Router {
     /// Why no new connection to the node is attempted now.
     pub fn down_reason(&self, node: NodeIndex) -> Option<&str> {
+        if self.topology.nodes[node].is_down() {
+            return Some("the node is down");
+        }
         self.down[node].as_ref().filter(|(until, _)| self.now < *until).map(|(_, reason)| reason.as_str())
     }
 
     /// Whether the latest connection attempt succeeded and the node is not reported as down.
     pub fn is_up(&self, node: NodeIndex) -> bool {
-        self.down[node].is_none() && !self.topology.nodes[node].is_failed
+        self.down[node].is_none() && self.topology.nodes[node].is_healthy()
+    }
+
+    /// The node at which a link ends, even if the link is retired.
+    pub fn node_behind(&self, key: Key) -> Option<&Node> {
+        let link = self.links.get(key)?;
+        self.topology.node_at(link.endpoint).map(|node| &self.topology.nodes[node])
+    }
+
+    pub fn leads_to_primary(&self, key: Key) -> bool {
+        self.node_behind(key).is_some_and(|node| !node.is_replica)
     }
 
     pub fn mark_up(&mut self, node: NodeIndex) {
@@ -42,7 +56,7 @@ impl Router {
     }
 
     #[cold]
-    pub(super) fn open_shared(&mut self, pool: &Rc<Pool>, node: NodeIndex) -> Key {
+    pub fn open_shared(&mut self, pool: &Rc<Pool>, node: NodeIndex) -> Key {
         let key = self.open(pool, node).key;
         pool.set_link(node, Some(key));
         key
@@ -67,12 +81,18 @@ impl Router {
         link.key
     }
 
-    fn open(&mut self, pool: &Rc<Pool>, node: NodeIndex) -> &mut Link {
+    pub fn open(&mut self, pool: &Rc<Pool>, node: NodeIndex) -> &mut Link {
         let topology = self.topology.clone();
-        let link = self.open_address(pool, topology.nodes[node].address.clone(), Some(node));
-        link.to_replica = topology.nodes[node].is_replica;
+        let Node { address, endpoint, id, is_replica, .. } = &topology.nodes[node];
+        let link = self.open_address(pool, address.clone(), *endpoint);
+        (link.node, link.to_replica) = (Some(node), *is_replica);
+        if matches!(pool.profile.login, Login::Verifier | Login::Probe) {
+            return link;
+        }
+        if let Some(id) = id {
+            link.greet(&["CLUSTER", "MYID"], Check::Node(id.clone()));
+        }
         match topology.kind {
-            _ if matches!(pool.profile.login, Login::Verifier | Login::Probe) => {}
             Kind::Cluster if link.to_replica => link.greet(&["READONLY"], Check::Succeeds),
             Kind::Sentinel => link.greet(&["ROLE"], Check::Role),
             _ => {}
@@ -80,8 +100,8 @@ impl Router {
         link
     }
 
-    fn open_address(&mut self, pool: &Rc<Pool>, address: Address, node: Option<NodeIndex>) -> &mut Link {
-        let key = self.links.insert(|key| Link::new(key, address, node, pool.clone(), self.now));
+    fn open_address(&mut self, pool: &Rc<Pool>, address: Address, endpoint: Endpoint) -> &mut Link {
+        let key = self.links.insert(|key| Link::new(key, address, endpoint, pool.clone(), self.now));
         self.to_connect.push(key);
         self.stats.add(Stat::Links, 1);
         self.links.get_mut(key).expect("just inserted")
@@ -131,7 +151,7 @@ impl Router {
     pub fn release(&mut self, client: &Client, matches: impl Fn(&Link) -> bool) {
         for &key in &client.links {
             if !self.links.get(key).is_some_and(&matches) {
-            } else if client.written.contains(&key) || client.waited.contains(&key) {
+            } else if client.has_written_on(key) || client.waited.contains(&key) {
                 self.retire(key);
             } else {
                 self.close(key, End::Unused);
@@ -139,12 +159,23 @@ impl Router {
         }
     }
 
+    /// Takes the client's requests that have not left yet off their links.
+    pub fn withdraw(&mut self, client: &Client) {
+        for key in client.queue.iter().filter_map(|part| part.link).collect::<BTreeSet<_>>() {
+            if let Some(link) = self.links.get_mut(key) {
+                link.withdraw(client.key);
+            }
+        }
+    }
+
     /// Asks the server to end the link's blocking command as if it had timed out. Closing the link instead could lose an
     /// element that has just been popped.
     pub fn unblock(&mut self, key: Key) {
-        let Some(link) = self.links.get(key) else { return };
+        // If the address now leads to another server, the ID means another client there.
+        let has_moved = |link: &&Link| self.node_behind(key).is_none() && self.topology.find(&link.address).is_some();
+        let Some(link) = self.links.get(key).filter(|link| !has_moved(link)) else { return };
         if let Some(id) = link.id.filter(|_| link.pending.iter().any(|pending| pending.blocks_until > self.now)) {
-            let helper = self.open_address(&link.pool.clone(), link.address.clone(), None).key;
+            let helper = self.open_address(&link.pool.clone(), link.address.clone(), link.endpoint).key;
             self.send_aside(helper, &link::request(&["CLIENT", "UNBLOCK", &id.to_string()]), 1, Recipient::Nobody, 0);
         }
     }
@@ -152,8 +183,8 @@ impl Router {
     /// Switches to a new topology. Links to nodes that are gone or have another role are retired.
     pub fn adopt(&mut self, topology: Arc<Topology>) {
         let old = std::mem::replace(&mut self.topology, topology.clone());
-        let was_down = |address: &Address| self.down[old.find(address)?].clone();
-        self.down = topology.nodes.iter().map(|node| was_down(&node.address)).collect();
+        let was_down = |node: &Node| self.down[old.node_at(node.endpoint)?].clone();
+        self.down = topology.nodes.iter().map(was_down).collect();
         self.epoch += 1;
         self.pools.forget_links();
         let mut retired = Vec::new();
@@ -163,7 +194,7 @@ impl Router {
                 Purpose::Subscriber if topology.is_cluster() => !node.is_failed,
                 _ => node.is_replica == link.to_replica && !is_held,
             };
-            link.node = topology.find(&link.address).filter(|&node| fits(&topology.nodes[node]));
+            link.node = topology.node_at(link.endpoint).filter(|&node| fits(&topology.nodes[node]));
             match link.node {
                 Some(node) if link.purpose == Purpose::Shared => link.pool.set_link(node, Some(link.key)),
                 Some(_) => {}
@@ -189,13 +220,16 @@ impl Router {
             else {
                 continue;
             };
-            let node = link.node.or_else(|| self.topology.find(&link.address));
+            let node = link.node.or_else(|| self.topology.node_at(link.endpoint));
             let is_failed = node.is_none_or(|node| self.topology.nodes[node].is_failed);
             let (since, limit) = if !link.is_ready || matches!(link.pool.profile.login, Login::Verifier | Login::Probe)
             {
                 (link.active_at, Some(CONNECT_MS))
             } else if is_failed && (link.node.is_none() || link.to_replica) {
                 (link.active_at, Some(GRACE_MS))
+            } else if node.is_some_and(|node| self.topology.nodes[node].is_down()) {
+                let limit = self.shared.settings.failover_wait_ms.max(GRACE_MS);
+                (link.active_at.max(oldest), Some(limit.min(self.shared.settings.timeout_ms.unwrap_or(limit))))
             } else {
                 (link.active_at.max(oldest), self.shared.settings.timeout_ms)
             };

@@ -11,7 +11,8 @@ use command::{Group, Lookup};
 
 use super::Router;
 use crate::client::Client;
-use crate::part::{Part, State};
+use crate::link;
+use crate::part::{Delivery, Part, State};
 
 /// The keys that some requests name.
 #[derive(Default)]
@@ -72,6 +73,19 @@ impl Router {
             let read = self.footprint(&client.queue[index]);
             writes.any(|later| read.meets(&self.footprint(later)))
         }
+    }
+
+    /// `ASKING` and `CLIENT CACHING` each apply to the next command only, so the target of a migration does not track what
+    /// the part has read. The client must not keep it.
+    #[cold]
+    pub(super) fn invalidate_untracked(&self, client: &mut Client, index: usize) {
+        let part = &client.queue[index];
+        let footprint = self.footprint(part);
+        if footprint.is_everything || matches!(part.delivery, Delivery::Task) {
+            return client.invalidate_all();
+        }
+        let keys = link::request(&footprint.keys.into_iter().collect::<Vec<_>>());
+        client.push(&[&b">2\r\n$10\r\ninvalidate\r\n"[..], &keys].concat());
     }
 
     fn footprint(&self, part: &Part) -> Footprint {

@@ -3,14 +3,14 @@
 //! | Outcome | Read | Write |
 //! |---|---|---|
 //! | never sent, or refused unexecuted | retry | retry |
-//! | sent, then the link was lost | retry | an error says that the outcome is unknown |
+//! | sent, then the link was lost | retry, on a private link | the outcome is unknown: an error, or a disconnection |
 
 use discovery::Refusal;
 use resp::error::{multi, proxy as errors};
 use resp::{Error, Proto};
 
 use super::Router;
-use crate::client::{Client, WINDOW_BYTES};
+use crate::client::{Client, Outage, WINDOW_BYTES, Written};
 use crate::frame;
 use crate::link::{End, Link};
 use crate::part::{Delivery, Form, Part, State, Target, Via};
@@ -22,6 +22,10 @@ use crate::topology::Kind;
 const MOST_BACKLOG: usize = 4 * WINDOW_BYTES;
 /// A blocking command that a server has kept for this long was accepted.
 const SERVED_MS: u64 = 500;
+/// A part that is delayed for this long waits for an unavailable server, and not just for a new link or a redirection.
+const HELD_MS: u64 = 100;
+/// A read fails when it has been lost this often.
+const MOST_LOSSES: u8 = 3;
 
 impl Router {
     /// The server has answered the part at `index`. `queue_error` is the first error before the `EXEC` of a transaction.
@@ -39,7 +43,7 @@ impl Router {
             // The proxy has unblocked it, to move it to the new primary.
             return self.refuse(client, index, |part| part.set_reply(reply));
         }
-        let writes = part.writes;
+        let Part { writes, form, calls_scripts, is_asking, caching, .. } = *part;
         if !matches!(part.delivery, Delivery::Task) {
             client.observe_reply(reply.len());
         }
@@ -47,11 +51,19 @@ impl Router {
             let error = errors::unavailable("the client does not read its replies");
             return self.refuse(client, index, |part| part.set_error(&error));
         }
-        if writes && !client.written.contains(&link) {
+        match form {
+            Form::Scan(position) if !self.follow_cursor(client, index, position.into(), link, reply) => return,
+            Form::Transaction(_) if calls_scripts => self.check_transaction_scripts(client, link, reply),
+            _ => {}
+        }
+        if writes && !client.has_written_on(link) {
             self.note_write(client, link);
         }
         self.succeeded(client, index);
         client.update(index, State::Answered, |part| part.set_reply(reply));
+        if is_asking && caching == Some(true) {
+            self.invalidate_untracked(client, index);
+        }
     }
 
     #[inline]
@@ -72,7 +84,15 @@ impl Router {
             if !matches!(Refusal::parse(cause), Some(Refusal::TryAgain) | None) && !self.is_known_ask(cause) {
                 self.shared.request_refresh();
             }
+            if errors::is_noscript(cause) {
+                self.forget_loaded(link);
+            } else if !part.is_once && self.announces_failover(link, cause) {
+                client.hold();
+            }
             return self.refuse(client, index, |part| part.set_error(&Error::foreign(cause)));
+        }
+        if self.topology.is_cluster() && errors::is_cross_slot(cause) {
+            self.shared.log_cross_slot(cause);
         }
         if self.topology.kind == Kind::Standalone && Refusal::parse(cause) == Some(Refusal::ReadOnly) {
             // The server's name may lead to a new primary by now.
@@ -86,11 +106,24 @@ impl Router {
             Some(cause) => multi::execabort_because(cause),
             None => Error::foreign(error),
         };
-        if part.writes && !client.written.contains(&link) {
+        if part.writes && !client.has_written_on(link) {
             self.note_write(client, link);
         }
         self.succeeded(client, index);
         client.update(index, State::Answered, |part| part.set_error(&error));
+    }
+
+    /// Whether a refusal means that the shard has no primary or is changing it, and not that a slot is migrating.
+    fn announces_failover(&self, link: Key, error: &[u8]) -> bool {
+        match Refusal::parse(error) {
+            _ if self.links.get(link).is_some_and(|link| link.to_replica) => false,
+            Some(Refusal::Moved(redirect)) => {
+                let target = self.topology.find(&redirect.address(""));
+                !self.leads_to_primary(link) || target.is_some_and(|node| self.topology.nodes[node].is_replica)
+            }
+            Some(Refusal::Ask(_) | Refusal::TryAgain) => false,
+            _ => true,
+        }
     }
 
     /// Whether the error is an `ASK` to a node that the topology lists, which is no reason to read the topology again.
@@ -118,10 +151,7 @@ impl Router {
             }
             (None, Form::Script) if errors::is_noscript(error) => {
                 // A script that was loaded and is still missing cannot be repaired.
-                let mut is_cached = false;
-                part.commands(|args| {
-                    is_cached = args.get(1).and_then(|sha| self.shared.scripts.lock().get(sha)).is_some()
-                });
+                let is_cached = part.scripts().any(|sha| self.shared.scripts.lock().get(&sha).is_some());
                 is_cached && !frame::error(part.reply()).is_some_and(errors::is_noscript)
             }
             // No failover is to be expected if the only server is a replica.
@@ -144,16 +174,21 @@ impl Router {
 
     /// Remembers the link for `WAIT`. A write on a newer link to the same server covers those on an older one.
     fn note_write(&self, client: &mut Client, key: Key) {
-        let address = |key: Key| self.links.get(key).map(|link| &link.address);
-        client.has_lost_writes |= client.written.iter().any(|&old| address(old).is_none());
-        client.written.retain(|old| address(*old).is_some_and(|old| Some(old) != address(key)));
-        client.waited.retain(|old| address(*old).is_some_and(|old| Some(old) != address(key)));
-        client.written.push(key);
+        let Some(endpoint) = self.links.get(key).map(|link| link.endpoint) else { return };
+        let instance = self.node_behind(key).map(|node| node.instance);
+        client.written.retain(|old| {
+            let server = self.topology.node_at(old.endpoint).map(|node| self.topology.nodes[node].instance);
+            let is_lost = self.links.get(old.link).is_none() && (server.is_none() || server != old.instance);
+            client.has_lost_writes |= is_lost;
+            !is_lost && old.endpoint != endpoint
+        });
+        client.waited.retain(|&old| self.links.get(old).is_some_and(|old| old.endpoint != endpoint));
+        client.written.push(Written { link: key, endpoint, instance });
     }
 
     /// The part has not run. `explain` gives it the reply that the client gets if it is not retried.
     #[cold]
-    pub(super) fn refuse(&mut self, client: &mut Client, index: usize, explain: impl FnOnce(&mut Part)) {
+    pub fn refuse(&mut self, client: &mut Client, index: usize, explain: impl FnOnce(&mut Part)) {
         let part = &client.queue[index];
         if part.is_once {
             return client.update(index, State::Failed, explain);
@@ -167,6 +202,9 @@ impl Router {
         }
         if retries == 0 && client.waiting == usize::from(!was_sent) {
             self.begin_recovery(client);
+        }
+        if super::retry::delay_ms(retries) >= HELD_MS && self.topology.kind != Kind::Unknown {
+            client.hold();
         }
         client.recovery.may_be_overtaken |= retries == 0 && was_sent;
         client.recovery.retry_at = client.recovery.retry_at.max(self.now + super::retry::delay_ms(retries));
@@ -187,22 +225,45 @@ impl Router {
 
     /// The link of the part at `index` has ended.
     pub fn lost(&mut self, client: &mut Client, index: usize, link: &Link, was_sent: bool) {
-        let part = &client.queue[index];
+        let Part { target, via, form, writes, is_once, sent_at, losses, .. } = client.queue[index];
         let reason = match &link.end {
-            Some(End::Rejected(error)) if part.via != Via::Replica || !link.to_replica => {
+            Some(End::Rejected(error)) if via != Via::Replica || !link.to_replica => {
+                // Only a new connection makes a library log in again.
+                client.is_closing |= link.has_failed_login() && !matches!(target, Target::Node(_));
                 return client.update(index, State::Failed, |part| part.set_error(&Error::foreign(error)));
             }
             Some(End::Failed(reason)) => reason,
             _ => "the connection was closed",
         };
-        if was_sent && part.writes {
+        if was_sent && writes {
             self.stats.add(Stat::Unknown, 1);
             client.has_lost_writes = true;
-            let error = match part.form {
+            if self.shared.settings.closes_on_unknown_outcome && !matches!(target, Target::Node(_)) {
+                // The part stays unanswered, and so do those after it.
+                client.outage = Outage::Fatal;
+                return;
+            }
+            client.hold();
+            let error = match form {
                 Form::Blocking(_) | Form::Pop => errors::pop_outcome_unknown(&link.address, reason),
                 _ => errors::outcome_unknown(&link.address, reason),
             };
             return client.update(index, State::Answered, |part| part.set_error(&error));
+        }
+        let is_unreachable = !link.is_ready && !is_once;
+        if (is_unreachable || self.now >= sent_at + HELD_MS) && !link.to_replica && (!is_once || via == Via::Trial) {
+            client.hold();
+        }
+        if was_sent && !matches!(form, Form::Blocking(_)) && !matches!(via, Via::Trial | Via::Subscriber) {
+            if losses + 1 >= MOST_LOSSES && via == Via::Private {
+                self.stats.add(Stat::Failed, 1);
+                client.dedicate();
+                return client
+                    .update(index, State::Failed, |part| part.set_error(&errors::read_ends_connection(&link.address)));
+            }
+            client.queue[index].losses = MOST_LOSSES.min(losses + 1);
+            client.recovery.lost_on =
+                self.topology.node_at(link.endpoint).map(|node| self.topology.nodes[node].instance);
         }
         let error = errors::unavailable(format_args!("{}: {reason}", link.address));
         self.refuse(client, index, |part| part.set_error(&error));

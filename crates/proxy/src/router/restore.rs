@@ -42,7 +42,7 @@ impl Router {
         let mut is_complete = busy.is_empty();
         let mut wanted = BTreeSet::new();
         if self.home_of(client).is_none() && !client.subscriptions.is_empty() {
-            let node = self.topology.shards.first().map(|shard| shard.primary);
+            let node = self.topology.home().map(|shard| shard.primary);
             client.home = node.and_then(|node| self.ensure_link(client, node, Purpose::Subscriber));
         }
         for (topic, name) in client.subscriptions.iter() {

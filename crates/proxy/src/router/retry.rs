@@ -61,7 +61,7 @@ impl Router {
             let slot = match part.target {
                 _ if part.state != State::Waiting => continue,
                 Target::Slot(slot) => slot,
-                _ => self.topology.shards.first().map_or(0, |shard| shard.first_slot),
+                _ => self.topology.home().map_or(0, |shard| shard.first_slot),
             };
             let is_keyless_write = part.target == Target::Home && part.writes;
             if slots.contains(&slot) || (is_keyless_write && !slots.is_empty()) {

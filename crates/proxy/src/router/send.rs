@@ -1,8 +1,8 @@
 //! Choosing the node and the link for a part, and writing it there.
 
 use discovery::Refusal;
+use resp::Error;
 use resp::error::proxy as errors;
-use resp::{Error, encode};
 
 use super::Router;
 use crate::client::Client;
@@ -10,7 +10,7 @@ use crate::frame;
 use crate::link::{self, Purpose, Recipient};
 use crate::part::{Form, Part, State, Target, Timeout, Via};
 use crate::slab::Key;
-use crate::topology::NodeIndex;
+use crate::topology::{Kind, NodeIndex};
 
 pub const EMPTY_TRANSACTION: &[u8] = b"*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nEXEC\r\n";
 const ASKING: &[u8] = b"*1\r\n$6\r\nASKING\r\n";
@@ -24,7 +24,7 @@ impl Router {
             client.epoch = self.epoch;
         }
         let index = client.enqueue(part);
-        self.send(client, index, None, None);
+        self.send(client, index, None);
     }
 
     /// Sends a waiting part again, where its last reply says.
@@ -32,10 +32,6 @@ impl Router {
         let part = &mut client.queue[index];
         part.retries += 1;
         let error = frame::error(part.reply()).unwrap_or_default();
-        let mut script = None;
-        if part.form == Form::Script && errors::is_noscript(error) {
-            part.commands(|args| script = args.get(1).and_then(|sha| self.shared.scripts.lock().get(sha)));
-        }
         // Redirections are followed only to nodes that the topology lists.
         let refused_by = part.link.and_then(|key| self.links.get(key));
         let find = |redirect: discovery::Redirect| match &refused_by?.address {
@@ -45,21 +41,36 @@ impl Router {
         let (node, is_asking) = match Refusal::parse(error) {
             Some(Refusal::Moved(redirect)) => (find(redirect), false),
             Some(Refusal::Ask(redirect)) => (find(redirect), true),
-            _ if script.is_some() => (refused_by.and_then(|link| link.node), part.is_asking),
+            _ if errors::is_noscript(error) => (refused_by.and_then(|link| link.node), part.is_asking),
             _ => (None, false),
         };
         // A node that has just been promoted gets requests once the topology says so.
         let node = node.filter(|&node| !self.topology.nodes[node].is_replica);
         part.is_asking = is_asking && node.is_some();
-        self.send(client, index, node, script.as_deref());
+        if part.losses > 0 && matches!(part.via, Via::Shared | Via::Replica) {
+            // If the server is still running, this read's reply may be why it dropped the link.
+            let server = self.node_of(part.target, None).ok().map(|node| self.topology.nodes[node].instance);
+            if server == client.recovery.lost_on || part.via == Via::Replica {
+                part.via = Via::Private;
+            }
+        }
+        self.send(client, index, node);
     }
 
     #[inline]
-    fn send(&mut self, client: &mut Client, index: usize, node: Option<NodeIndex>, script: Option<&[u8]>) {
+    fn send(&mut self, client: &mut Client, index: usize, node: Option<NodeIndex>) {
         let key = match self.choose_link(client, index, node) {
             Ok(key) => key,
-            Err(error) => return self.refuse(client, index, |part| part.set_error(&error)),
+            Err(error) => {
+                if self.topology.kind != Kind::Unknown && !client.queue[index].is_once {
+                    client.hold();
+                }
+                return self.refuse(client, index, |part| part.set_error(&error));
+            }
         };
+        if client.queue[index].calls_scripts {
+            self.preload(key, &client.queue[index]);
+        }
         let link = self.links.get_mut(key).expect("just chosen");
         let number = client.first + index as u64;
         let part = &client.queue[index];
@@ -74,9 +85,6 @@ impl Router {
                 link.put(request);
                 ignored += 1;
             };
-            if let Some(body) = script {
-                precede(&link::request(&[b"SCRIPT", &b"LOAD"[..], body]));
-            }
             if let Some(caches) = part.caching {
                 precede(&link::request(&["CLIENT", "CACHING", if caches { "YES" } else { "NO" }]));
             }
@@ -139,12 +147,12 @@ impl Router {
         let topology = &*self.topology;
         let shard = match target {
             Target::Slot(slot) => topology.shard_of(slot),
-            Target::Node(node) if node < topology.nodes.len() => return Ok(node),
+            Target::Node(node) if node < topology.nodes.len() => return self.unless_down(node),
             Target::Any => topology.shards.iter().find(|shard| self.is_up(shard.primary)).or(topology.shards.first()),
-            _ => topology.shards.first(),
+            _ => topology.home(),
         };
         let Some(shard) = shard else {
-            let reason = topology.unready().unwrap_or_else(|| "no node serves its slot".to_owned());
+            let reason = topology.fault().unwrap_or_else(|| "no node serves its slot".to_owned());
             return Err(errors::unavailable(reason));
         };
         if let Some(reader) = reader {
@@ -153,7 +161,17 @@ impl Router {
                 return Ok(node);
             }
         }
-        if topology.is_held { Err(errors::unavailable("a failover is in progress")) } else { Ok(shard.primary) }
+        if topology.is_held {
+            Err(errors::unavailable("a failover is in progress"))
+        } else {
+            self.unless_down(shard.primary)
+        }
+    }
+
+    #[inline]
+    fn unless_down(&self, index: NodeIndex) -> Result<NodeIndex, Error> {
+        let node = &self.topology.nodes[index];
+        if node.is_down() { Err(errors::unavailable(format_args!("{} is down", node.address))) } else { Ok(index) }
     }
 }
 
@@ -165,12 +183,5 @@ fn with_remaining(part: &Part, timeout: Timeout, now: u64) -> Vec<u8> {
     // A timeout of 0 would block forever.
     let left = timeout.until.saturating_sub(now).max(2);
     let text = if timeout.is_millis { left.to_string() } else { format!("{}.{:03}", left / 1000, left % 1000) };
-    let mut request = Vec::new();
-    part.commands(|args| {
-        encode::begin(&mut request, args.len());
-        for (index, arg) in (0..).zip(args) {
-            encode::arg(&mut request, if index == timeout.index { text.as_bytes() } else { arg });
-        }
-    });
-    request
+    part.request_with(timeout.index as usize, text.as_bytes())
 }

@@ -10,6 +10,7 @@ use super::rig::{commands, nodes, shared};
 use crate::{Action, ConnId, Monitor, Shared};
 
 /// A monitor with servers that are functions from a port and a command to a reply. `None` refuses the connection.
+/// The host `internal` is unreachable.
 struct Scene {
     shared: Arc<Shared>,
     monitor: Monitor,
@@ -36,10 +37,13 @@ impl Scene {
             self.monitor.tick(self.now);
             for action in self.monitor.take_actions() {
                 match action {
+                    Action::Connect(id, Address::Tcp { host, .. }) if host == "internal" => {
+                        self.ports.insert(id, 0);
+                    }
                     Action::Connect(id, Address::Tcp { port, .. }) => drop(self.ports.insert(id, port)),
                     Action::Send(id, bytes) => match (&commands(bytes)[0], self.ports[&id]) {
                         (command, port) if command.starts_with("SUBSCRIBE") => drop(self.listeners.insert(port, id)),
-                        (command, port) => match server(port, command) {
+                        (command, port) => match server(port, command).filter(|_| port != 0) {
                             Some(reply) => self.monitor.received(id, &reply, self.now),
                             None => self.monitor.closed(id, "Connection refused", self.now),
                         },
@@ -63,13 +67,16 @@ fn array(words: &str) -> Vec<u8> {
     crate::link::request(&words.split(' ').collect::<Vec<_>>())
 }
 
-/// Sentinels 21 and 22, which report this primary and epoch.
+/// Sentinels 21 and 22, which report this primary, a replica at the next port, and this epoch.
 fn sentinel(port: u16, command: &str, primary: u16, epoch: u64, flags: &str) -> Option<Vec<u8>> {
     let mut reply = Reply::default();
     match command.split(' ').take(2).last()? {
         "ROLE" => reply.raw(&[b"*2\r\n$8\r\nsentinel\r\n", &array("group")[..]].concat()),
         "GET-MASTER-ADDR-BY-NAME" => reply.raw(&array(&format!("host {primary}"))),
         "MASTER" => reply.raw(&array(&format!("ip host port {primary} flags {flags} config-epoch {epoch}"))),
+        "REPLICAS" => {
+            reply.raw(&[b"*1\r\n", &array(&format!("ip host port {} flags slave", primary + 1))[..]].concat())
+        }
         "SENTINELS" => {
             reply.raw(&[b"*1\r\n", &array(&format!("ip host port {} flags sentinel", 43 - port))[..]].concat())
         }
@@ -134,5 +141,89 @@ fn a_sentinel_failover_holds_requests_until_it_ends_or_is_aborted() {
             }
         });
         assert_eq!((scene.primaries(), scene.shared.topology().is_held), (format!("host:{primary}"), false));
+    }
+}
+
+/// The view of another cluster, whose only node has this port.
+fn stranger(port: u16) -> Option<Vec<u8>> {
+    bulk(&format!("other host:{port}@0 myself,master - 0 0 9 connected 0-16383"))
+}
+
+#[test]
+fn another_cluster_at_one_address_is_never_followed() {
+    let mut scene = Scene::new("host:1");
+    scene.run(100, |_, _| bulk(&nodes([1, 2, 3], 1)));
+    scene.run(1500, |_, _| None);
+    scene.run(30_000, |port, _| stranger(port).filter(|_| port == 1));
+    assert_eq!(scene.primaries(), "host:1 host:2 host:3");
+    assert!(scene.shared.topology().nodes[0].is_down());
+}
+
+#[test]
+fn a_cluster_that_is_recreated_at_the_same_addresses_is_followed() {
+    let mut scene = Scene::new("host:1");
+    scene.run(100, |_, _| bulk(&nodes([1, 2, 3], 1)));
+    scene.run(1500, |_, _| None);
+    scene.run(11_000, |port, _| {
+        bulk(&nodes([3, 2, 1], 1).replace("id", "new").replace(&format!("name{port} "), " myself,"))
+    });
+    assert_eq!((scene.primaries(), scene.shared.topology().fault()), ("host:3 host:2 host:1".into(), None));
+}
+
+#[test]
+fn the_first_seed_is_outvoted_if_it_is_empty_or_foreign() {
+    for (seeds, first) in [("host:9,host:1", bulk("e host:9@0 myself,master")), ("host:9 alias:1 alias:2", stranger(9))]
+    {
+        let mut scene = Scene::new(seeds);
+        scene.run(200, |port, _| if port == 9 { first.clone() } else { bulk(&nodes([1, 2, 3], 1)) });
+        assert_eq!(scene.primaries(), "host:1 host:2 host:3");
+    }
+}
+
+#[test]
+fn the_proxy_stays_ready_with_its_primary_when_the_sentinels_are_gone_or_foreign() {
+    let mut scene = Scene::new("host:21");
+    scene.run(100, |port, command| sentinel(port, command, 1, 0, "master"));
+    scene.run(30_000, |port, command| sentinel(port, command, 9, 5, "master").filter(|_| port != 22));
+    let topology = scene.shared.topology();
+    assert_eq!((scene.primaries(), topology.unready(), topology.fault().is_some()), ("host:1".into(), None, true));
+}
+
+#[test]
+fn announced_host_names_replace_unreachable_addresses() {
+    let mut scene = Scene::new("host:1");
+    scene.run(500, |_, _| bulk(&nodes([1, 2, 3], 1).replace("host", "internal")));
+    assert_eq!((scene.primaries(), scene.shared.topology().fault()), ("name1:1 name2:2 name3:3".into(), None));
+    let before = scene.shared.topology();
+    scene.monitor.name_moved(&Address::tcp("name2", 2), scene.now);
+    assert!(!scene.shared.topology().routes_like(&before));
+}
+
+#[test]
+fn a_replica_serves_reads_from_its_first_sync_on() {
+    let mut scene = Scene::new("host:2");
+    for (state, replicas) in [("sync", 0), ("connected", 1), ("connect", 1)] {
+        scene.run(1100, |port, command| match (port, command) {
+            (1, "ROLE") => Some(array(&format!("slave host 4 {state} 0"))),
+            _ => bulk(&nodes([4, 2, 3], 1)),
+        });
+        assert_eq!(scene.shared.topology().shards[0].replicas.len(), replicas, "{state}");
+    }
+}
+
+#[test]
+fn a_user_that_one_node_lacks_is_reported_until_it_is_added() {
+    let mut scene = Scene::new("host:1");
+    let users = ["user default on", "user app on"];
+    for (count, fault) in [(1, Some("the ACL user 'app' differs between host:1 and host:4")), (2, None)] {
+        scene.run(7000, |port, command| match command {
+            "ACL LIST" => Some(crate::link::request(&users[..if port == 4 { count } else { 2 }])),
+            _ => bulk(&nodes([1, 2, 3], 1)),
+        });
+        let topology = scene.shared.topology();
+        assert_eq!(
+            (topology.fault().as_deref(), &topology.uncompared[..]),
+            (fault, &["functions", "notifications"][..])
+        );
     }
 }

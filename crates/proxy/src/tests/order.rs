@@ -113,7 +113,7 @@ fn wait_uses_the_link_of_the_writes_and_takes_it_out_of_the_pool() {
 }
 
 #[test]
-fn wait_counts_no_replica_for_writes_whose_link_is_lost() {
+fn wait_fails_for_writes_whose_link_is_lost() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();
     rig.send(client, &["SET b 1"]);
@@ -121,7 +121,7 @@ fn wait_counts_no_replica_for_writes_whose_link_is_lost() {
     rig.answer(link, "+OK");
     rig.close(link);
     rig.send(client, &["WAIT 1 0"]);
-    assert_eq!(rig.replies(client), "+OK|:0");
+    assert!(rig.replies(client).starts_with("+OK|-ERR The proxy cannot confirm"));
 }
 
 #[test]

@@ -176,7 +176,7 @@ fn noscript_is_repaired_once() {
     let call = format!("EVALSHA {SHA} 1 a");
     rig.send(client, &["EVAL x 1 b", &call]);
     rig.serve(1, &["EVAL x 1 b"], ":1");
-    rig.serve(3, &[&call], "-NOSCRIPT No matching script.");
+    rig.serve(3, &["SCRIPT LOAD x", &call], "-NOPERM no|-NOSCRIPT No matching script.");
     rig.serve(3, &["SCRIPT LOAD x", &call], "-NOPERM no|-NOSCRIPT No matching script.");
     assert_eq!(rig.replies(client), ":1|-NOSCRIPT No matching script.");
 }
@@ -264,4 +264,76 @@ fn a_blocked_client_is_read_however_much_it_has_sent() {
     let client = rig.client();
     rig.send(client, &["BLPOP b 0", &format!("SET b {}", "x".repeat(2 << 20))]);
     assert!(rig.worker.wants_input(client));
+}
+
+#[test]
+fn a_held_write_is_dropped_when_its_client_leaves() {
+    for is_reset in [false, true] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.down.push(3);
+        rig.send(client, &["INCR a", "INCR b"]);
+        if is_reset {
+            rig.close(client)
+        } else {
+            rig.worker.input_ended(client)
+        }
+        rig.set_primaries([1, 2, 4]);
+        rig.expect(4, &[]);
+        assert!(!rig.is_open(client));
+    }
+}
+
+#[test]
+fn a_held_write_is_taken_off_a_link_that_is_still_connecting() {
+    let mut rig = Rig::cluster(&[]);
+    let clients = [(); 3].map(|()| rig.client());
+    (rig.down, rig.slow) = (vec![3], vec![4]);
+    for (n, client) in clients.into_iter().enumerate() {
+        rig.send(client, &[&format!("SET a {n}")]);
+    }
+    rig.set_primaries([1, 2, 4]);
+    rig.close(clients[1]);
+    rig.serve(4, &["PING", "CLUSTER MYID"], "+PONG|$3|id4");
+    rig.serve(4, &["SET a 0", "SET a 2"], "+first|+last");
+    assert_eq!(rig.replies(clients[2]), "+last");
+}
+
+#[test]
+fn writes_behind_a_hung_request_are_dropped_if_their_client_has_left() {
+    for first in ["GET a", "INCR a"] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &[first, "PUBLISH done 1"]);
+        let link = rig.expect(3, &[first]);
+        rig.close(client);
+        rig.pass(1000);
+        rig.set_primaries([1, 2, 4]);
+        rig.close(link);
+        assert_eq!((rig.requests(4), rig.requests(1)), (vec![], vec![]));
+    }
+}
+
+#[test]
+fn a_write_follows_a_migration_after_its_client_has_left() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["INCR b"]);
+    rig.close(client);
+    rig.serve(1, &["INCR b"], "-MOVED 3300 host:2");
+    rig.expect(2, &["INCR b"]);
+}
+
+#[test]
+fn unknown_outcome_close_disconnects_after_the_earlier_replies() {
+    let mut rig = Rig::cluster(&[("unknown-outcome", "close")]);
+    let (client, reader) = (rig.client(), rig.client());
+    rig.send(client, &["INCR b", "INCR b", "GET b"]);
+    rig.send(reader, &["GET {b}2"]);
+    let link = rig.expect(1, &["INCR b", "INCR b", "GET b", "GET {b}2"]);
+    rig.answer(link, ":1");
+    rig.close(link);
+    assert_eq!((rig.is_open(client), rig.replies(client)), (false, ":1".into()));
+    rig.serve(1, &["GET {b}2"], "$-1");
+    assert_eq!(rig.replies(reader), "$-1");
 }

@@ -10,6 +10,7 @@ use discovery::{Address, Node};
 use newtypes::LogLevel;
 use resp::{Args, Parsed, Parser, RequestLimits};
 
+use crate::topology::Health;
 use crate::{Peer, Process, Settings, Shared, Topology, Verdict, Worker, link};
 
 struct Silent;
@@ -77,6 +78,10 @@ pub struct Rig {
     now: u64,
     /// Servers that refuse connections.
     pub down: Vec<u16>,
+    /// Servers that leave their greetings to the test.
+    pub slow: Vec<u16>,
+    /// What the clients that the proxy has disconnected had received.
+    last_output: BTreeMap<usize, Vec<u8>>,
 }
 
 impl Rig {
@@ -89,6 +94,8 @@ impl Rig {
             last_token: 0,
             now: 0,
             down: Vec::new(),
+            slow: Vec::new(),
+            last_output: BTreeMap::new(),
         };
         rig.set_primaries([1, 2, 3]);
         rig
@@ -96,7 +103,21 @@ impl Rig {
 
     pub fn set_primaries(&mut self, primaries: [u16; 3]) {
         let nodes: Vec<Node> = nodes(primaries, 1).lines().filter_map(Node::parse).collect();
-        self.shared.publish(Topology::of_cluster(&nodes, "host"));
+        self.change_topology(|topology| *topology = Topology::of_cluster(&nodes, "host"));
+    }
+
+    /// The cluster reports the server as failed, and it does not answer the monitor.
+    pub fn fail(&mut self, server: u16) {
+        self.change_topology(|topology| {
+            let node = topology.find(&Address::tcp("host", server)).unwrap();
+            (topology.nodes[node].is_failed, topology.nodes[node].health) = (true, Health::Silent);
+        });
+    }
+
+    pub fn change_topology(&mut self, change: impl FnOnce(&mut Topology)) {
+        let mut topology = (*self.shared.topology()).clone();
+        change(&mut topology);
+        self.shared.publish(topology);
         self.worker.woken();
         self.turn();
     }
@@ -132,7 +153,8 @@ impl Rig {
     /// What the client has received once held replies have left, with `|` for each line end but the last.
     pub fn replies(&mut self, client: usize) -> String {
         self.pass(2);
-        let output = std::mem::take(&mut self.sockets.get_mut(&client).expect("it is connected").output);
+        let output = self.sockets.get_mut(&client).map(|socket| std::mem::take(&mut socket.output));
+        let output = output.or_else(|| self.last_output.remove(&client)).expect("it was connected");
         String::from_utf8(output).unwrap().trim_end().replace("\r\n", "|")
     }
 
@@ -218,16 +240,18 @@ impl Rig {
             self.worker.output(token).filter(|_| !socket.is_full).map(|output| output.copy_from(0)).unwrap_or_default();
         self.worker.sent(token, bytes.len());
         if self.worker.verdict(token) != Verdict::Keep {
+            self.last_output.insert(token, [&socket.output[..], &bytes].concat());
             self.sockets.remove(&token);
             return self.worker.closed(token);
         }
-        if socket.server.is_none() {
-            return socket.output.extend(bytes);
-        }
+        let Some(server) = socket.server else { return socket.output.extend(bytes) };
         // Greetings and the proxy's probe are answered here.
         let mut replies = String::new();
         for command in commands(bytes) {
             match &command[..] {
+                _ if self.slow.contains(&server) => socket.requests.push(command),
+                "CLUSTER MYID" => replies += &format!("$3\r\nid{server}\r\n"),
+                "READONLY" | "AUTH app one" => replies += "+OK\r\n",
                 "PING" | "RESET" => replies += "+PONG\r\n",
                 "HELLO" | "HELLO 3" => replies += "%0\r\n",
                 "CLIENT ID" => replies += &format!(":{token}\r\n"),

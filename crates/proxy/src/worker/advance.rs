@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use super::connection::READ_AHEAD;
 use super::{Socket, Verdict, Worker};
+use crate::client::Outage;
 use crate::link::End;
 use crate::slab::Key;
 use crate::stats::Stat;
@@ -18,7 +19,7 @@ impl Worker {
         let Some(connection) = self.connections.get_mut(key) else { return };
         let now = self.router.now;
         connection.is_scheduled = false;
-        let was_paused = connection.input.len() >= READ_AHEAD;
+        let was_paused = connection.input.len() >= READ_AHEAD || connection.client.is_closing;
         let owed_replies = !connection.client.queue.is_empty() || connection.task.is_some();
         let ends_batch = connection.advance(&mut self.router);
         if let Some(at) = connection.wake_at(now).filter(|&at| connection.timer.is_none_or(|timer| at < timer)) {
@@ -60,13 +61,17 @@ impl Worker {
         self.account(key);
     }
 
-    /// As a server would, the proxy still runs the writes that a client sent just before it disconnected.
+    /// As a server would, the proxy still runs the writes that a client sent just before it disconnected, unless
+    /// they have to wait for a failover.
     pub(super) fn disconnected(&mut self, key: Key) {
         let Some(connection) = self.connections.get_mut(key) else { return };
         connection.token = None;
-        connection.client.is_gone = true;
+        (connection.has_left, connection.client.is_gone) = (true, true);
         if connection.is_idle() || connection.is_blocked() || connection.input.len() > 2 * READ_AHEAD {
             self.remove(key);
+        } else if connection.client.outage == Outage::Held {
+            // A retry may be about to leave in this turn.
+            self.advance(key);
         } else {
             self.schedule(key);
         }
@@ -74,7 +79,11 @@ impl Worker {
 
     /// Forgets a client at once. Replies that are still to come on shared links are dropped.
     pub(super) fn remove(&mut self, key: Key) {
-        let Some(connection) = self.connections.remove(key) else { return };
+        let Some(mut connection) = self.connections.remove(key) else { return };
+        if connection.client.outage != Outage::None {
+            self.router.withdraw(&connection.client);
+        }
+        self.router.leave_lists(&mut connection.client);
         if let Some(token) = connection.token {
             self.set_socket(token, Socket::Ended(Verdict::Close));
             self.touched.push(token);

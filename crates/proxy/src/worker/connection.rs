@@ -4,17 +4,21 @@ use resp::RequestLimits;
 use smallvec::SmallVec;
 
 use super::input::Input;
-use crate::client::{Access, Client, WINDOW_BYTES};
+use crate::client::{Access, Client, Outage, WINDOW_BYTES};
 use crate::commands::merge::merge;
 use crate::commands::task::{Flow, Task};
 use crate::commands::{self, session};
 use crate::part::{Delivery, Part};
 use crate::router::Router;
+use crate::settings::Settings;
+use crate::shared::Activity;
 use crate::stats::Stat;
 
 /// More input than this is read only from a client that may be unable to read before it has written everything, and
 /// from a blocked one, whose disconnection must be noticed.
 pub const READ_AHEAD: usize = 1 << 20;
+/// The same during a failover. The end of a connection is seen only after its input.
+const HELD_READ_AHEAD: usize = 16 << 20;
 /// The pause between attempts to restore subscriptions.
 const RESTORE_MS: u64 = 50;
 
@@ -24,6 +28,8 @@ pub struct Connection {
     pub client: Client,
     /// `None` after the client has disconnected.
     pub token: Option<usize>,
+    /// The client has disconnected, or closed its sending side.
+    pub has_left: bool,
     pub input: Input,
     pub task: Option<Task>,
     pub restore_at: u64,
@@ -40,6 +46,8 @@ pub struct Connection {
     /// What the statistics include of it.
     pub counted_memory: usize,
     pub counted_as_waiting: bool,
+    /// What its card shows.
+    pub shown: Activity,
 }
 
 impl Connection {
@@ -47,6 +55,7 @@ impl Connection {
         Connection {
             client,
             token: Some(token),
+            has_left: false,
             input: Input::default(),
             task: None,
             restore_at: 0,
@@ -59,19 +68,25 @@ impl Connection {
             over_soft_limit_since: None,
             counted_memory: 0,
             counted_as_waiting: false,
+            shown: Activity::default(),
         }
     }
 
     #[inline]
-    pub fn wants_input(&self) -> bool {
-        !self.client.is_closing
-            && (self.input.len() < READ_AHEAD || self.input.is_starved() || self.is_backed_up || self.is_blocked())
+    pub fn wants_input(&self, settings: &Settings) -> bool {
+        let is_wanted =
+            self.input.len() < READ_AHEAD || self.input.is_starved() || self.is_backed_up || self.is_blocked();
+        (is_wanted && !self.client.is_closing)
+            || (self.client.outage == Outage::Held && self.input.len() < HELD_READ_AHEAD.min(settings.max_input / 2))
     }
 
-    /// Whether every request that it has sent is answered.
+    /// Whether every request that it has sent is answered, or never will be.
     #[inline]
     pub fn is_idle(&self) -> bool {
-        self.client.queue.is_empty() && self.task.is_none() && (self.client.is_closing || !self.input.has_more())
+        self.client.outage == Outage::Fatal
+            || (self.client.queue.is_empty()
+                && self.task.is_none()
+                && (self.client.is_closing || !self.input.has_more()))
     }
 
     #[inline]
@@ -97,6 +112,9 @@ impl Connection {
         self.input.resume();
         loop {
             ends_batch |= self.deliver(router);
+            if self.client.outage != Outage::None && !self.survives_outage(router) {
+                return true;
+            }
             let client = &mut self.client;
             if client.is_gone {
                 client.out.bytes.clear();
@@ -121,6 +139,37 @@ impl Connection {
             client.push(INVALIDATE_ALL);
         }
         ends_batch
+    }
+
+    /// Returns `false` if nothing more is to be sent for this client, and takes back what has not left yet.
+    #[cold]
+    fn survives_outage(&mut self, router: &mut Router) -> bool {
+        let client = &mut self.client;
+        if client.outage == Outage::Held {
+            if !self.has_left {
+                if client.queue.is_empty() {
+                    client.outage = Outage::None;
+                }
+                return true;
+            }
+            router.stats.add(Stat::Abandoned, 1);
+        }
+        (client.outage, client.is_closing) = (Outage::Fatal, true);
+        router.withdraw(client);
+        false
+    }
+
+    pub fn activity(&self) -> Activity {
+        let client = &self.client;
+        Activity {
+            at: self.active_at,
+            command: client.last_command,
+            is_blocked: self.is_blocked(),
+            multi: client.transaction.as_ref().map(|transaction| (transaction.joins.len(), transaction.bytes)),
+            input_bytes: self.input.len(),
+            queued_bytes: client.queued_bytes,
+            output_bytes: client.out.len(),
+        }
     }
 
     /// When it must advance again even if nothing arrives.

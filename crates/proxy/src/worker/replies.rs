@@ -2,6 +2,7 @@
 
 use discovery::{Refusal, Role};
 use newtypes::LogLevel;
+use resp::error::cluster;
 
 use super::{Socket, Verdict, Worker};
 use crate::class::Topic;
@@ -59,7 +60,7 @@ impl Worker {
     #[inline]
     fn read_frame(&mut self, key: Key, frame: &[u8]) -> Result<(), End> {
         let link = self.router.links.get_mut(key).ok_or(End::Unused)?;
-        if link.purpose == Purpose::Subscriber && link.checks.is_empty() && frame::error(frame).is_none() {
+        if link.purpose == Purpose::Subscriber && link.checks.is_empty() && !matches!(frame[0], b'+' | b'-') {
             return self.read_subscriber_frame(key, frame);
         }
         if frame[0] == b'>' {
@@ -68,7 +69,7 @@ impl Worker {
         }
         if !link.is_ready {
             let check = link.checks.pop_front();
-            check.map_or(Ok(()), |check| confirm(link, check, frame))?;
+            check.as_ref().map_or(Ok(()), |check| confirm(link, check, frame))?;
             link.is_ready = link.checks.is_empty();
             if let Some(node) = link.node.filter(|_| link.is_ready) {
                 self.router.mark_up(node);
@@ -118,9 +119,17 @@ impl Worker {
                 self.router.checked_transactions(&mut connection.client, index, error);
                 self.schedule(client);
             }
-            Recipient::Task => {
-                let owner = link.owner;
-                self.wake_task(owner, if frame::error(frame).is_some() { AFTER_FAILURE_MS } else { 0 });
+            Recipient::ListWaiter if frame::is_null(frame) => self.router.arm(key),
+            Recipient::ListWaiter if frame::error(frame).is_some() => {
+                std::mem::take(&mut link.sleepers)
+                    .into_iter()
+                    .for_each(|client| self.wake_task(client, AFTER_FAILURE_MS));
+            }
+            Recipient::ListWaiter => link.sleepers.pop_front().into_iter().for_each(|client| self.wake_task(client, 0)),
+            Recipient::ScriptLoad => {
+                if frame::error(frame).is_some_and(|error| matches!(rejection(frame, error), End::Failed(_))) {
+                    self.router.forget_loaded(key);
+                }
             }
             Recipient::Nobody => {
                 if let Some(error) = frame::error(frame).filter(|_| link.purpose == Purpose::Subscriber) {
@@ -187,8 +196,7 @@ impl Worker {
         self.schedule(owner);
     }
 
-    pub(super) fn wake_task(&mut self, owner: Option<Key>, delay_ms: u64) {
-        let Some(owner) = owner else { return };
+    pub(super) fn wake_task(&mut self, owner: Key, delay_ms: u64) {
         if let Some(task) = self.connections.get_mut(owner).and_then(|connection| connection.task.as_mut()) {
             task.not_before = task.not_before.min(self.router.now + delay_ms);
             self.schedule(owner);
@@ -217,6 +225,16 @@ impl Worker {
                 self.schedule(client);
             }
         }
+        if link.has_failed_login() && !link.to_replica {
+            self.revoke(&link);
+        }
+        if let Purpose::ListWaiter(list) = &link.purpose {
+            let mut waiters = link.pool.list_waiters.borrow_mut();
+            if waiters.get(list) == Some(&key) {
+                waiters.remove(list);
+            }
+            link.sleepers.iter().for_each(|&client| self.wake_task(client, AFTER_FAILURE_MS));
+        }
         let Some(owner) = link.owner else { return };
         let Some(client) = self.connections.get_mut(owner).map(|connection| &mut connection.client) else { return };
         client.links.retain(|&own| own != key);
@@ -224,6 +242,7 @@ impl Worker {
         match link.purpose {
             // A server, too, disconnects a subscriber whose user has lost its permission.
             Purpose::Subscriber if is_rejected && !client.subscriptions.is_empty() => client.is_closing = true,
+            Purpose::Private if is_rejected && client.tracking.is_some() => client.is_closing = true,
             Purpose::Subscriber => client.needs_restore = true,
             Purpose::Private
                 if client.tracking.is_some() && link.end.as_ref().is_some_and(|end| !matches!(end, End::Unused)) =>
@@ -233,20 +252,20 @@ impl Worker {
                     client.invalidate_all();
                 }
             }
-            Purpose::ListWaiter(_) => self.wake_task(Some(owner), AFTER_FAILURE_MS),
-            Purpose::Private | Purpose::Shared => {}
+            Purpose::Private | Purpose::Shared | Purpose::Spare | Purpose::ListWaiter(_) => {}
         }
         self.schedule(owner);
     }
 
     fn note_failure(&mut self, link: &Link) {
-        let Some(node) = link.node.and_then(|_| self.router.topology.find(&link.address)) else { return };
+        let Some(node) = link.node.and_then(|_| self.router.topology.node_at(link.endpoint)) else { return };
         let reason = match &link.end {
             Some(End::Failed(reason)) => format!("{}: {reason}", link.address),
             Some(End::Rejected(_)) if link.to_replica => format!("{} rejects the connection", link.address),
             _ => return,
         };
         self.router.stats.add(Stat::LinksLost, 1);
+        self.router.epoch += u64::from(link.is_ready);
         self.router.shared.request_refresh();
         if !link.is_ready {
             if self.router.is_up(node) {
@@ -259,15 +278,22 @@ impl Worker {
 
 /// Checks a reply to the greeting.
 #[cold]
-fn confirm(link: &mut Link, check: Check, frame: &[u8]) -> Result<(), End> {
+fn confirm(link: &mut Link, check: &Check, frame: &[u8]) -> Result<(), End> {
     let is_shut_out = is_turned_away(frame) || frame::error_code(frame) == Some(b"NOAUTH");
     match (frame::error(frame), check) {
-        (Some(error), _) if is_shut_out || check == Check::Succeeds => return Err(rejection(frame, error)),
+        (Some(error), _) if is_shut_out || *check == Check::Succeeds => return Err(rejection(frame, error)),
         (None, Check::Role) => match Role::parse(&frame::decode(frame)) {
             Ok(Role::Primary) if !link.to_replica => {}
-            Ok(Role::Replica { .. }) if link.to_replica => {}
+            Ok(Role::Replica { is_connected: true, .. }) if link.to_replica => {}
             _ => return Err(End::Failed("its role is not the one that the Sentinels report".to_owned())),
         },
+        (error, Check::Node(id))
+            if error.map_or(frame::bulk(frame) != Some(id.as_str().as_bytes()), |error| {
+                error == cluster::DISABLED.text()
+            }) =>
+        {
+            return Err(End::Failed("another server has taken its address".to_owned()));
+        }
         (None, Check::Id) => link.id = frame::int(frame),
         _ => {}
     }

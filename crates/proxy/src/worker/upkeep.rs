@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::Worker;
-use crate::link::{End, Purpose};
+use crate::link::{self, End, Link, Purpose, Recipient};
+use crate::pool::Login;
 use crate::slab::Key;
 
 const UPKEEP_MS: u64 = 250;
@@ -14,6 +15,8 @@ const UPKEEP_MS: u64 = 250;
 const IDLE_LINK_MS: u64 = 60_000;
 /// With more pools than this, the links of a pool without clients are closed at once.
 const KEPT_POOLS: usize = 16;
+/// Below the shortest `timeout` that a server can have.
+const KEEPALIVE_MS: u64 = 700;
 
 impl Worker {
     /// Looks at what other threads have changed: the topology, killed clients, and a shutdown.
@@ -37,7 +40,7 @@ impl Worker {
                 .collect();
             private.into_iter().for_each(|link| self.router.unblock(link));
             for key in self.keys() {
-                self.wake_task(Some(key), 0);
+                self.wake_task(key, 0);
                 self.schedule(key);
             }
         }
@@ -88,9 +91,47 @@ impl Worker {
         if now >= self.upkeep_at {
             self.upkeep_at = now + UPKEEP_MS;
             self.router.expire_links();
+            self.router.tend_list_waiters();
+            self.relieve_stalled_links();
+            self.check_logins();
+            self.keep_links_alive();
+            self.update_cards();
             self.close_idle_clients();
             self.close_idle_links();
             self.router.pools.sweep();
+        }
+    }
+
+    /// A server's `timeout` must not end the `WAIT`, `WATCH` or tracking state of a client that is active elsewhere.
+    fn keep_links_alive(&mut self) {
+        let router = &mut self.router;
+        for connection in self.connections.values() {
+            let client = &connection.client;
+            let own = client.links.iter().filter(|_| client.watch.is_some() || client.tracking.is_some());
+            for &key in own.chain(client.written.iter().map(|written| &written.link)) {
+                let is_due = |link: &Link| {
+                    link.purpose != Purpose::Subscriber
+                        && link.pending.is_empty()
+                        && connection.active_at > link.active_at + UPKEEP_MS
+                        && router.now >= link.active_at + KEEPALIVE_MS
+                };
+                if router.links.get(key).is_some_and(is_due) {
+                    router.send_aside(key, &link::request(&["PING"]), 1, Recipient::Nobody, 0);
+                }
+            }
+        }
+    }
+
+    fn update_cards(&mut self) {
+        let mut cards = None;
+        for connection in self.connections.values_mut() {
+            let activity = connection.activity();
+            if std::mem::replace(&mut connection.shown, activity) != activity
+                && let Some(card) =
+                    cards.get_or_insert_with(|| self.router.shared.cards.lock()).get_mut(&connection.client.id)
+            {
+                card.activity = activity;
+            }
         }
     }
 
@@ -114,8 +155,8 @@ impl Worker {
 
     fn close_idle_links(&mut self) {
         let router = &self.router;
-        let in_use: Option<BTreeSet<_>> = (router.pools.count() > KEPT_POOLS)
-            .then(|| self.connections.values().map(|connection| Rc::as_ptr(&connection.client.pool)).collect());
+        let in_use: BTreeSet<_> =
+            self.connections.values().map(|connection| Rc::as_ptr(&connection.client.pool)).collect();
         let idle = router.links.values().filter(|link| {
             let holds_state = link.owner.and_then(|owner| self.connections.get(owner)).is_some_and(|connection| {
                 let client = &connection.client;
@@ -124,23 +165,25 @@ impl Worker {
                     || client.is_dedicated
                     || !client.subscriptions.is_empty()
             });
-            let is_abandoned =
-                in_use.as_ref().is_some_and(|pools| !pools.contains(&Rc::as_ptr(&link.pool)) && link.owner.is_none());
+            let has_clients = in_use.contains(&Rc::as_ptr(&link.pool));
+            let is_abandoned = router.pools.count() > KEPT_POOLS && !has_clients && link.owner.is_none();
+            // After a password change it could not be opened again.
+            let holds_login = has_clients && link.owner.is_none() && matches!(link.pool.profile.login, Login::Auth(_));
             link.pending.is_empty()
-                && (link.node.is_none() || is_abandoned || (!holds_state && router.now > link.active_at + IDLE_LINK_MS))
+                && (link.node.is_none()
+                    || is_abandoned
+                    || (!holds_state && !holds_login && router.now > link.active_at + IDLE_LINK_MS))
         });
         let mut idle: BTreeSet<Key> = idle.map(|link| link.key).collect();
         if idle.is_empty() {
             return;
         }
         // A later `WAIT` needs the links that carried writes to a primary.
-        let is_primary = |key: &&Key| {
-            let node = router.links.get(**key).and_then(|link| router.topology.find(&link.address));
-            node.is_some_and(|node| !router.topology.nodes[node].is_replica)
-        };
         for client in self.connections.values().map(|connection| &connection.client) {
-            for key in client.written.iter().chain(&client.waited).filter(is_primary) {
-                idle.remove(key);
+            for key in client.written.iter().map(|written| &written.link).chain(&client.waited) {
+                if idle.contains(key) && router.leads_to_primary(*key) {
+                    idle.remove(key);
+                }
             }
         }
         idle.into_iter().for_each(|key| self.router.close(key, End::Unused));

@@ -13,6 +13,13 @@ pub const TRACKING_NEEDS_RESP3: Error =
 pub const SCAN_CURSOR_TOO_LARGE: Error =
     Error::fixed("ERR SCAN through the proxy needs permission to run CLUSTERSCAN on these servers");
 pub const UNEXPECTED_REPLY: Error = Error::fixed("ERR The proxy received an unexpected reply from a server");
+pub const WAIT_LOST: Error = Error::fixed(
+    "ERR The proxy cannot confirm this client's earlier writes, because their connection or their primary is gone",
+);
+pub const KEYLESS_SCRIPT: Error = Error::fixed(
+    "CROSSSLOT The script declares no keys and accesses data, so it would see only one shard of the cluster. Declare its \
+     keys, or use a Sentinel group",
+);
 
 pub fn unsupported(fullname: &str) -> Error {
     formatted(format_args!("ERR The proxy does not support '{fullname}'; connect to a server directly"))
@@ -54,6 +61,40 @@ pub fn pop_outcome_unknown(server: impl Display, reason: impl Display) -> Error 
 /// One part of a split write failed after others had succeeded.
 pub fn partly_applied(error: &[u8]) -> Error {
     Error::composed(&[error, b" (the command was split by slot, and other parts of it were applied)"])
+}
+
+/// A command for all nodes failed on these, and succeeded on others.
+pub fn not_on_all_nodes(nodes: impl Display, error: &[u8]) -> Error {
+    let head = format!("ERR The command was applied on some nodes, but failed on {nodes}: ");
+    Error::composed(&[head.as_bytes(), error])
+}
+
+/// The code of a function that is called without keys could not be read.
+pub fn keyless_unchecked(error: &[u8]) -> Error {
+    Error::composed(&[error, b" (the proxy needs FUNCTION LIST to check a function that is called without keys)"])
+}
+
+/// Servers dropped the connection whenever this read was sent.
+pub fn read_ends_connection(server: impl Display) -> Error {
+    formatted(format_args!(
+        "ERR The connection to {server} was lost each time that this request was sent. Its reply may exceed the server's \
+         client-output-buffer-limit, or take longer than upstream-timeout"
+    ))
+}
+
+/// Whether a cluster node has refused a request or a script's command because of the slots of its keys.
+pub fn is_cross_slot(error: &[u8]) -> bool {
+    let has = |text: &[u8]| memchr::memmem::find(error, text).is_some();
+    error.starts_with(b"CROSSSLOT ") || has(b"access a non local key") || has(b"do not hash to the same slot")
+}
+
+/// Whether the server does not accept the connection's credentials.
+pub fn is_login_failure(error: &[u8]) -> bool {
+    error.starts_with(b"WRONGPASS ") || error.starts_with(b"NOAUTH ") || error.starts_with(b"ERR AUTH ")
+}
+
+pub fn is_missing_library(error: &[u8]) -> bool {
+    error.starts_with(b"ERR Library not found")
 }
 
 /// A split transaction failed after `done` of its commands had run. `partly` says that part of the next one ran too.

@@ -107,6 +107,10 @@ impl Handler for Control {
 
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
         self.is_due = false;
+        self.dialer.reload_certificates();
+        for address in self.dialer.follow_names(self.monitor.addresses()) {
+            self.monitor.name_moved(&address, now());
+        }
         self.monitor.tick(now());
         for action in self.monitor.take_actions() {
             match action {

@@ -9,17 +9,21 @@ use config::Config;
 use parking_lot::Mutex;
 use proxy::Address;
 use runtime::dial::{Names, Source};
-use runtime::{Reenter, errno, resolve};
+use runtime::{Reenter, errno, log, resolve};
 use tls::{Caller, Flags};
 
 use crate::server::tls::keys;
 
-/// A name is resolved again when it is used after this time.
+/// A name is resolved again after this time.
 const NAME_VALID_MS: u64 = 1000;
 
 #[derive(Default)]
 struct Name {
     ip: Option<IpAddr>,
+    /// Its new address, which takes effect when the existing connections are told to follow.
+    moved_to: Option<IpAddr>,
+    /// A connection has been made since it was resolved, perhaps because `ip` no longer works.
+    was_dialled: bool,
     /// `None` while it is being resolved.
     resolved_at: Option<u64>,
 }
@@ -28,7 +32,16 @@ enum Security {
     Plain,
     /// The proxy's own certificate, which may be reloaded.
     Mutual,
-    Anonymous(Arc<Caller>),
+    Anonymous(Box<Anonymous>),
+}
+
+/// TLS without `tls-cert-file`, which the server's certificate store requires.
+struct Anonymous {
+    flags: Flags,
+    /// `tls-auto-reload-interval`
+    reload_ms: u64,
+    /// With the time at which the files were read.
+    caller: Mutex<(Caller, u64)>,
 }
 
 pub struct Dialer {
@@ -55,21 +68,51 @@ impl Dialer {
     /// The token of the new connection, or why there is none.
     pub fn connect(self: &Arc<Self>, address: &Address, io: &mut dyn Reenter) -> Result<usize, String> {
         let Address::Tcp { host, port } = address else { return Err("it is not a TCP address".to_owned()) };
-        let ip = host.parse().ok().or_else(|| self.look_up(host, *port)).ok_or("its name is not resolved")?;
+        let ip = host.parse().ok().or_else(|| self.look_up(host, *port, true)).ok_or("its name is not resolved")?;
         let caller = match &self.security {
             Security::Plain => None,
-            Security::Mutual => Some(keys().for_links().ok_or("TLS is not configured")?),
-            Security::Anonymous(caller) => Some(caller.clone()),
+            Security::Mutual => Some(keys().for_links().ok_or("TLS is not configured")?.for_host(host)),
+            Security::Anonymous(tls) => Some(tls.caller.lock().0.for_host(host)),
         };
-        io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), caller.as_deref())
-            .map_err(|e| errno::text(&e))
+        io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), caller.as_ref()).map_err(|e| errno::text(&e))
+    }
+
+    /// Reads the files again if that is due. If they are invalid, the old certificates stay.
+    pub fn reload_certificates(&self) {
+        let Security::Anonymous(tls) = &self.security else { return };
+        let (old, read_at) = tls.caller.lock().clone();
+        if tls.reload_ms > 0 && super::now() >= read_at + tls.reload_ms {
+            let new = Caller::new(&tls.flags).inspect_err(|why| log::warning(format!("TLS reload failed: {why}")));
+            *tls.caller.lock() = (new.unwrap_or(old), super::now());
+        }
+    }
+
+    /// Keeps the names in these addresses resolved. Returns the addresses that lead elsewhere from now on.
+    pub fn follow_names<'a>(self: &Arc<Self>, addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
+        for address in addresses {
+            if let Address::Tcp { host, port } = address
+                && host.parse::<IpAddr>().is_err()
+            {
+                self.look_up(host, *port, false);
+            }
+        }
+        let mut moved = Vec::new();
+        for ((host, port), name) in self.names.lock().iter_mut() {
+            if let Some(ip) = name.moved_to.take() {
+                log::notice(format!("{host} now resolves to {ip}"));
+                name.ip = Some(ip);
+                moved.push(Address::tcp(host, *port));
+            }
+        }
+        moved
     }
 
     /// The last known address of a name.
-    fn look_up(self: &Arc<Self>, host: &str, port: u16) -> Option<IpAddr> {
+    fn look_up(self: &Arc<Self>, host: &str, port: u16, dials: bool) -> Option<IpAddr> {
         let mut names = self.names.lock();
         let is_new = !names.contains_key(&(host.to_owned(), port));
         let name = names.entry((host.to_owned(), port)).or_default();
+        name.was_dialled |= dials;
         let (ip, is_due) = (name.ip, name.resolved_at.take_if(|at| super::now() > *at + NAME_VALID_MS).is_some());
         drop(names);
         if is_new || is_due {
@@ -81,10 +124,16 @@ impl Dialer {
 
     /// While the resolver fails, the last address stays.
     fn learn(&self, host: &str, port: u16, addresses: Vec<SocketAddr>) {
-        let ip = self.chooser.choose(host.as_bytes(), addresses, port);
+        // Choosing among several addresses costs a connection.
+        let is_listed = |ip: &IpAddr| addresses.iter().any(|address| address.ip() == *ip);
+        let undisturbed = |name: &Name| name.ip.filter(|_| !name.was_dialled);
+        let kept = self.names.lock().get(&(host.to_owned(), port)).and_then(undisturbed).filter(is_listed);
+        let chosen = kept.or_else(|| self.chooser.choose(host.as_bytes(), addresses, port));
         let mut names = self.names.lock();
         let name = names.entry((host.to_owned(), port)).or_default();
-        *name = Name { ip: ip.or(name.ip), resolved_at: Some(super::now()) };
+        let ip = name.ip.or(chosen);
+        *name =
+            Name { ip, moved_to: chosen.filter(|_| chosen != ip), was_dialled: false, resolved_at: Some(super::now()) };
     }
 }
 
@@ -107,5 +156,10 @@ fn security(config: &Config) -> Result<Security, String> {
         key_file: path(&tls.client_key_file),
         ..Flags::default()
     };
-    Ok(Security::Anonymous(Arc::new(Caller::new(&flags).map_err(|why| format!("upstream-tls: {why}"))?)))
+    let caller = Mutex::new((Caller::new(&flags).map_err(|why| format!("upstream-tls: {why}"))?, super::now()));
+    Ok(Security::Anonymous(Box::new(Anonymous {
+        flags,
+        reload_ms: u64::from(tls.auto_reload_interval) * 1000,
+        caller,
+    })))
 }

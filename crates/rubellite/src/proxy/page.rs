@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `/metrics` | the proxy's counters; 403 to other hosts while protected mode refuses them |
 //! | `/healthz` | 200 as long as the process answers |
-//! | `/readyz` | 200 if every slot has a primary that is not known to be down; otherwise 503 |
+//! | `/readyz` | 200 if some primary serves requests; otherwise 503 |
 
 use std::sync::Arc;
 
@@ -40,12 +40,16 @@ impl Service for Monitoring {
             "/metrics" => Response::new(200, PROMETHEUS, self.0.metrics()),
             "/healthz" => Response::text(200, "ok\n"),
             "/readyz" if self.0.is_stopping() => Response::text(503, "shutting down\n"),
-            "/readyz" => match self.0.topology().unready() {
-                None => Response::text(200, "ok\n"),
-                // The reason names servers.
-                Some(_) if is_shut_out => Response::text(503, "not ready\n"),
-                Some(why) => Response::text(503, format!("{why}\n")),
-            },
+            "/readyz" => {
+                let topology = self.0.topology();
+                // The reasons name servers.
+                match (topology.unready(), topology.fault()) {
+                    (Some(_), _) if is_shut_out => Response::text(503, "not ready\n"),
+                    (Some(why), _) => Response::text(503, format!("{why}\n")),
+                    (None, Some(_)) => Response::text(200, "degraded\n"),
+                    (None, None) => Response::text(200, "ok\n"),
+                }
+            }
             _ => Response::text(404, "not found; use /metrics, /healthz or /readyz\n"),
         }
     }

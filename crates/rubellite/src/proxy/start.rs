@@ -37,6 +37,8 @@ server. Any directive can be given in the file, or as --name value.
   --upstream-timeout <seconds>
                             Disconnect a server that owes a reply for this long (default: 30).
   --failover-wait <seconds>  How long requests wait for an unavailable shard (default: 20).
+  --unknown-outcome <error|close>
+                            What a client sees when its write was sent and not answered (default: error).
   --read-from <primary|replica>
                             Where read-only commands go (default: primary).
   --cross-slot <refuse|split>
@@ -127,6 +129,12 @@ impl Process for Threads {
 
     fn id(&self) -> u32 {
         std::process::id()
+    }
+
+    fn certificates(&self) -> [Option<(String, i64)>; 3] {
+        let now = runtime::clock::unix_ms() / 1000;
+        let lifetimes = crate::server::tls::keys().lifetimes();
+        lifetimes.map(|lifetime| lifetime.map(|(serial, until)| (serial, (until - now).max(0))))
     }
 }
 

@@ -45,7 +45,8 @@ impl Connections for IoThread {
         let text =
             |address: Option<std::net::SocketAddr>| address.map_or_else(|| path.clone(), |address| address.to_string());
         let is_local = info.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback());
-        self.worker().accepted(token, Peer { address: text(info.peer), local_address: text(info.local), is_local });
+        self.worker()
+            .accepted(token, Peer { address: text(info.peer), local_address: text(info.local), is_local, fd: info.fd });
         true
     }
 
@@ -57,6 +58,10 @@ impl Connections for IoThread {
 
     fn broken(&mut self, token: usize, why: io::ErrorKind) {
         self.worker.failed(token, format!("the connection failed ({why})"));
+    }
+
+    fn input_ended(&mut self, token: usize) {
+        self.worker.input_ended(token);
     }
 
     fn input(&mut self, token: usize) -> &mut Vec<u8> {

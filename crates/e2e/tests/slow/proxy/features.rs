@@ -39,6 +39,7 @@ fn multi_key_commands(proxy: &Server) {
     expect_error(&mut client, "MSET a 1 b", "wrong number of arguments");
     expect_error(&mut client, "RENAME a b", "CROSSSLOT Keys in request don't hash to the same slot: 'a' and 'b'");
     expect_error(&mut client, "MSETNX a 1 b 2", "CROSSSLOT");
+    proxy.wait_for_log("Put a hash tag in the application's key prefix");
     client.expect("DEL a b none", "(integer) 2");
     client.expect("RANDOMKEY", "\"c\"");
     let hello = client.run("HELLO 3").to_string();
@@ -106,6 +107,12 @@ fn scripts(cluster: &Cluster, proxy: &Server) {
     for key in ["a", "b", "c"] {
         client.expect(&format!("FCALL echo 1 {key}"), &format!("\"{key}\""));
     }
+    let library = "#!lua name=keyless\nredis.register_function('one', function() return 1 end)\n\
+                   redis.register_function('size', function() return redis.call('DBSIZE') end)";
+    client.call(&["FUNCTION", "LOAD", library]).unwrap();
+    client.expect("FCALL one 0", "(integer) 1");
+    expect_error(&mut client, "FCALL size 0", "declares no keys");
+    assert_eq!(proxy.info("proxy_not_compared"), "");
 }
 
 fn blocking(cluster: &Cluster, proxy: &Server) {

@@ -1,0 +1,68 @@
+//! A command for all nodes reaches all, or says that it did not.
+
+use super::rig::Rig;
+
+#[test]
+fn a_change_names_the_replica_that_it_did_not_reach() {
+    for command in ["ACL DELUSER u", "CONFIG SET notify-keyspace-events Ex"] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.set_primaries([4, 2, 3]);
+        rig.fail(1);
+        rig.send(client, &[command]);
+        (2..=4).for_each(|server| rig.serve(server, &[command], "+OK"));
+        assert!(rig.replies(client).starts_with("-ERR The command was applied on some nodes, but failed on host:1:"));
+    }
+}
+
+#[test]
+fn no_other_directive_can_be_set_together_with_notifications() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["CONFIG SET notify-keyspace-events Ex maxmemory 1"]);
+    assert!(rig.replies(client).contains("does not support"));
+}
+
+#[test]
+fn a_library_reaches_a_primary_without_slots() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["FUNCTION LOAD code"]);
+    (1..=4).for_each(|server| rig.serve(server, &["FUNCTION LOAD code"], "$3|app"));
+    assert_eq!(rig.replies(client), "$3|app");
+}
+
+#[test]
+fn subscribers_are_counted_on_replicas_too() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.set_primaries([4, 2, 3]);
+    rig.send(client, &["PUBSUB NUMSUB n"]);
+    (1..=4).for_each(|server| rig.serve(server, &["PUBSUB NUMSUB n"], "*2|$1|n|:1"));
+    assert_eq!(rig.replies(client), "*2|$1|n|:4");
+}
+
+#[test]
+fn a_keyless_script_runs_unless_it_could_succeed_on_part_of_the_data() {
+    for (command, runs) in [
+        ("EVAL return(1) 0", true),
+        ("EVAL redis.call('PUBLISH','keys',1) 0", true),
+        ("EVAL redis.call(ARGV[1]) 0 TIME", true),
+        ("EVAL redis.call('GET','b') 0", true),
+        ("EVAL redis.pcall('DEL',unpack(KEYS)) 0", true),
+        ("EVAL redis.call('keys','*') 0", false),
+        ("EVAL_RO server.call('SCAN',0) 0", false),
+        ("EVAL redis.call(ARGV[1]) 0 FLUSHDB", false),
+        ("EVAL redis.call('DB'..'SIZE') 0", false),
+        ("EVAL redis.pcall('DEL',ARGV[1]) 0 a", false),
+    ] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &[command]);
+        assert_eq!(
+            (rig.requests(1) == [command], rig.replies(client).contains("declares no keys")),
+            (runs, !runs),
+            "{command}"
+        );
+    }
+}

@@ -1,0 +1,135 @@
+//! A connection's state survives a change of servers, or the client is told.
+
+use super::rig::Rig;
+
+const CALL: &str = "EVALSHA 11f6ad8ec52a2984abaafd7c3b516503785c2072 1 b";
+
+#[test]
+fn a_script_is_loaded_once_before_a_transaction_on_a_new_primary() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["EVAL x 1 b"]);
+    rig.serve(1, &["EVAL x 1 b"], ":1");
+    rig.set_primaries([4, 2, 3]);
+    let transaction = ["MULTI", CALL, "EXEC"];
+    rig.send(client, &transaction);
+    rig.serve(4, &["SCRIPT LOAD x", "MULTI", "EXEC"], "+sha|+OK|*0");
+    rig.serve(4, &transaction, "+OK|+QUEUED|*1|:2");
+    assert_eq!((rig.replies(client), rig.is_open(client)), (":1|+OK|+QUEUED|*1|:2".into(), true));
+    rig.send(client, &transaction);
+    rig.serve(4, &transaction, "+OK|+QUEUED|*1|-NOSCRIPT No matching script.");
+    assert!(!rig.is_open(client));
+}
+
+#[test]
+fn a_scan_starts_again_on_another_server_whichever_connection_continues_it() {
+    for (server, restarts) in [(4, 0), (1, 1)] {
+        let mut rig = Rig::cluster(&[]);
+        let (client, other) = (rig.client(), rig.client());
+        rig.send(client, &["SSCAN b 0"]);
+        rig.serve(1, &["SSCAN b 0"], "*2|$1|7|*0");
+        rig.set_primaries([server, 2, 3]);
+        rig.change_topology(|topology| topology.nodes[0].instance.0 ^= restarts);
+        rig.send(other, &["SSCAN b 7 COUNT 5"]);
+        rig.serve(server, &["SSCAN b 7 COUNT 5"], "*2|$1|0|*0");
+        rig.serve(server, &["SSCAN b 0 COUNT 5"], "*2|$1|7|*0");
+        rig.send(other, &["SSCAN b 7"]);
+        rig.serve(server, &["SSCAN b 7"], "*2|$1|0|*0");
+        assert_eq!(rig.replies(other), "*2|$1|7|*0|*2|$1|0|*0");
+    }
+}
+
+#[test]
+fn a_stream_reader_keeps_its_position_or_fails() {
+    for (last, id) in [("*1|*2|$3|5-1|*0", "5-1"), ("*0", "0-0"), ("-NOPERM no", "$")] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &["XREAD BLOCK 0 STREAMS {b}1 b 3 $"]);
+        rig.serve(1, &["XREVRANGE b + - COUNT 1"], last);
+        let read = format!("XREAD BLOCK 0 STREAMS {{b}}1 b 3 {id}");
+        rig.serve(1, &[&read], "-MOVED 3300 host:4");
+        if id == "$" {
+            assert!(rig.replies(client).contains("position of $"));
+        } else {
+            rig.expect(4, &[&read]);
+        }
+    }
+}
+
+#[test]
+fn wait_covers_the_writes_of_a_lost_link_unless_the_server_has_restarted() {
+    for restarts in [0, 1] {
+        let mut rig = Rig::cluster(&[]);
+        let client = rig.client();
+        rig.send(client, &["SET b 1"]);
+        let link = rig.expect(1, &["SET b 1"]);
+        rig.answer(link, "+OK");
+        rig.close(link);
+        rig.change_topology(|topology| topology.nodes[0].instance.0 ^= restarts);
+        rig.send(client, &["SET b 2", "WAIT 1 0"]);
+        rig.serve(1, &["SET b 2"], "+OK");
+        assert_eq!(
+            (rig.requests(1).is_empty(), rig.replies(client).contains("cannot confirm")),
+            (restarts == 1, restarts == 1)
+        );
+    }
+}
+
+#[test]
+fn a_client_s_ping_keeps_the_link_of_its_writes_alive() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["SET b 1"]);
+    rig.serve(1, &["SET b 1"], "+OK");
+    rig.slow.push(1);
+    rig.pass(1000);
+    rig.expect(1, &[]);
+    rig.send(client, &["PING"]);
+    rig.pass(250);
+    rig.expect(1, &["PING"]);
+}
+
+#[test]
+fn a_subscriber_keeps_its_link_when_it_logs_in_again() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["HELLO 3", "SUBSCRIBE n", "AUTH app two"]);
+    let link = rig.expect(1, &["subscribe n"]);
+    rig.answer(link, ">3|$9|subscribe|$1|n|:1");
+    rig.serve(1, &["AUTH app two"], "+OK");
+    assert_eq!(rig.expect(1, &["AUTH app two"]), link);
+    rig.answer(link, "+OK|>3|$7|message|$1|n|$1|x");
+    let replies = rig.replies(client);
+    assert!(rig.is_open(link) && replies.contains("message") && replies.contains("+OK"), "{replies}");
+}
+
+#[test]
+fn outdated_credentials_disconnect_the_clients_that_need_a_new_link() {
+    let mut rig = Rig::cluster(&[]);
+    let (worker, idle) = (rig.client(), rig.client());
+    rig.send(worker, &["AUTH app one"]);
+    rig.send(idle, &["AUTH app one", "GET b"]);
+    let shared = rig.expect(1, &["GET b"]);
+    rig.answer(shared, "$-1");
+    rig.pass(70_000);
+    rig.slow.push(1);
+    rig.send(worker, &["BLPOP b 0"]);
+    rig.serve(1, &["AUTH app one", "CLUSTER MYID", "CLIENT ID"], "-WRONGPASS invalid");
+    assert!(!rig.is_open(worker) && rig.is_open(idle));
+    // As after `ACL DELUSER`.
+    rig.close(shared);
+    rig.pass(1000);
+    rig.serve(1, &["AUTH app one", "CLUSTER MYID"], "-WRONGPASS invalid");
+    assert!(!rig.is_open(idle));
+}
+
+#[test]
+fn a_key_that_a_migration_s_target_cannot_track_is_invalidated_at_once() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["HELLO 3", "CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", "GET b"]);
+    (1..=3).for_each(|server| rig.serve(server, &["CLIENT TRACKING ON OPTIN"], "+OK"));
+    rig.serve(1, &["CLIENT CACHING YES", "GET b"], "+OK|-ASK 3300 host:2");
+    rig.serve(2, &["CLIENT CACHING YES", "ASKING", "GET b"], "+OK|+OK|$1|B");
+    assert!(rig.replies(client).ends_with("$1|B|>2|$10|invalidate|*1|$1|b"));
+}
