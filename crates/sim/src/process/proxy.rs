@@ -1,6 +1,6 @@
 //! The proxy: its real monitor and one real worker, with its clients on the same machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use newtypes::LogLevel;
@@ -26,7 +26,7 @@ impl proxy::Process for OneThread {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Monitor(proxy::ConnId),
-    /// With its token. The first tokens are those of the clients.
+    /// With its token.
     Worker(usize),
 }
 
@@ -43,7 +43,11 @@ pub struct ProxyProgram {
     worker: Worker,
     sockets: BTreeMap<ConnId, Socket>,
     last_token: usize,
-    /// The clients, by token.
+    /// The token of each client's connection.
+    tokens: Vec<usize>,
+    /// Connections that their clients have closed, and the proxy has not.
+    left: BTreeSet<usize>,
+    /// The clients.
     pub clients: Vec<ProxyClient>,
 }
 
@@ -69,6 +73,8 @@ impl ProxyProgram {
             worker,
             sockets: BTreeMap::new(),
             last_token: clients.len(),
+            tokens: (0..clients.len()).collect(),
+            left: BTreeSet::new(),
             clients,
         }
     }
@@ -128,9 +134,12 @@ impl ProxyProgram {
         }
         self.worker.set_time(u.now / 1000);
         self.worker.woken();
-        for token in 0..self.clients.len() {
-            if let Some(pipeline) = self.clients[token].pipeline(u.now) {
-                self.feed(token, &pipeline);
+        for index in 0..self.clients.len() {
+            if self.clients[index].give_up(u.now) {
+                self.reconnect(index, u);
+            }
+            if let Some(pipeline) = self.clients[index].pipeline(u.now) {
+                self.feed(self.tokens[index], &pipeline);
             }
         }
         self.worker.end_of_turn(&mut |to| {
@@ -142,6 +151,24 @@ impl ProxyProgram {
         let mut touched = Vec::new();
         self.worker.take_touched(&mut touched);
         touched.into_iter().for_each(|token| self.write(token, u));
+        for (client, &token) in self.clients.iter_mut().zip(&self.tokens) {
+            if self.worker.is_waiting(token) {
+                client.note_held(u.now);
+            }
+        }
+    }
+
+    /// The client closes or resets its connection, and opens another.
+    fn reconnect(&mut self, index: usize, u: &mut Universe) {
+        self.last_token += 1;
+        let old = std::mem::replace(&mut self.tokens[index], self.last_token);
+        if u.random.chance(500) {
+            self.worker.closed(old);
+        } else {
+            self.left.insert(old);
+            self.worker.input_ended(old);
+        }
+        self.worker.accepted(self.last_token, Peer { is_local: true, ..Peer::default() });
     }
 
     fn act(&mut self, action: Action, u: &mut Universe) {
@@ -171,18 +198,24 @@ impl ProxyProgram {
     }
 
     fn write(&mut self, token: usize, u: &mut Universe) {
-        if self.worker.verdict(token) != Verdict::Keep {
-            assert!(token >= self.clients.len(), "the proxy has disconnected client {token}");
+        // Writing to a connection that its client has closed resets it.
+        if self.left.remove(&token) || self.worker.verdict(token) != Verdict::Keep {
+            assert!(!self.tokens.contains(&token), "the proxy has disconnected client {token}");
             self.hang_up(Owner::Worker(token), u);
             return self.worker.closed(token);
         }
         let bytes = self.worker.output(token).map(|output| output.copy_from(0)).unwrap_or_default();
-        if let Some(client) = self.clients.get_mut(token) {
+        if let Some(index) = self.tokens.iter().position(|&own| own == token) {
             self.worker.sent(token, bytes.len());
-            client.received(&bytes);
+            self.clients[index].received(&bytes, u.now);
         } else if let Some(conn) = self.conn_of(Owner::Worker(token)).filter(|conn| self.sockets[conn].early.is_none())
         {
             self.worker.sent(token, bytes.len());
+            let mut rest = &bytes[..];
+            while let Ok((used, Some(request))) = resp::Decoder::default().decode(rest) {
+                self.clients.iter_mut().for_each(|client| client.forwarded(&request));
+                rest = &rest[used..];
+            }
             u.send(conn, CALLER, bytes);
         }
     }
