@@ -160,7 +160,8 @@ fn both_sides_speak_tls() {
     assert_eq!(server.run("GET k").text(), "v");
     assert!(tls::call(port, None, &["GET", "k"]).is_err());
     assert_ne!(proxy.info("tls_server_cert_serial"), "none");
-    assert_eq!(Server::proxy(&[server.address()], &[]).info("tls_server_cert_serial"), "none");
+    let plain = Server::proxy(&[server.address()], &[]);
+    assert!(plain.run("INFO tls").text().contains("tls_server_cert_serial:none"));
 }
 
 #[test]
