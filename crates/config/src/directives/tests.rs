@@ -120,6 +120,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "replicated",
         "replica",
         "split",
+        "close",
         "normal 1mb 2mb 3",
     ];
     for text in words.iter().chain(&names) {
