@@ -133,6 +133,13 @@ impl Server {
         proxy
     }
 
+    /// Prepares `rubellite proxy proxy.conf` from the text of that file, in which `PORT` stands for its port.
+    pub fn prepare_proxy_file(text: &str) -> Server {
+        let mut proxy = Server::prepare_file(&Program::ours(), "proxy.conf", text);
+        proxy.is_proxy = true;
+        proxy
+    }
+
     /// It runs on that machine from the next start on.
     pub fn move_to(&mut self, host: &Host) {
         self.host = Some(host.clone());
@@ -324,8 +331,10 @@ impl Server {
 
     /// Waits until the process ends by itself.
     pub fn wait_for_end(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("the server is running");
+        // The child stays in `self` during the wait, so that it is killed if the wait panics.
+        let child = self.child.as_mut().expect("the server is running");
         let status = wait::until_some("the end of the server", || child.try_wait().expect("a child of ours"));
+        self.child = None;
         self.log.wait_for_end();
         status
     }

@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod console;
 mod manual;
+mod operations;
 mod partitions;
 mod persistence;
 mod proxy;

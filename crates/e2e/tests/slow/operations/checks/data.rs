@@ -1,0 +1,122 @@
+//! Compares the stored data with the clients' ledgers, and the copies with each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use e2e::Reply;
+
+use crate::operations::deployment::{Deployment, Kind, Node};
+use crate::operations::features::{Feature, Setup};
+use crate::operations::finding::{Check, Checked, ensure, eventually};
+use crate::operations::workload::Record;
+use crate::operations::workload::jobs::{TAGS, Trace};
+
+/// The digest and expiry time of each key.
+#[derive(Default)]
+pub struct Snapshot(BTreeMap<String, String>);
+
+impl Snapshot {
+    /// Reads the matching keys from one server of each shard.
+    pub fn of<'a>(shards: impl IntoIterator<Item = &'a Node>, pattern: &str) -> Checked<Snapshot> {
+        let mut snapshot = BTreeMap::new();
+        for node in shards {
+            let keys: Vec<String> = node.query(&format!("KEYS {pattern}"))?.items().iter().map(Reply::text).collect();
+            let mut lines = vec!["READONLY".to_owned()];
+            lines.extend(
+                keys.iter().flat_map(|key| [format!("DEBUG DIGEST-VALUE {key}"), format!("PEXPIRETIME {key}")]),
+            );
+            for (key, replies) in keys.iter().zip(node.pipeline(&lines)?[1..].chunks(2)) {
+                let value = format!("{} {}", replies[0], replies[1]);
+                ensure!(Service, !replies.iter().any(Reply::is_error), "{node} cannot read {key}: {value}");
+                ensure!(Copies, snapshot.insert(key.clone(), value).is_none(), "{key} is on two shards");
+            }
+        }
+        Ok(Snapshot(snapshot))
+    }
+
+    pub fn of_primaries(deployment: &Deployment, pattern: &str) -> Checked<Snapshot> {
+        eventually(|| Snapshot::of(deployment.primaries().into_iter().map(|id| &deployment[id]), pattern))
+    }
+
+    pub fn compare(&self, found: &Snapshot, check: Check, name: &str) -> Checked {
+        let keys = self.0.keys().chain(found.0.keys());
+        let different: BTreeSet<_> = keys.filter(|key| self.0.get(*key) != found.0.get(*key)).collect();
+        let Some(&key) = different.first() else { return Ok(()) };
+        let (count, expected, found) = (different.len(), self.0.get(key), found.0.get(key));
+        Err(check.failed(format!("{count} keys differ in {name}; {key} is {found:?} instead of {expected:?}")))
+    }
+}
+
+pub fn nothing_is_evicted(deployment: &Deployment) -> Checked {
+    for node in deployment.data_nodes() {
+        let evicted = node.info("stats")?.number("evicted_keys")?;
+        ensure!(Eviction, evicted == 0, "{node} has evicted {evicted} keys, although all data fit in maxmemory");
+    }
+    Ok(())
+}
+
+/// Checks each client's writes at its own site.
+pub fn writes_are_kept(deployment: &Deployment, records: &[Record]) -> Checked {
+    for tag in TAGS.iter() {
+        let owner = &deployment[eventually(|| deployment.owner(tag))?];
+        for node in deployment.all(Kind::Remote).chain([owner]) {
+            has_writes(node, tag, records, &deployment.setup)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks the writes that the clients of this node's site have made under a tag.
+pub fn has_writes(node: &Node, tag: &str, records: &[Record], setup: &Setup) -> Checked {
+    for record in
+        records.iter().filter(|record| record.tag == tag && record.site == node.kind && record.job.trace != Trace::None)
+    {
+        let key = record.key();
+        let (mut ids, count) = eventually(|| read_trace(node, &key))?;
+        // A site gets lost writes back from its peer key by key, and may have repeated a pop in the meantime.
+        let was_merged = setup.has(Feature::Sites) && record.was_at_risk;
+        if was_merged && record.job.trace == Trace::Queue {
+            ids.sort_unstable();
+            ids.dedup();
+        }
+        record.ledger.verify(&key, &ids)?;
+        if record.job.trace == Trace::CountedLog && !was_merged {
+            ensure!(Writes, count == ids.len(), "{key}: a write is torn: {} IDs, but a count of {count}", ids.len());
+        }
+    }
+    Ok(())
+}
+
+fn read_trace(node: &Node, key: &str) -> Checked<(Vec<usize>, usize)> {
+    let request = format!("MULTI; LRANGE {key}:log 0 -1; LRANGE {key}:queue 0 -1; GET {key}:count; EXEC");
+    let replies = node.pipeline(&request.split("; ").collect::<Vec<_>>())?;
+    if let Some(error) = replies.iter().find(|reply| reply.is_error()) {
+        return Err(Check::Service.failed(format!("{node} cannot read {key}: {error}")));
+    }
+    let [log, queue, count] = replies[4].items() else { panic!("EXEC answered {}", replies[4]) };
+    let number = |reply: &Reply| if *reply == Reply::Nil { 0 } else { reply.text().parse().unwrap() };
+    Ok((log.items().iter().chain(queue.items()).map(number).collect(), number(count)))
+}
+
+/// Holds some time after the workload has stopped.
+pub fn sessions_have_expired(deployment: &Deployment) -> Checked {
+    for node in deployment.data_nodes() {
+        let left = node.query("KEYS *:session:*")?;
+        ensure!(Writes, left.items().is_empty(), "keys have outlived their TTL on {node}: {left}");
+    }
+    Ok(())
+}
+
+/// Holds some time after the workload has stopped.
+pub fn copies_are_equal(deployment: &Deployment) -> Checked {
+    let mut all = Snapshot::default();
+    for primary in deployment.primaries() {
+        let shard = Snapshot::of([&deployment[primary]], "*")?;
+        for replica in deployment.replicas_of(primary).into_iter().map(|id| &deployment[id]) {
+            shard.compare(&Snapshot::of([replica], "*")?, Check::Copies, &replica.to_string())?;
+        }
+        all.0.extend(shard.0);
+    }
+    deployment
+        .all(Kind::Remote)
+        .try_for_each(|remote| all.compare(&Snapshot::of([remote], "*")?, Check::Copies, "the other site"))
+}

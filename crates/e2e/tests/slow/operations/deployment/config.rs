@@ -1,0 +1,83 @@
+//! Generates configuration files, as a configuration management tool would.
+
+use super::{Deployment, Kind, NodeId};
+use crate::operations::connection::Access;
+use crate::operations::features::{FEATURES, Feature, Scope, Topology};
+use crate::support::tls;
+
+/// The failure timeouts are short, but longer than the stalls of a loaded machine.
+const BASE: &[(Scope, &str)] = &[
+    (Scope::All, "bind 127.0.0.1; port $PORT; metrics-port $METRICS_PORT"),
+    (Scope::Servers, "threads 2; repl-diskless-sync-delay 0; repl-backlog-size 1mb; cluster-node-timeout 4000"),
+    (Scope::Sentinels, "sentinel monitor main $PRIMARY 2; sentinel down-after-milliseconds main 4000"),
+    (Scope::Sentinels, "sentinel failover-timeout main 10000"),
+    (Scope::Proxies, "threads 2"),
+];
+
+/// The current values of what operations rotate.
+pub struct Secrets {
+    pub password: String,
+    pub app_password: String,
+    /// The name of a test certificate and its key.
+    pub certificate: &'static str,
+}
+
+fn is_in_scope(kind: Kind, scope: Scope) -> bool {
+    match scope {
+        Scope::All => true,
+        Scope::Servers => matches!(kind, Kind::Server | Kind::Remote),
+        Scope::LocalServers => kind == Kind::Server,
+        Scope::Sentinels => kind == Kind::Sentinel,
+        Scope::Proxies => kind == Kind::Proxy,
+    }
+}
+
+impl Deployment {
+    /// Writes a node's file from scratch. Outside a cluster, the node follows or monitors `primary`.
+    pub fn configure(&mut self, id: NodeId, primary: NodeId) {
+        let kind = self[id].kind;
+        let features = FEATURES.iter().filter(|definition| self.setup.has(definition.feature));
+        let all = BASE.iter().chain(features.flat_map(|definition| definition.directives));
+        let mut lines: Vec<&str> = all.filter(|(scope, _)| is_in_scope(kind, *scope)).map(|(_, line)| *line).collect();
+        match (kind, self.setup.topology) {
+            (Kind::Server, Topology::Cluster) => lines.push("cluster-enabled yes"),
+            (Kind::Server, _) if id != primary => lines.push("replicaof $PRIMARY"),
+            _ => (),
+        }
+        let variables = [
+            ("$PORT", self[id].port().to_string()),
+            ("$METRICS_PORT", self[id].metrics_port.to_string()),
+            ("$PRIMARY", format!("127.0.0.1 {}", self[primary].port())),
+            ("$SEEDS", self.addresses(self.seed_kind()).join(" ")),
+            ("$ARCHIVE", self.archive.url.clone()),
+            ("$SITE", if kind == Kind::Remote { "remote" } else { "local" }.to_owned()),
+            ("$PEERS", self.site_peers(kind)),
+            ("$CERT", tls::text(self.secrets.certificate)),
+            ("$CA", tls::text("authority.crt")),
+            ("$PASSWORD", self.secrets.password.clone()),
+            ("$APP_PASSWORD", self.secrets.app_password.clone()),
+        ];
+        let template = lines.join("\n").replace("; ", "\n") + "\n";
+        self[id].write_config(&variables.iter().fold(template, |text, (name, value)| text.replace(name, value)));
+        self[id].access = self.operator_access(kind);
+    }
+
+    /// The value of `site-peers` on a server of this kind.
+    pub fn site_peers(&self, kind: Kind) -> String {
+        let (name, other) = if kind == Kind::Remote { ("local", Kind::Server) } else { ("remote", Kind::Remote) };
+        format!("{name}={}", self.addresses(other).join(","))
+    }
+
+    pub fn operator_access(&self, kind: Kind) -> Access {
+        let needs_login = self.setup.has(Feature::Acl) && kind != Kind::Sentinel;
+        Access {
+            tls: self.setup.has(Feature::Tls),
+            login: needs_login.then(|| ("default", self.secrets.password.clone())),
+        }
+    }
+
+    pub fn app_access(&self) -> Access {
+        let login = self.setup.has(Feature::Acl).then(|| ("app", self.secrets.app_password.clone()));
+        Access { tls: self.setup.has(Feature::Tls), login }
+    }
+}

@@ -1,0 +1,89 @@
+//! Known faults of the product. A finding that matches one is printed, but does not fail the run. Delete an entry with its fault.
+
+use super::features::Feature::{self, *};
+use super::features::Topology::{self, *};
+use super::features::{ANY, Setup};
+use super::finding::{Check, Finding};
+use super::steps::Step;
+
+/// A finding matches only if every field does.
+struct Expected {
+    fault: &'static str,
+    topologies: &'static [Topology],
+    features: &'static [Feature],
+    when: When,
+    checks: &'static [Check],
+    /// Texts that the finding contains, all of them.
+    texts: &'static [&'static str],
+}
+
+enum When {
+    /// In one of these steps.
+    During(&'static [&'static str]),
+    /// In or after one of these steps, whose damage a later one reveals.
+    Since(&'static [&'static str]),
+}
+
+const EXPECTED: &[Expected] = &[
+    Expected {
+        fault: "/readyz succeeds on a cluster node that has not joined its cluster",
+        topologies: &[Cluster],
+        features: &[],
+        when: When::During(&["replace-replica", "replace-primary", "remove-and-return", "scale-out-and-in"]),
+        checks: &[Check::Status],
+        texts: &["is ready, but answers (error) CLUSTERDOWN Hash slot not served"],
+    },
+    Expected {
+        fault: "/readyz succeeds on a primary that has restarted without its data",
+        topologies: &[Sentinel],
+        features: &[],
+        when: When::During(&["primary-crashes", "primary-dies", "primary-loses-disk", "host-dies"]),
+        checks: &[Check::Status],
+        texts: &["Server", "is ready, but answers (nil)"],
+    },
+    Expected {
+        fault: "a site that has not received its data yet serves clients and is ready",
+        topologies: ANY,
+        features: &[Sites],
+        when: When::During(&["rebuild-site"]),
+        checks: &[Check::Status],
+        texts: &["Remote", "is ready, but answers (nil)"],
+    },
+    Expected {
+        fault: "Sentinels that are replaced or get new IDs keep their witness seats, until no majority is left",
+        topologies: &[Sentinel],
+        features: &[Durability],
+        when: When::Since(&["replace-sentinels", "regenerate-config"]),
+        checks: &[Check::Service, Check::Health],
+        texts: &["no-witness-majority"],
+    },
+];
+
+/// The known fault that explains a finding in the last of `steps`.
+pub fn fault(setup: &Setup, steps: &[&str], finding: &Finding) -> Option<&'static str> {
+    let matches = |expected: &&Expected| {
+        let is_due = match expected.when {
+            When::During(names) => steps.last().is_some_and(|step| names.contains(step)),
+            When::Since(names) => steps.iter().any(|step| names.contains(step)),
+        };
+        is_due
+            && setup.matches(expected.topologies, expected.features)
+            && expected.checks.contains(&finding.check)
+            && expected.texts.iter().all(|text| finding.detail.contains(text))
+    };
+    EXPECTED.iter().find(matches).map(|expected| expected.fault)
+}
+
+#[test]
+fn an_entry_matches_only_its_own_steps_and_texts() {
+    for expected in EXPECTED {
+        let (When::During(names) | When::Since(names)) = expected.when;
+        let setup = Setup::full(expected.topologies[0]);
+        let finding = expected.checks[0].failed(expected.texts.join(" "));
+        for name in names {
+            assert_eq!(fault(&setup, &[Step::named(name).name], &finding), Some(expected.fault));
+            assert_eq!(fault(&setup, &[name], &finding.check.failed("another symptom")), None);
+        }
+        assert_eq!(fault(&setup, &["another-step"], &finding), None);
+    }
+}

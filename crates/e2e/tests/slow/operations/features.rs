@@ -1,0 +1,130 @@
+//! The topologies and features that runs combine.
+
+use std::collections::BTreeSet;
+
+use Feature::*;
+use Topology::*;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topology {
+    Standalone,
+    /// A primary and its replicas, without automatic failover.
+    Replication,
+    Sentinel,
+    /// Three shards with one replica each.
+    Cluster,
+}
+
+pub const ANY: &[Topology] = &[Standalone, Replication, Sentinel, Cluster];
+pub const WITH_REPLICAS: &[Topology] = &[Replication, Sentinel, Cluster];
+pub const WITH_FAILOVER: &[Topology] = &[Sentinel, Cluster];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    Durability,
+    Aof,
+    Archive,
+    Proxy,
+    Maxmemory,
+    /// The deployment is one active-active site, and a standalone server is the other.
+    Sites,
+    Tls,
+    Acl,
+    Defrag,
+}
+
+/// The nodes that get a directive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    All,
+    /// The servers of both sites.
+    Servers,
+    /// The servers of the site under test.
+    LocalServers,
+    Sentinels,
+    Proxies,
+}
+
+pub struct Definition {
+    pub feature: Feature,
+    pub topologies: &'static [Topology],
+    /// Directives separated by `; `, with the `$VARIABLES` of `deployment/config.rs`. Later features override earlier ones.
+    pub directives: &'static [(Scope, &'static str)],
+}
+
+const fn define(
+    feature: Feature,
+    topologies: &'static [Topology],
+    directives: &'static [(Scope, &'static str)],
+) -> Definition {
+    Definition { feature, topologies, directives }
+}
+
+pub const FEATURES: &[Definition] = &[
+    define(Durability, WITH_FAILOVER, &[(Scope::LocalServers, "durability replicated; durability-timeout 2500")]),
+    define(Aof, ANY, &[(Scope::Servers, "appendonly yes")]),
+    define(Archive, ANY, &[(Scope::LocalServers, "archive-url $ARCHIVE")]),
+    define(Proxy, &[Standalone, Sentinel, Cluster], &[(Scope::Proxies, "upstream $SEEDS")]),
+    define(Maxmemory, ANY, &[(Scope::Servers, "maxmemory 16mb; maxmemory-policy volatile-lru")]),
+    define(
+        Sites,
+        ANY,
+        &[(Scope::Servers, "site-name $SITE; site-peers $PEERS; databases 1; maxmemory-policy noeviction")],
+    ),
+    define(
+        Tls,
+        ANY,
+        &[
+            (
+                Scope::All,
+                "port 0; tls-port $PORT; tls-cert-file $CERT.crt; tls-key-file $CERT.key; tls-ca-cert-file $CA",
+            ),
+            (Scope::Servers, "tls-replication yes; tls-cluster yes"),
+            (Scope::Sentinels, "tls-replication yes"),
+            (Scope::Proxies, "upstream-tls yes"),
+        ],
+    ),
+    define(
+        Acl,
+        ANY,
+        &[
+            (Scope::Servers, "requirepass $PASSWORD; primaryauth $PASSWORD; site-auth $PASSWORD"),
+            (Scope::Servers, "user app on >$APP_PASSWORD ~* &* +@all -@dangerous +role +client|unblock"),
+            (Scope::Sentinels, "sentinel auth-pass main $PASSWORD"),
+            (Scope::Proxies, "upstream-password $PASSWORD"),
+        ],
+    ),
+    define(
+        Defrag,
+        ANY,
+        &[(Scope::Servers, "activedefrag yes; active-defrag-ignore-bytes 1mb; active-defrag-cycle-max 2")],
+    ),
+];
+
+/// A topology and the features that are on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Setup {
+    pub topology: Topology,
+    pub features: BTreeSet<Feature>,
+}
+
+impl Setup {
+    /// The topology with every feature that it supports.
+    pub fn full(topology: Topology) -> Setup {
+        let supported = FEATURES.iter().filter(|definition| definition.topologies.contains(&topology));
+        Setup { topology, features: supported.map(|definition| definition.feature).collect() }
+    }
+
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// Whether it has one of these topologies and all of these features.
+    pub fn matches(&self, topologies: &[Topology], features: &[Feature]) -> bool {
+        topologies.contains(&self.topology) && features.iter().all(|feature| self.has(*feature))
+    }
+
+    pub fn has_failover(&self) -> bool {
+        WITH_FAILOVER.contains(&self.topology)
+    }
+}

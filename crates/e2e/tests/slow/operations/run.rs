@@ -1,0 +1,147 @@
+//! One run: set up, perform each step and check the result, stop the workload, check again, and report.
+
+use std::io::Write;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use e2e::Program;
+use rand::Rng;
+use rand::seq::IndexedRandom;
+
+use super::checks::archive::{self, RestorePoint};
+use super::checks::data::{self, Snapshot};
+use super::checks::resources::Usage;
+use super::checks::{health, status};
+use super::deployment::Deployment;
+use super::expected;
+use super::features::Feature;
+use super::finding::{Check, Checked, eventually};
+use super::plan::{self, Plan};
+use super::scene::Scene;
+use super::steps::Step;
+use super::workload::Workload;
+use super::workload::jobs::{self, TAGS};
+use super::workload::ledger::Outcome;
+
+const FIXED_KEYS: &str = "*:fixed:*";
+
+struct Run {
+    scene: Scene,
+    /// The names of the phases that have begun.
+    phases: Vec<&'static str>,
+    restore_points: Vec<RestorePoint>,
+    expected: Vec<String>,
+    unexpected: Vec<String>,
+}
+
+pub fn run(index: usize) {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("the operations test combines features that only Rubellite has");
+    }
+    let seed = std::env::var("RUBELLITE_SEED").map_or(0, |text| text.parse().expect("RUBELLITE_SEED is a number"));
+    let Plan { setup, mut steps, random } = plan::campaign(seed).swap_remove(index);
+    if let Ok(names) = std::env::var("RUBELLITE_STEPS") {
+        steps = names.split(',').map(Step::named).collect();
+        steps.iter().for_each(|step| assert!(step.applies_to(&setup), "{} does not apply to {setup:?}", step.name));
+    }
+    let title = format!("seed {seed}, run {index:02}: {:?} with {:?}", setup.topology, setup.features);
+    let names = steps.iter().map(|step| step.name).collect::<Vec<_>>().join(",");
+    let repeat = format!(
+        "RUBELLITE_SEED={seed} RUBELLITE_STEPS={names} cargo test -p e2e --test slow operations::run_{index:02}"
+    );
+    println!("{title}\n{repeat}");
+
+    let start = Instant::now();
+    let scene = Scene { workload: Workload::default(), nodes: Deployment::new(setup), random, findings: Vec::new() };
+    let mut run =
+        Run { scene, phases: Vec::new(), restore_points: Vec::new(), expected: Vec::new(), unexpected: Vec::new() };
+    let end = if run.perform(&steps).is_some() { "completed" } else { "ended early" };
+    run.scene.workload.stop();
+
+    // Written past the test runner's capture, so that a run that passes with expected failures shows them.
+    let summary = format!("{title}: {end} in {:.0?}; {}\n{}", start.elapsed(), run.requests(), run.expected.concat());
+    let _ = std::io::stderr().write_all(summary.as_bytes());
+    assert!(run.unexpected.is_empty(), "{title}\n{}repeat with: {repeat}", run.unexpected.concat());
+}
+
+impl Run {
+    /// `None` if a finding has ended the run.
+    fn perform(&mut self, steps: &[&Step]) -> Option<()> {
+        let (fixed, usage) = self.phase("set-up", |run| set_up(&mut run.scene))?;
+        for step in steps {
+            self.phase(step.name, |run| (step.perform)(&mut run.scene).and_then(|()| run.check_under_load(&fixed)))?;
+        }
+        self.phase("final-checks", |run| run.check_at_rest(&usage))
+    }
+
+    /// Runs one phase, and sorts its findings into expected and unexpected ones.
+    fn phase<T>(&mut self, name: &'static str, action: impl FnOnce(&mut Run) -> Checked<T>) -> Option<T> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        println!("  {:02}:{:02}:{:02} UTC {name}", now / 3600 % 24, now / 60 % 60, now % 60);
+        self.phases.push(name);
+        let result = action(self).map_err(|finding| {
+            let detail = format!("{} ({})", finding.detail, health::summary(&self.scene.nodes));
+            self.scene.findings.push(finding.check.failed(detail));
+        });
+        for finding in self.scene.workload.take_findings().into_iter().chain(self.scene.findings.drain(..)) {
+            println!("      {finding:?}");
+            let (list, line) = match expected::fault(&self.scene.nodes.setup, &self.phases, &finding) {
+                Some(fault) => (&mut self.expected, format!("  expected failure in {name}: {fault}\n")),
+                None => (&mut self.unexpected, format!("  {:?} failed in {name}: {}\n", finding.check, finding.detail)),
+            };
+            if !list.contains(&line) {
+                list.push(line);
+            }
+        }
+        result.ok()
+    }
+
+    fn check_under_load(&mut self, fixed: &Snapshot) -> Checked {
+        self.scene.settle()?;
+        let (nodes, records) = (&self.scene.nodes, self.scene.workload.records());
+        data::nothing_is_evicted(nodes)?;
+        data::writes_are_kept(nodes, &records)?;
+        fixed.compare(&Snapshot::of_primaries(nodes, FIXED_KEYS)?, Check::Writes, "the data that no client changes")?;
+        if nodes.setup.has(Feature::Archive) {
+            self.restore_points.push(RestorePoint::confirm(nodes, records)?);
+        }
+        eventually(|| status::tools_report_health(nodes))
+    }
+
+    fn check_at_rest(&mut self, usage: &Usage) -> Checked {
+        let scene = &mut self.scene;
+        scene.workload.stop();
+        data::writes_are_kept(&scene.nodes, &scene.workload.records())?;
+        eventually(|| data::sessions_have_expired(&scene.nodes))?;
+        eventually(|| data::copies_are_equal(&scene.nodes))?;
+        if let Some(point) = self.restore_points.choose(&mut scene.random) {
+            scene.observe(point.is_restorable(&scene.nodes));
+            scene.observe(archive::has_latest_data(&scene.nodes));
+        }
+        scene.observe(eventually(|| usage.is_restored(&scene.nodes)));
+        Ok(())
+    }
+
+    fn requests(&self) -> String {
+        let records = self.scene.workload.records();
+        let [acknowledged, at_risk, unknown, refused] =
+            [Outcome::Acknowledged, Outcome::AtRisk, Outcome::Unknown, Outcome::Refused]
+                .map(|outcome| records.iter().map(|record| record.ledger.count(outcome)).sum::<usize>());
+        format!("requests: {acknowledged} acknowledged, {at_risk} at risk, {unknown} unknown, {refused} refused")
+    }
+}
+
+/// Starts the deployment and the workload. Returns the fixed data, and the use of resources without the workload.
+fn set_up(scene: &mut Scene) -> Checked<(Snapshot, Usage)> {
+    scene.nodes.create(scene.random.random_range(1..=2))?;
+    scene.wait_for_health()?;
+    let nodes = &scene.nodes;
+    for tag in TAGS.iter() {
+        let owner = &nodes[eventually(|| nodes.owner(tag))?];
+        jobs::fixed_data(tag).iter().try_for_each(|line| owner.query(line).map(drop))?;
+    }
+    scene.wait_for_health()?;
+    eventually(|| data::copies_are_equal(nodes))?;
+    let baseline = (Snapshot::of_primaries(nodes, FIXED_KEYS)?, Usage::of(nodes)?);
+    scene.workload.start(nodes);
+    scene.settle().map(|()| baseline)
+}

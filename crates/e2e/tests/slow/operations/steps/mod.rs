@@ -1,0 +1,100 @@
+//! The tables of operations and failures.
+//!
+//! A step begins with a healthy deployment, and ends with as many nodes as before, all running. It checks nothing itself, except that
+//! its commands succeed: the same checks follow every step.
+
+mod backups;
+mod batches;
+mod failures;
+mod membership;
+mod restarts;
+mod settings;
+mod slots;
+
+use super::deployment::Kind;
+use super::features::Feature::{self, *};
+use super::features::Topology::{self, *};
+use super::features::{ANY, Setup, WITH_FAILOVER, WITH_REPLICAS};
+use super::finding::Checked;
+use super::scene::Scene;
+
+pub struct Step {
+    pub name: &'static str,
+    topologies: &'static [Topology],
+    needs: &'static [Feature],
+    pub perform: fn(&mut Scene) -> Checked,
+}
+
+const fn step(
+    name: &'static str,
+    topologies: &'static [Topology],
+    needs: &'static [Feature],
+    perform: fn(&mut Scene) -> Checked,
+) -> Step {
+    Step { name, topologies, needs, perform }
+}
+
+pub const OPERATIONS: &[Step] = &[
+    step("restart-primary", ANY, &[], restarts::primary),
+    step("restart-replica", WITH_REPLICAS, &[], restarts::replica),
+    step("restart-proxy", ANY, &[Proxy], |scene| restarts::each(scene, Kind::Proxy)),
+    step("restart-site", ANY, &[Sites], |scene| restarts::each(scene, Kind::Remote)),
+    step("restart-all", ANY, &[], restarts::all),
+    step("rolling-restart", WITH_REPLICAS, &[], restarts::rolling),
+    step("fail-over", WITH_REPLICAS, &[], restarts::fail_over),
+    step("regenerate-config", ANY, &[], restarts::with_regenerated_files),
+    step("replace-replica", WITH_REPLICAS, &[], membership::replace_replica),
+    step("replace-primary", WITH_REPLICAS, &[], membership::replace_primary),
+    step("replace-sentinels", &[Sentinel], &[], membership::replace_sentinels),
+    step("remove-and-return", WITH_REPLICAS, &[], membership::remove_and_return),
+    step("clone-replica", &[Replication, Sentinel], &[], membership::clone_replica),
+    step("change-port", WITH_REPLICAS, &[], membership::change_port),
+    step("rebuild-site", ANY, &[Sites], membership::rebuild_site),
+    step("reshard", &[Cluster], &[], |scene| slots::reshard(scene, "")),
+    step("reshard-by-key", &[Cluster], &[], |scene| slots::reshard(scene, " --cluster-no-atomic-slot-migration")),
+    step("scale-out-and-in", &[Cluster], &[], slots::scale_out_and_in),
+    step("rotate-app-password", ANY, &[Acl], settings::rotate_app_password),
+    step("rotate-password", ANY, &[Acl], settings::rotate_password),
+    step("rotate-certificate", ANY, &[Tls], settings::rotate_certificate),
+    step("toggle-aof", ANY, &[Aof], settings::toggle_aof),
+    step("toggle-durability", ANY, &[Durability], settings::toggle_durability),
+    step("save", ANY, &[], |scene| scene.nodes.data_nodes().try_for_each(backups::save)),
+    step("rewrite-aof", ANY, &[Aof], |scene| scene.nodes.data_nodes().try_for_each(backups::rewrite_aof)),
+    step("download-rdb", ANY, &[], backups::download_rdb),
+    step("archive-base", ANY, &[Archive], backups::archive_base),
+    step("restore-and-continue", &[Standalone], &[Archive], backups::restore_and_continue),
+    step("start-staging-copy", &[Standalone, Replication, Sentinel], &[Archive], backups::start_staging_copy),
+    step("run-report", ANY, &[], batches::report),
+    step("import-and-delete", ANY, &[], batches::import_and_delete),
+];
+
+pub const FAILURES: &[Step] = &[
+    step("primary-crashes", ANY, &[], failures::primary_crashes),
+    step("primary-dies", WITH_FAILOVER, &[], failures::primary_dies),
+    step("primary-hangs", WITH_FAILOVER, &[], failures::primary_hangs),
+    step("primary-loses-disk", WITH_FAILOVER, &[], failures::primary_loses_disk),
+    step("host-dies", &[Sentinel], &[], failures::host_dies),
+    step("replica-dies", WITH_REPLICAS, &[], failures::replica_dies),
+    step("all-crash", ANY, &[Aof], failures::all_crash),
+    step("proxy-crashes", ANY, &[Proxy], failures::proxy_crashes),
+    step("site-dies", ANY, &[Sites], failures::site_dies),
+];
+
+impl Step {
+    pub fn named(name: &str) -> &'static Step {
+        OPERATIONS
+            .iter()
+            .chain(FAILURES)
+            .find(|step| step.name == name)
+            .unwrap_or_else(|| panic!("unknown step '{name}'"))
+    }
+
+    /// The last step of every run, which shows that the deployment still survives the failure of a primary.
+    pub fn last(setup: &Setup) -> &'static Step {
+        Step::named(if setup.has_failover() { "primary-dies" } else { "primary-crashes" })
+    }
+
+    pub fn applies_to(&self, setup: &Setup) -> bool {
+        setup.matches(self.topologies, self.needs)
+    }
+}
