@@ -55,7 +55,15 @@ const EXPECTED: &[Expected] = &[
         features: &[Durability],
         when: When::Since(&["replace-sentinels", "regenerate-config"]),
         checks: &[Check::Service, Check::Health],
-        texts: &["no-witness-majority"],
+        texts: &["no majority of the witnesses"],
+    },
+    Expected {
+        fault: "a node that is added again within a minute of del-node does not join, although add-node succeeds",
+        topologies: &[Cluster],
+        features: &[],
+        when: When::During(&["remove-and-return"]),
+        checks: &[Check::Health],
+        texts: &["knows 5 of 6 nodes"],
     },
 ];
 

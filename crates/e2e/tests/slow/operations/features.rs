@@ -97,7 +97,7 @@ pub const FEATURES: &[Definition] = &[
     define(
         Defrag,
         ANY,
-        &[(Scope::Servers, "activedefrag yes; active-defrag-ignore-bytes 1mb; active-defrag-cycle-max 2")],
+        &[(Scope::Servers, "activedefrag yes; active-defrag-ignore-bytes 256kb; active-defrag-cycle-max 2")],
     ),
 ];
 

@@ -5,12 +5,10 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use e2e::Program;
 use rand::Rng;
-use rand::seq::IndexedRandom;
 
-use super::checks::archive::{self, RestorePoint};
 use super::checks::data::{self, Snapshot};
 use super::checks::resources::Usage;
-use super::checks::{health, status};
+use super::checks::{archive, health, status};
 use super::deployment::Deployment;
 use super::expected;
 use super::features::Feature;
@@ -22,13 +20,10 @@ use super::workload::Workload;
 use super::workload::jobs::{self, TAGS};
 use super::workload::ledger::Outcome;
 
-const FIXED_KEYS: &str = "*:fixed:*";
-
 struct Run {
     scene: Scene,
     /// The names of the phases that have begun.
     phases: Vec<&'static str>,
-    restore_points: Vec<RestorePoint>,
     expected: Vec<String>,
     unexpected: Vec<String>,
 }
@@ -51,9 +46,14 @@ pub fn run(index: usize) {
     println!("{title}\n{repeat}");
 
     let start = Instant::now();
-    let scene = Scene { workload: Workload::default(), nodes: Deployment::new(setup), random, findings: Vec::new() };
-    let mut run =
-        Run { scene, phases: Vec::new(), restore_points: Vec::new(), expected: Vec::new(), unexpected: Vec::new() };
+    let scene = Scene {
+        workload: Workload::default(),
+        nodes: Deployment::new(setup),
+        random,
+        findings: Vec::new(),
+        restore_points: Vec::new(),
+    };
+    let mut run = Run { scene, phases: Vec::new(), expected: Vec::new(), unexpected: Vec::new() };
     let end = if run.perform(&steps).is_some() { "completed" } else { "ended early" };
     run.scene.workload.stop();
 
@@ -79,7 +79,7 @@ impl Run {
         println!("  {:02}:{:02}:{:02} UTC {name}", now / 3600 % 24, now / 60 % 60, now % 60);
         self.phases.push(name);
         let result = action(self).map_err(|finding| {
-            let detail = format!("{} ({})", finding.detail, health::summary(&self.scene.nodes));
+            let detail = format!("{}{}", finding.detail, health::summary(&self.scene.nodes));
             self.scene.findings.push(finding.check.failed(detail));
         });
         for finding in self.scene.workload.take_findings().into_iter().chain(self.scene.findings.drain(..)) {
@@ -100,10 +100,7 @@ impl Run {
         let (nodes, records) = (&self.scene.nodes, self.scene.workload.records());
         data::nothing_is_evicted(nodes)?;
         data::writes_are_kept(nodes, &records)?;
-        fixed.compare(&Snapshot::of_primaries(nodes, FIXED_KEYS)?, Check::Writes, "the data that no client changes")?;
-        if nodes.setup.has(Feature::Archive) {
-            self.restore_points.push(RestorePoint::confirm(nodes, records)?);
-        }
+        fixed.compare(&Snapshot::of_fixed_data(nodes)?, Check::Writes, "the data that no client changes")?;
         eventually(|| status::tools_report_health(nodes))
     }
 
@@ -113,8 +110,8 @@ impl Run {
         data::writes_are_kept(&scene.nodes, &scene.workload.records())?;
         eventually(|| data::sessions_have_expired(&scene.nodes))?;
         eventually(|| data::copies_are_equal(&scene.nodes))?;
-        if let Some(point) = self.restore_points.choose(&mut scene.random) {
-            scene.observe(point.is_restorable(&scene.nodes));
+        if scene.nodes.setup.has(Feature::Archive) {
+            scene.observe(scene.restore_points.iter().try_for_each(|point| point.is_restorable(&scene.nodes)));
             scene.observe(archive::has_latest_data(&scene.nodes));
         }
         scene.observe(eventually(|| usage.is_restored(&scene.nodes)));
@@ -136,12 +133,11 @@ fn set_up(scene: &mut Scene) -> Checked<(Snapshot, Usage)> {
     scene.wait_for_health()?;
     let nodes = &scene.nodes;
     for tag in TAGS.iter() {
-        let owner = &nodes[eventually(|| nodes.owner(tag))?];
-        jobs::fixed_data(tag).iter().try_for_each(|line| owner.query(line).map(drop))?;
+        jobs::fixed_data(tag).iter().try_for_each(|line| nodes.send(tag, line))?;
     }
     scene.wait_for_health()?;
     eventually(|| data::copies_are_equal(nodes))?;
-    let baseline = (Snapshot::of_primaries(nodes, FIXED_KEYS)?, Usage::of(nodes)?);
+    let baseline = (Snapshot::of_fixed_data(nodes)?, Usage::of(nodes)?);
     scene.workload.start(nodes);
     scene.settle().map(|()| baseline)
 }

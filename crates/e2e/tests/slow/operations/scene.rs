@@ -3,8 +3,10 @@
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 
+use super::checks::archive::RestorePoint;
 use super::checks::{health, status};
 use super::deployment::{Deployment, Kind, NodeId};
+use super::features::Feature;
 use super::finding::{Check, Checked, Finding, eventually};
 use super::workload::Workload;
 use super::workload::jobs::TAGS;
@@ -15,6 +17,7 @@ pub struct Scene {
     pub random: SmallRng,
     /// Findings of the current step after which the run can continue.
     pub findings: Vec<Finding>,
+    pub restore_points: Vec<RestorePoint>,
 }
 
 impl Scene {
@@ -76,10 +79,14 @@ impl Scene {
         eventually(|| health::is_healthy(&self.nodes))
     }
 
-    /// Waits until all nodes are healthy and all clients are served.
-    pub fn settle(&self) -> Checked {
+    /// Waits until all nodes are healthy, all clients are served, and their writes are archived.
+    pub fn settle(&mut self) -> Checked {
         self.wait_for_health()?;
         self.wait_for_service()?;
-        self.workload.wait_for_progress(Kind::Remote)
+        self.workload.wait_for_progress(Kind::Remote)?;
+        if self.nodes.setup.has(Feature::Archive) {
+            self.restore_points.push(RestorePoint::confirm(&self.nodes, self.workload.records())?);
+        }
+        Ok(())
     }
 }

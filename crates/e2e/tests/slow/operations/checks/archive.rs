@@ -45,7 +45,7 @@ pub fn has_latest_data(deployment: &Deployment) -> Checked {
     Ok(())
 }
 
-pub fn flush(deployment: &Deployment) -> Checked {
+fn flush(deployment: &Deployment) -> Checked {
     eventually(|| deployment.primaries().into_iter().try_for_each(|id| deployment[id].query("ARCHIVE FLUSH").map(drop)))
 }
 

@@ -12,7 +12,7 @@ use crate::operations::workload::jobs::{TAGS, Trace};
 
 /// The digest and expiry time of each key.
 #[derive(Default)]
-pub struct Snapshot(BTreeMap<String, String>);
+pub struct Snapshot(BTreeMap<String, (String, i64)>);
 
 impl Snapshot {
     /// Reads the matching keys from one server of each shard.
@@ -25,8 +25,14 @@ impl Snapshot {
                 keys.iter().flat_map(|key| [format!("DEBUG DIGEST-VALUE {key}"), format!("PEXPIRETIME {key}")]),
             );
             for (key, replies) in keys.iter().zip(node.pipeline(&lines)?[1..].chunks(2)) {
-                let value = format!("{} {}", replies[0], replies[1]);
-                ensure!(Service, !replies.iter().any(Reply::is_error), "{node} cannot read {key}: {value}");
+                ensure!(
+                    Service,
+                    !replies.iter().any(Reply::is_error),
+                    "{node} cannot read {key}: {} {}",
+                    replies[0],
+                    replies[1]
+                );
+                let value = (replies[0].items()[0].text(), replies[1].integer());
                 ensure!(Copies, snapshot.insert(key.clone(), value).is_none(), "{key} is on two shards");
             }
         }
@@ -35,6 +41,13 @@ impl Snapshot {
 
     pub fn of_primaries(deployment: &Deployment, pattern: &str) -> Checked<Snapshot> {
         eventually(|| Snapshot::of(deployment.primaries().into_iter().map(|id| &deployment[id]), pattern))
+    }
+
+    /// The keys that no client changes. `MIGRATE` shifts expiry times, so they are left out; a digest still says whether there is one.
+    pub fn of_fixed_data(deployment: &Deployment) -> Checked<Snapshot> {
+        let mut snapshot = Snapshot::of_primaries(deployment, "*:fixed:*")?;
+        snapshot.0.values_mut().for_each(|(_, expiry)| *expiry = 0);
+        Ok(snapshot)
     }
 
     pub fn compare(&self, found: &Snapshot, check: Check, name: &str) -> Checked {
@@ -73,7 +86,7 @@ pub fn has_writes(node: &Node, tag: &str, records: &[Record], setup: &Setup) -> 
         let key = record.key();
         let (mut ids, count) = eventually(|| read_trace(node, &key))?;
         // A site gets lost writes back from its peer key by key, and may have repeated a pop in the meantime.
-        let was_merged = setup.has(Feature::Sites) && record.was_at_risk;
+        let was_merged = setup.has(Feature::Sites) && record.ledger.was_excused();
         if was_merged && record.job.trace == Trace::Queue {
             ids.sort_unstable();
             ids.dedup();

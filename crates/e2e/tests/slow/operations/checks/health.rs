@@ -93,14 +93,14 @@ pub fn cluster_agrees(deployment: &Deployment) -> Checked {
     Ok(())
 }
 
-/// The role and durability state of each running server, to explain a finding.
+/// The role, durability state and warnings of each running server, to explain a finding.
 pub fn summary(deployment: &Deployment) -> String {
     let describe = |node: &Node| {
         let info = node.info("replication durability").map_or_else(
             |finding| finding.detail,
             |info| ["role", "durability_state", "durability_reason"].map(|field| info.get(field)).join(" "),
         );
-        format!("{node}: {}", info.trim_end())
+        format!("\n        {node}: {}; {}", info.trim_end(), node.warnings())
     };
-    deployment.all(Kind::Server).filter(|node| node.is_running()).map(describe).collect::<Vec<_>>().join(", ")
+    deployment.all(Kind::Server).filter(|node| node.is_running()).map(describe).collect()
 }

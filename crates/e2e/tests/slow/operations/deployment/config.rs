@@ -9,6 +9,7 @@ use crate::support::tls;
 const BASE: &[(Scope, &str)] = &[
     (Scope::All, "bind 127.0.0.1; port $PORT; metrics-port $METRICS_PORT"),
     (Scope::Servers, "threads 2; repl-diskless-sync-delay 0; repl-backlog-size 1mb; cluster-node-timeout 4000"),
+    (Scope::Servers, "busy-reply-threshold 30000"),
     (Scope::Sentinels, "sentinel monitor main $PRIMARY 2; sentinel down-after-milliseconds main 4000"),
     (Scope::Sentinels, "sentinel failover-timeout main 10000"),
     (Scope::Proxies, "threads 2"),

@@ -9,7 +9,7 @@ use std::process::Command;
 use e2e::{Output, Program};
 
 use super::features::{Feature, Setup, Topology};
-use super::finding::{Check, Checked, ensure};
+use super::finding::{Check, Checked, ensure, eventually};
 use crate::support::archive::Archive;
 use crate::support::tls;
 use config::Secrets;
@@ -121,6 +121,17 @@ impl Deployment {
     pub fn owner(&self, key: &str) -> Checked<NodeId> {
         let owner = self.primaries().into_iter().find(|id| self[*id].query(&format!("EXISTS {key}")).is_ok());
         owner.ok_or_else(|| Check::Service.failed(format!("no primary serves {key}")))
+    }
+
+    /// Runs a command that is safe to repeat on the owner of a key, and waits out a failover.
+    pub fn send(&self, key: &str, line: &str) -> Checked {
+        let reply = eventually(|| {
+            let reply = self[self.owner(key)?].pipeline(&[line])?.remove(0);
+            ensure!(Service, !reply.is_error() || reply.to_string().contains("OOM"), "{line}: {reply}");
+            Ok(reply)
+        })?;
+        ensure!(Replies, !reply.is_error(), "{line}: {reply}");
+        Ok(())
     }
 
     /// Runs a tool that takes the TLS flags and the password variable of `redis-cli`.

@@ -1,6 +1,7 @@
 //! One process of a deployment, and the operator's connection to it.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
 use std::io::{self, Read, Write};
@@ -122,10 +123,12 @@ impl Node {
         fs::write(self.process.file(self.config_name()), text).unwrap();
     }
 
-    /// Deletes everything but the configuration file.
-    pub fn wipe(&self) {
+    /// Deletes everything but the configuration file and these files.
+    pub fn wipe(&self, kept: &[&str]) {
         let paths = fs::read_dir(self.directory()).unwrap().map(|entry| entry.unwrap().path());
-        for path in paths.filter(|path| !path.ends_with(self.config_name())) {
+        for path in
+            paths.filter(|path| !path.ends_with(self.config_name()) && !kept.iter().any(|name| path.ends_with(name)))
+        {
             if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.unwrap();
         }
     }
@@ -214,6 +217,13 @@ impl Node {
             ensure!(Health, is_shown, "{self} lacks {field}: {}", info.0.replace("\r\n", " "));
         }
         Ok(())
+    }
+
+    /// The last few different warnings in the log of the running process.
+    pub fn warnings(&self) -> String {
+        let (log, mut seen) = (self.process.log(), BTreeSet::new());
+        let warnings = log.lines().rev().filter_map(|line| Some(line.split_once(" # ")?.1));
+        warnings.filter(|warning| seen.insert(*warning)).take(4).collect::<Vec<_>>().join(" | ")
     }
 
     pub fn cluster_id(&self) -> Checked<String> {

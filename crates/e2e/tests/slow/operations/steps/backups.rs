@@ -43,7 +43,7 @@ pub fn archive_base(scene: &mut Scene) -> Checked {
 pub fn restore_and_continue(scene: &mut Scene) -> Checked {
     let server = scene.primary()?;
     scene.nodes[server].stop()?;
-    scene.nodes[server].wipe();
+    scene.nodes[server].wipe(&[]);
     scene.nodes[server].copy_from(archive::restore(&scene.nodes, &[])?.path());
     scene.start(server);
     Ok(())
@@ -51,7 +51,6 @@ pub fn restore_and_continue(scene: &mut Scene) -> Checked {
 
 /// Uses a restore for a while beside the deployment, with the same `archive-url`.
 pub fn start_staging_copy(scene: &mut Scene) -> Checked {
-    archive::flush(&scene.nodes)?;
     let restored = archive::restore(&scene.nodes, &[])?;
     let mut staging = Node::standalone(restored.path(), &format!("archive-url {}", scene.nodes.archive.url));
     staging.run("FLUSHALL")?;

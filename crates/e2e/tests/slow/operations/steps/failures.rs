@@ -10,77 +10,88 @@ use crate::operations::finding::{Checked, ensure, eventually};
 use crate::operations::scene::Scene;
 
 pub fn primary_crashes(scene: &mut Scene) -> Checked {
-    let primary = scene.primary()?;
-    with_allowed_loss(scene, Kind::Server, |scene| crash(scene, &[primary]))
+    let victims = [scene.primary()?];
+    fail(scene, Kind::Server, &victims, Node::kill).map(|()| start(scene, &victims))
 }
 
 pub fn primary_dies(scene: &mut Scene) -> Checked {
-    let primary = scene.primary()?;
-    with_allowed_loss(scene, Kind::Server, |scene| outage(scene, &[primary], Node::kill))
+    let victims = [scene.primary()?];
+    fail(scene, Kind::Server, &victims, Node::kill)?;
+    start_after_outage(scene, &victims)
 }
 
 pub fn primary_hangs(scene: &mut Scene) -> Checked {
-    let primary = scene.primary()?;
-    with_allowed_loss(scene, Kind::Server, |scene| outage(scene, &[primary], Node::freeze))
+    let victims = [scene.primary()?];
+    fail(scene, Kind::Server, &victims, Node::freeze)?;
+    start_after_outage(scene, &victims)
 }
 
-/// The primary restarts without its data. A cluster node keeps `nodes.conf`, without which it would be a new node.
+/// The primary restarts without its data. A cluster node keeps `nodes.conf`, without which it would be a new node. Under Sentinel the
+/// server no longer knows its group, and may accept writes until it is reached.
 pub fn primary_loses_disk(scene: &mut Scene) -> Checked {
     let primary = scene.primary()?;
     with_allowed_loss(scene, Kind::Server, |scene| {
         let node = &mut scene.nodes[primary];
         node.kill();
-        let path = node.directory().join("nodes.conf");
-        let identity = std::fs::read(&path);
-        node.wipe();
-        if let Ok(identity) = identity {
-            std::fs::write(path, identity).unwrap();
-        }
+        node.wipe(&["nodes.conf"]);
         scene.start(primary);
-        Ok(())
+        if scene.nodes.is_cluster() { Ok(()) } else { scene.wait_for_health() }
     })
 }
 
 /// The primary and a Sentinel die together.
 pub fn host_dies(scene: &mut Scene) -> Checked {
-    let host = [scene.primary()?, scene.any(Kind::Sentinel)?];
-    with_allowed_loss(scene, Kind::Server, |scene| outage(scene, &host, Node::kill))
+    let victims = [scene.primary()?, scene.any(Kind::Sentinel)?];
+    fail(scene, Kind::Server, &victims, Node::kill)?;
+    start_after_outage(scene, &victims)
 }
 
 pub fn replica_dies(scene: &mut Scene) -> Checked {
     let (_, replica) = scene.pair()?;
-    outage(scene, &[replica], Node::kill)
+    scene.nodes[replica].kill();
+    start_after_outage(scene, &[replica])
 }
 
 pub fn all_crash(scene: &mut Scene) -> Checked {
     scene.nodes.data_nodes().try_for_each(backups::wait_for_aof)?;
-    with_allowed_loss(scene, Kind::Server, |scene| crash(scene, &scene.nodes.select(|_| true)))
+    let victims = scene.nodes.select(|_| true);
+    fail(scene, Kind::Server, &victims, Node::kill).map(|()| start(scene, &victims))
 }
 
 pub fn proxy_crashes(scene: &mut Scene) -> Checked {
-    crash(scene, &scene.nodes.ids(Kind::Proxy))
+    let proxy = scene.any(Kind::Proxy)?;
+    scene.nodes[proxy].kill();
+    scene.start(proxy);
+    Ok(())
 }
 
 pub fn site_dies(scene: &mut Scene) -> Checked {
-    with_allowed_loss(scene, Kind::Remote, |scene| outage(scene, &scene.nodes.ids(Kind::Remote), Node::kill))
+    let victims = scene.nodes.ids(Kind::Remote);
+    fail(scene, Kind::Remote, &victims, Node::kill)?;
+    start_after_outage(scene, &victims)
 }
 
-fn crash(scene: &mut Scene, victims: &[NodeId]) -> Checked {
-    victims.iter().for_each(|id| scene.nodes[*id].kill());
+fn start(scene: &mut Scene, victims: &[NodeId]) {
     victims.iter().for_each(|id| scene.start(*id));
-    Ok(())
 }
 
-fn outage(scene: &mut Scene, victims: &[NodeId], fail: fn(&mut Node)) -> Checked {
-    victims.iter().for_each(|id| fail(&mut scene.nodes[*id]));
+fn start_after_outage(scene: &mut Scene, victims: &[NodeId]) -> Checked {
     scene.wait_for_service()?;
     scene.observe(eventually(|| status::tools_report_outage(&scene.nodes)));
-    victims.iter().for_each(|id| scene.start(*id));
+    start(scene, victims);
     Ok(())
 }
 
-/// Runs a failure of a site's primary. If the mode may lose writes, the earlier ones are first seen to be replicated or saved, and only
-/// those from then until the recovery are excused. So the bound does not depend on the speed of the machine.
+/// Kills or freezes nodes that include a primary of `site`.
+fn fail(scene: &mut Scene, site: Kind, victims: &[NodeId], how: fn(&mut Node)) -> Checked {
+    with_allowed_loss(scene, site, |scene| {
+        victims.iter().for_each(|id| how(&mut scene.nodes[*id]));
+        Ok(())
+    })
+}
+
+/// If the mode may lose writes, the earlier ones are first seen to be replicated or saved. Only those that are sent from then until
+/// `failure` returns are excused, so the bound does not depend on the speed of the machine.
 fn with_allowed_loss(scene: &mut Scene, site: Kind, failure: impl FnOnce(&mut Scene) -> Checked) -> Checked {
     let has_failover = site == Kind::Server && scene.nodes.setup.has_failover();
     if scene.nodes.setup.has(if has_failover { Feature::Durability } else { Feature::Aof }) {
@@ -93,7 +104,6 @@ fn with_allowed_loss(scene: &mut Scene, site: Kind, failure: impl FnOnce(&mut Sc
         scene.nodes.all(site).try_for_each(backups::save)?;
     }
     failure(scene)?;
-    scene.settle()?;
     scene.workload.excuse(site, &safe);
     Ok(())
 }

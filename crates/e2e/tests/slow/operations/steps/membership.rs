@@ -71,7 +71,7 @@ pub fn rebuild_site(scene: &mut Scene) -> Checked {
     scene.nodes.all(Kind::Server).try_for_each(|node| node.set("site-peers \"\""))?;
     scene.wait_for_service()?;
     scene.workload.excuse(Kind::Remote, &delivered);
-    scene.nodes[remote].wipe();
+    scene.nodes[remote].wipe(&[]);
     scene.start(remote);
     scene
         .nodes

@@ -63,6 +63,12 @@ impl Client {
         let replies = connection.pipeline(&lines).map_err(|error| Failure::Unknown(error.to_string()))?;
         let result = first_error(&replies).map_or(Ok(()), |error| Err(classify(error)));
         match &result {
+            // The proxy may give its reason for disconnecting a client whose password has been replaced.
+            Err(Failure::Unexpected(error))
+                if error.starts_with("WRONGPASS") && connection.pipeline(&["PING"]).is_err() =>
+            {
+                return Err(Failure::Refused(error.clone()));
+            }
             Err(Failure::Unexpected(_)) => (),
             Err(Failure::Refused(error)) if endpoint.discovery != Discovery::Fixed => {
                 self.redirection = redirection(error)

@@ -27,8 +27,6 @@ pub struct Record {
     /// [`Kind::Server`] or [`Kind::Remote`].
     pub site: Kind,
     pub ledger: Ledger,
-    /// Whether its site has had a failure that may lose writes.
-    pub was_at_risk: bool,
     endpoint: Endpoint,
     last_error: String,
     unexpected_error: Option<String>,
@@ -62,7 +60,6 @@ impl Workload {
                     tag,
                     site,
                     ledger: Ledger::default(),
-                    was_at_risk: false,
                     endpoint: endpoint(deployment, site),
                     last_error: String::new(),
                     unexpected_error: None,
@@ -94,14 +91,13 @@ impl Workload {
     }
 
     pub fn position(&self) -> Position {
-        Position(self.each().map(|record| record.ledger.0.len()).collect())
+        Position(self.each().map(|record| record.ledger.finished()).collect())
     }
 
-    /// Allows the loss of the writes that a site has acknowledged between `since` and now.
+    /// Allows the loss of the writes that were sent to a site between `since` and now.
     pub fn excuse(&self, site: Kind, since: &Position) {
         for (mut record, id) in self.each().zip(&since.0).filter(|(record, _)| record.site == site) {
             record.ledger.excuse_from(*id);
-            record.was_at_risk = true;
         }
     }
 
@@ -110,8 +106,7 @@ impl Workload {
         let since = self.position();
         eventually(|| {
             for (record, id) in self.each().zip(&since.0).filter(|(record, _)| record.site == site) {
-                let has_succeeded =
-                    record.ledger.0.iter().skip(id + 1).any(|outcome| *outcome == Outcome::Acknowledged);
+                let has_succeeded = record.ledger.has_succeeded_after(*id);
                 ensure!(Service, has_succeeded, "{} makes no progress: {}", record.key(), record.last_error);
             }
             Ok(())
@@ -151,7 +146,7 @@ fn send_requests(job: &Job, record: &Mutex<Record>, stopped: &Receiver<()>) {
             Err(Failure::Unknown(error)) => (Outcome::Unknown, error),
             Err(Failure::Unexpected(error)) => (Outcome::Unknown, record.unexpected_error.get_or_insert(error).clone()),
         };
-        record.ledger.0.push(outcome);
+        record.ledger.record(outcome);
         record.last_error = error;
         drop(record);
         if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
