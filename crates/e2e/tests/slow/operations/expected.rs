@@ -58,6 +58,14 @@ const EXPECTED: &[Expected] = &[
         texts: &["no majority of the witnesses"],
     },
     Expected {
+        fault: "without a witness majority, CONFIG SET durability async replies OK on the primary and has no effect",
+        topologies: &[Sentinel],
+        features: &[Durability],
+        when: When::Since(&["replace-sentinels", "regenerate-config"]),
+        checks: &[Check::Procedure],
+        texts: &["durability can be switched off only on the primary that leads"],
+    },
+    Expected {
         fault: "a node that is added again within a minute of del-node does not join, although add-node succeeds",
         topologies: &[Cluster],
         features: &[],
