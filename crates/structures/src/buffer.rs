@@ -294,7 +294,8 @@ mod tests {
                 }
                 prop_assert_eq!(buffer.as_bytes(), &model[..]);
                 prop_assert!(buffer.memory() >= buffer.len());
-                prop_assert_eq!(buffer.clone(), buffer.clone());
+                let clone = buffer.clone();
+                prop_assert_eq!(clone.as_bytes(), &model[..]);
             }
         }
     }
