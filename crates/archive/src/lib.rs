@@ -36,5 +36,5 @@ mod uploader;
 pub use archiver::{Archiver, Status, Timeline};
 pub use error::Error;
 pub use read::Checksum;
-pub use store::{Object, Store, StoreError};
+pub use store::{Object, Replies, Requests, Store, StoreError};
 pub use uploader::{Situation, Uploader};
