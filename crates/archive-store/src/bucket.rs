@@ -29,7 +29,6 @@ pub(crate) struct Bucket {
 
 fn failed(error: Error) -> StoreError {
     match error {
-        Error::AlreadyExists { .. } | Error::Precondition { .. } => StoreError::Exists,
         Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
             StoreError::Failed(format!("the store refuses the credentials: {}", describe(&error)))
         }
@@ -113,7 +112,15 @@ impl Store for Bucket {
             return self.runtime.block_on(self.put_parts(&path, len, bytes));
         }
         let put = self.store.put_opts(&path, take(bytes, len)?.into(), PutMode::Create.into());
-        self.runtime.block_on(put).map(drop).map_err(failed)
+        match self.runtime.block_on(put) {
+            // `object_store` reports every 409 like this, although S3 means "not stored, try again".
+            Err(Error::AlreadyExists { .. } | Error::Precondition { .. })
+                if self.runtime.block_on(self.store.head(&path)).is_ok() =>
+            {
+                Err(StoreError::Exists)
+            }
+            result => result.map(drop).map_err(failed),
+        }
     }
 
     fn get(&self, key: &str, range: Range<u64>) -> Result<Vec<u8>, StoreError> {
