@@ -223,6 +223,12 @@ impl<'a> Context<'a, '_> {
         self.space.key(self.args.at(index))
     }
 
+    /// The command's name for [`Effects::rewrite`]: as typed, or the original name if `rename-command` has changed it.
+    pub fn logged_name(&self) -> &'a [u8] {
+        let (typed, original) = (self.args.at(0), self.row.parent().unwrap_or(self.row.fullname).as_bytes());
+        if typed.eq_ignore_ascii_case(original) { typed } else { original }
+    }
+
     /// The unit's time.
     pub fn now(&self) -> UnixMillis {
         self.space.now

@@ -229,6 +229,7 @@ pub(super) fn journal(ctx: &mut Context<'_, '_>, replaced: &[(usize, Vec<u8>)]) 
         return;
     }
     let mut words: Vec<&[u8]> = ctx.args.iter().collect();
+    words[0] = ctx.logged_name();
     for (at, word) in replaced {
         words[*at] = word;
     }

@@ -109,10 +109,10 @@ fn propagate(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>, exp
             return;
         }
         // The name stays as it was typed when nothing but the time has to be replaced.
-        let name = if ctx.row.name() == "set" && ctx.args.len() == 5 { ctx.args.at(0) } else { b"SET" };
+        let name = if ctx.row.name() == "set" && ctx.args.len() == 5 { ctx.logged_name() } else { b"SET" };
         ctx.effects.rewrite(db, &[name, key, value, b"PXAT", &number::int(at)]);
     } else if options.get || compares {
-        let mut words: SmallVec<[&[u8]; 8]> = SmallVec::from_slice(&[ctx.args.at(0), key, value]);
+        let mut words: SmallVec<[&[u8]; 8]> = SmallVec::from_slice(&[ctx.logged_name(), key, value]);
         match options.condition {
             Condition::Always | Condition::Compared(_) => {}
             Condition::Absent => words.push(b"NX"),
