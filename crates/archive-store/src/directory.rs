@@ -1,24 +1,28 @@
 //! `file://`: each object is a file, which is synced with its directory before it counts as written.
 
-use std::fs::{self, File};
+use std::fs::{self, DirEntry, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use archive::{Object, Store, StoreError};
+use runtime::files::{create_directory, sync_directory};
+
+/// The start of the name of a file that is being written.
+const PARTIAL: &str = ".partial-";
 
 pub(crate) struct Directory(PathBuf);
 
 fn failed(error: io::Error) -> StoreError {
-    StoreError::Failed(error.to_string())
-}
-
-fn create_directories(path: &Path) -> io::Result<()> {
-    let Some(parent) = path.parent().filter(|_| !path.is_dir()) else { return Ok(()) };
-    create_directories(parent)?;
-    fs::create_dir_all(path)?;
-    File::open(parent)?.sync_all()
+    match error.kind() {
+        ErrorKind::PermissionDenied => StoreError::Denied(error.to_string()),
+        ErrorKind::ReadOnlyFilesystem => {
+            StoreError::Failed(format!("{error}; under systemd, add the archive's directory to ReadWritePaths"))
+        }
+        _ => StoreError::Failed(error.to_string()),
+    }
 }
 
 impl Directory {
@@ -26,20 +30,21 @@ impl Directory {
         Directory(root.to_owned())
     }
 
-    fn collect(&self, directory: &str, after: &str, objects: &mut Vec<Object>) -> io::Result<()> {
+    /// Visits each file in and below a directory, with its name and its key.
+    fn walk(
+        &self,
+        directory: &str,
+        visit: &mut impl FnMut(&DirEntry, &str, String) -> io::Result<()>,
+    ) -> io::Result<()> {
         for entry in fs::read_dir(self.0.join(directory))? {
             let entry = entry?;
-            let name = entry.file_name();
-            let Some(name) = name.to_str().filter(|name| !name.starts_with('.') && *name != "lost+found") else {
-                continue;
-            };
-            let key = if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") };
-            let result = match entry.file_type()?.is_dir() {
-                true => self.collect(&key, after, objects),
-                false if *key > *after => entry.metadata().map(|meta| objects.push(Object { key, size: meta.len() })),
-                false => Ok(()),
-            };
-            ignore_missing(result)?;
+            let Ok(name) = entry.file_name().into_string() else { continue };
+            let key = if directory.is_empty() { name.clone() } else { format!("{directory}/{name}") };
+            ignore_missing(match entry.file_type()?.is_dir() {
+                true if name.starts_with('.') || name == "lost+found" => Ok(()),
+                true => self.walk(&key, visit),
+                false => visit(&entry, &name, key),
+            })?;
         }
         Ok(())
     }
@@ -54,17 +59,20 @@ impl Store for Directory {
     fn put(&self, key: &str, _: u64, bytes: &mut dyn Read) -> Result<(), StoreError> {
         let path = self.0.join(key);
         let directory = path.parent().unwrap_or(&self.0);
-        create_directories(directory).map_err(failed)?;
+        create_directory(directory).map_err(failed)?;
         // As for snapshot files, the umask decides who may read.
         let mode = fs::Permissions::from_mode(0o666);
         let mut file =
-            tempfile::Builder::new().prefix(".partial-").permissions(mode).tempfile_in(directory).map_err(failed)?;
+            tempfile::Builder::new().prefix(PARTIAL).permissions(mode).tempfile_in(directory).map_err(failed)?;
         let mut source = io::BufReader::with_capacity(1 << 20, bytes);
         io::copy(&mut source, file.as_file_mut()).and_then(|_| file.as_file().sync_all()).map_err(failed)?;
         match file.persist_noclobber(&path) {
-            Err(refused) if refused.error.kind() == ErrorKind::AlreadyExists => Err(StoreError::Exists),
+            Err(refused) if refused.error.kind() == ErrorKind::AlreadyExists => {
+                // The call that created it may have failed at this step.
+                sync_directory(directory).map_err(failed).and(Err(StoreError::Exists))
+            }
             Err(refused) => Err(failed(refused.error)),
-            Ok(_) => File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed),
+            Ok(_) => sync_directory(directory).map_err(failed),
         }
     }
 
@@ -81,9 +89,22 @@ impl Store for Directory {
     }
 
     fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
-        let mut objects = Vec::new();
-        ignore_missing(self.collect(directory, after, &mut objects)).map_err(failed)?;
-        Ok(objects)
+        self.list_first(directory, after, usize::MAX)
+    }
+
+    fn list_first(&self, directory: &str, after: &str, limit: usize) -> Result<Vec<Object>, StoreError> {
+        let mut keys = Vec::new();
+        let walked = self.walk(directory, &mut |_, name, key| {
+            keys.extend((!name.starts_with('.') && *key > *after).then_some(key));
+            Ok(())
+        });
+        ignore_missing(walked).map_err(failed)?;
+        keys.sort_unstable();
+        let objects = keys.into_iter().filter_map(|key| match fs::metadata(self.0.join(&key)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            meta => Some(meta.map(|meta| Object { key, size: meta.len() }).map_err(failed)),
+        });
+        objects.take(limit).collect()
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {
@@ -93,11 +114,36 @@ impl Store for Directory {
         let _ = path.parent().map(fs::remove_dir);
         Ok(())
     }
+
+    fn remove_abandoned(&self, directory: &str, before: i64) -> Result<usize, StoreError> {
+        let (before, mut removed) = (UNIX_EPOCH + Duration::from_millis(before.max(0) as u64), 0);
+        let walked = self.walk(directory, &mut |entry, name, _| {
+            if name.starts_with(PARTIAL) && entry.metadata()?.modified()? < before {
+                fs::remove_file(entry.path())?;
+                removed += 1;
+            }
+            Ok(())
+        });
+        ignore_missing(walked).map(|()| removed).map_err(failed)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_old_partial_files_are_abandoned() {
+        let root = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| root.path().join("a/b").join(name);
+        fs::create_dir_all(path("")).unwrap();
+        let files = [(".partial-old", 1), (".partial-new", 3), ("object", 1)];
+        for (name, time) in files {
+            File::create(path(name)).unwrap().set_modified(UNIX_EPOCH + Duration::from_secs(time)).unwrap();
+        }
+        assert_eq!(Directory::new(root.path()).remove_abandoned("a", 2000), Ok(1));
+        assert_eq!(files.map(|(name, _)| path(name).exists()), [false, true, true]);
+    }
 
     #[test]
     fn an_object_is_never_overwritten() {

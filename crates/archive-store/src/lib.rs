@@ -1,17 +1,14 @@
 //! The stores of an archive. This is the only crate with an async runtime, and only the binary depends on it.
 #![forbid(unsafe_code)]
 
-mod bucket;
+#[cfg(feature = "cloud")]
+mod cloud;
 mod directory;
-mod redact;
 
 use std::fmt;
 use std::path::Path;
 
-use archive::Store;
-// These two only configure the HTTP client inside `object_store`.
-use idna_adapter as _;
-use reqwest as _;
+use archive::{Store, StoreError};
 
 /// Why a URL cannot be used. The text never repeats the URL, which may contain a secret.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,6 +19,8 @@ pub enum BadUrl {
     Credentials,
     /// The store's environment variables are invalid.
     Settings(String),
+    /// It names a cloud store, and this build has none.
+    NotBuiltIn,
 }
 
 impl fmt::Display for BadUrl {
@@ -32,19 +31,42 @@ impl fmt::Display for BadUrl {
             }
             BadUrl::Credentials => "the URL must have no credentials or query; set the cloud's environment variables",
             BadUrl::Settings(cause) => cause,
+            BadUrl::NotBuiltIn => "this build supports only file://, because it lacks the Cargo feature 'cloud'",
         })
     }
 }
 
-/// Opens a store, without contacting it. Credentials and endpoints come from the environment.
+/// How long a request is repeated after a failure that may pass.
+#[derive(Clone, Copy)]
+pub enum Retries {
+    /// For about a second. The server reports the failure, and tries again later.
+    Brief,
+    /// For minutes, once the store has replied to any request. The function reports that the caller is waiting.
+    Patient(fn(&StoreError)),
+}
+
+/// Opens a store for a server, without contacting it. Credentials and endpoints come from the environment.
 pub fn open(url: &str) -> Result<Box<dyn Store>, BadUrl> {
+    open_with(url, Retries::Brief)
+}
+
+/// As [`open`], with a choice of retries.
+#[cfg_attr(not(feature = "cloud"), expect(unused_variables))]
+pub fn open_with(url: &str, retries: Retries) -> Result<Box<dyn Store>, BadUrl> {
     match url.split_once("://").ok_or(BadUrl::Scheme)? {
         ("file", path) if path.starts_with('/') => Ok(Box::new(directory::Directory::new(Path::new(path)))),
         (_, rest) if rest.contains(['@', '?']) => Err(BadUrl::Credentials),
-        (scheme, rest) => {
+        (scheme @ ("s3" | "gs" | "az"), rest) => {
             let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-            Ok(Box::new(bucket::Bucket::open(scheme, name, prefix)?))
+            if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._$:".contains(c)) {
+                return Err(BadUrl::Scheme);
+            }
+            #[cfg(feature = "cloud")]
+            return Ok(Box::new(cloud::Bucket::open(scheme, name, prefix, cloud::Environment::of_process(), retries)?));
+            #[cfg(not(feature = "cloud"))]
+            Err(BadUrl::NotBuiltIn)
         }
+        _ => Err(BadUrl::Scheme),
     }
 }
 
@@ -54,7 +76,7 @@ mod tests {
 
     #[test]
     fn bad_urls_are_refused() {
-        for url in ["", "/backups", "file://backups", "ftp://host/x", "s3://", "s3:///x"] {
+        for url in ["", "/backups", "file://backups", "ftp://host/x", "s3://", "s3:///x", "s3://a b/x"] {
             assert_eq!(open(url).err(), Some(BadUrl::Scheme), "{url}");
         }
         for url in ["s3://key:secret@bucket/x", "az://container/x?sig=secret"] {

@@ -15,6 +15,13 @@ pub trait Store: Send + Sync {
     fn get(&self, key: &str, range: Range<u64>) -> Result<Vec<u8>, StoreError>;
     /// The objects in `directory` and below it whose keys sort after `after`, in any order. The empty name is the root.
     fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError>;
+    /// The first `limit` objects of [`Store::list`], in the order of their keys. Up to 1,000 normally take one request.
+    fn list_first(&self, directory: &str, after: &str, limit: usize) -> Result<Vec<Object>, StoreError> {
+        let mut objects = self.list(directory, after)?;
+        objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        objects.truncate(limit);
+        Ok(objects)
+    }
     /// Removes an object, if it exists.
     fn delete(&self, key: &str) -> Result<(), StoreError>;
 
@@ -23,8 +30,8 @@ pub trait Store: Send + Sync {
         keys.iter().try_for_each(|key| self.delete(key))
     }
 
-    /// Removes what interrupted uploads have left in `directory` and below it, if they began before the time `before`.
-    /// Returns their number.
+    /// Removes what interrupted uploads have left in `directory` and below it, and returns their number. It spares the
+    /// running uploads of this process, and those that are known to be from the time `before` or later.
     fn remove_abandoned(&self, _directory: &str, _before: i64) -> Result<usize, StoreError> {
         Ok(0)
     }

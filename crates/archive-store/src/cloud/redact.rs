@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use super::xml::element;
+
 /// The values of the environment variables that may hold a cloud's secret.
 fn secrets() -> Vec<String> {
     let is_secret = |name: &str| {
@@ -13,7 +15,7 @@ fn secrets() -> Vec<String> {
 }
 
 /// The error and its root cause, as one line.
-pub(crate) fn describe(error: &dyn Error) -> String {
+pub fn describe(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let root = std::iter::successors(error.source(), |error| (*error).source()).last().map(ToString::to_string);
     if let Some(root) = root.filter(|root| !text.contains(root)) {
@@ -23,8 +25,10 @@ pub(crate) fn describe(error: &dyn Error) -> String {
 }
 
 fn redact(text: &str, mut secrets: Vec<String>) -> String {
-    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).map(|(code, _)| code);
-    let mut text = format!("{} {}", text.split(['<', '{']).next().unwrap_or_default(), code.unwrap_or_default());
+    let [code, message] = ["Code", "Message"].map(|name| element(text, name).unwrap_or_default());
+    // Azure appends a request ID and the time.
+    let message = message.lines().next().unwrap_or_default();
+    let mut text = format!("{} {code} {message}", text.split(['<', '{']).next().unwrap_or_default());
     secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     for secret in secrets {
         text = text.replace(&secret, "***");
@@ -42,7 +46,7 @@ fn redact(text: &str, mut secrets: Vec<String>) -> String {
 mod tests {
     #[test]
     fn keys_queries_and_bodies_are_removed() {
-        let text = "GET http://u:p@h/b?sig=abc as AKIA1\r\n403: <Error><Code>InvalidAccessKeyId</Code><Key>AKIA2</Key>";
-        assert_eq!(super::redact(text, vec!["AKIA1".into()]), "GET http://h/b as *** 403: InvalidAccessKeyId");
+        let text = "GET http://u:p@h/b?sig=abc as AKIA1\r\n403: <Error><Code>InvalidAccessKeyId</Code><Message>No AKIA1</Message><Key>AKIA2</Key>";
+        assert_eq!(super::redact(text, vec!["AKIA1".into()]), "GET http://h/b as *** 403: InvalidAccessKeyId No ***");
     }
 }
