@@ -1,5 +1,7 @@
 //! Reads bases and logs, and checks them.
 
+use std::ops::Range;
+
 use journal::Mark;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -52,9 +54,9 @@ pub(crate) fn read_base(
 ) -> Result<(), Error> {
     let key = base.key(&history.directory, "rdb");
     let (mut checksum, mut at) = (Checksum::default(), 0);
-    while at < info.size {
-        let len = PIECE.min(info.size - at);
-        let bytes = get(store, &key, at, len)?;
+    let pieces = (0..info.size).step_by(PIECE as usize).map(|at| (key.clone(), at..at + PIECE.min(info.size - at)));
+    for reply in store.get_all(Box::new(pieces)) {
+        let (bytes, len) = (found(&key, reply)?, PIECE.min(info.size.saturating_sub(at)));
         at += bytes.len() as u64;
         if (bytes.len() as u64) < len {
             return Err(Error::damaged(&key, format_args!("it is truncated to {at} of {} bytes", info.size)));
@@ -66,13 +68,30 @@ pub(crate) fn read_base(
 }
 
 pub(crate) fn segment(store: &dyn Store, history: &History, log: Log, size: u64) -> Result<Segment, Error> {
-    let key = log.key(&history.directory);
-    let object = if size == 0 { Vec::new() } else { get(store, &key, 0, size)? };
-    Segment::decode(&key, log, &object).map_err(|cause| Error::damaged(&key, cause))
+    let (key, range) = request((history, log, size));
+    decode(&key, log, store.get(&key, range))
 }
 
-fn get(store: &dyn Store, key: &str, at: u64, len: u64) -> Result<Vec<u8>, Error> {
-    store.get(key, at..at + len).map_err(|cause| match cause {
+/// Reads logs in order, and ahead.
+pub(crate) fn segments<'a>(
+    store: &'a dyn Store,
+    logs: impl Iterator<Item = (&'a History, Log, u64)> + Clone + 'a,
+) -> impl Iterator<Item = Result<Segment, Error>> {
+    let replies = store.get_all(Box::new(logs.clone().map(request)));
+    logs.zip(replies).map(|((history, log, _), reply)| decode(&log.key(&history.directory), log, reply))
+}
+
+/// HTTP has no empty range.
+fn request((history, log, size): (&History, Log, u64)) -> (String, Range<u64>) {
+    (log.key(&history.directory), 0..size.max(1))
+}
+
+fn decode(key: &str, log: Log, reply: Result<Vec<u8>, StoreError>) -> Result<Segment, Error> {
+    Segment::decode(key, log, &found(key, reply)?).map_err(|cause| Error::damaged(key, cause))
+}
+
+fn found(key: &str, reply: Result<Vec<u8>, StoreError>) -> Result<Vec<u8>, Error> {
+    reply.map_err(|cause| match cause {
         StoreError::NotFound => Error::damaged(key, "it is missing"),
         cause => Error::store("read", key)(cause),
     })
@@ -93,11 +112,9 @@ impl Shard {
     /// Every `FLUSHALL` and `FLUSHDB`, in the order of time. Restoring to its time or offset undoes it.
     pub fn flushes(&self, store: &dyn Store, damage: &mut Vec<Error>) -> Result<Vec<(Mark, &'static str)>, Error> {
         let mut found = Vec::new();
-        for history in self.histories.values() {
-            for &(log, size) in history.logs.iter().filter(|(log, _)| log.may_flush) {
-                let segment = tolerate(segment(store, history, log, size), damage)?;
-                found.extend(segment.iter().flat_map(|segment| segment.flushes(log)));
-            }
+        let logs = self.all_logs().filter(|(_, log, _)| log.may_flush);
+        for ((_, log, _), segment) in logs.clone().zip(segments(store, logs)) {
+            found.extend(tolerate(segment, damage)?.iter().flat_map(|segment| segment.flushes(log)));
         }
         found.sort_by_key(|(mark, _)| mark.time);
         // A successor may have uploaded the same command again.
@@ -107,17 +124,36 @@ impl Shard {
 
     /// Downloads every base and log, and compares its checksum.
     pub fn check(&self, store: &dyn Store, damage: &mut Vec<Error>, progress: &dyn Fn(u64)) -> Result<(), Error> {
+        damage.extend(self.missing_logs());
         for history in self.histories.values() {
-            damage.extend(history.holes());
             for &base in &history.bases {
                 let read = |info| read_base(store, history, base, &info, &mut |bytes| progress(bytes.len() as u64));
                 tolerate(base_info(store, history, base).and_then(read), damage)?;
             }
-            for &(log, size) in &history.logs {
-                tolerate(segment(store, history, log, size), damage)?;
-                progress(size);
-            }
+        }
+        for ((_, _, size), segment) in self.all_logs().zip(segments(store, self.all_logs())) {
+            tolerate(segment, damage)?;
+            progress(size);
         }
         Ok(())
+    }
+
+    /// The missing logs, apart from those before the oldest base, which retention deletes in any order.
+    pub fn missing_logs(&self) -> Vec<Error> {
+        let oldest = self.histories.values().flat_map(|it| &it.bases).map(|base| base.time).min().unwrap_or(0);
+        let holes = |mut history: History| {
+            let needed = history.logs.iter().position(|(log, _)| log.until >= oldest).unwrap_or(history.logs.len());
+            history.logs.drain(..needed);
+            // A base needs the logs from its own offset on.
+            let start = history.bases.first().filter(|base| base.time == oldest && needed > 0);
+            let start = start.map(|it| (Log { from: it.offset, to: it.offset, until: it.time, may_flush: false }, 0));
+            history.logs.splice(..0, start);
+            history.holes()
+        };
+        self.histories.values().cloned().flat_map(holes).collect()
+    }
+
+    fn all_logs(&self) -> impl Iterator<Item = (&History, Log, u64)> + Clone {
+        self.histories.values().flat_map(|history| history.logs.iter().map(move |&(log, size)| (history, log, size)))
     }
 }

@@ -10,9 +10,12 @@
 //! | claimed only by a shard that is giving it away | that shard, with the keys that `MIGRATE` has moved; its own value of a key counts |
 //! | claimed by none | the shard that imports it |
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::shard::{Candidates, Point, ShardPlan};
+use super::{Plan, Scope};
 use crate::catalog::Shard;
 use crate::format::{Layout, MAX_SKEW_MS, Move};
 use crate::{Error, Store, read};
@@ -32,43 +35,71 @@ struct Cuts<'c, 'a> {
     moves: Vec<Vec<Move>>,
 }
 
-/// Takes one plan for each of `shards`, all to the same point. Returns those that have slots.
+/// Takes one plan for each of `shards`. The result has those that have slots.
 pub(super) fn align<'a>(
     store: &dyn Store,
     shards: &[Candidates<'a>],
     plans: Vec<Option<ShardPlan<'a>>>,
-) -> Result<(Vec<ShardPlan<'a>>, Owners), Error> {
-    let time = plans.iter().flatten().map(time_of).min().unwrap_or(i64::MAX);
+    point: Point,
+    scope: &Scope,
+) -> Result<Plan<'a>, Error> {
+    let time = if let Point::Time(time) = point { time } else { i64::MAX };
     let mut cuts = Cuts { store, shards, plans, moves: vec![Vec::new(); shards.len()] };
-    let mut unchecked = Vec::new();
-    for index in 0..shards.len() {
-        unchecked.extend(cuts.read_notes(index)?);
+    let (mut unchecked, mut flaws) = (Vec::new(), Vec::new());
+    for (index, shard) in shards.iter().enumerate() {
+        match cuts.read_notes(index) {
+            Err(Error::Damaged { .. }) if !scope.includes(shard.name) => cuts.plans[index] = None,
+            moves => unchecked.extend(moves?),
+        }
     }
-    loop {
-        let needed = match unchecked.pop() {
-            Some(Move::Keys { history, offset }) => cuts.arrival_of_keys(&history, offset, time)?,
-            Some(Move::Slots { .. }) => None,
-            None => match cuts.arrival_of_slots(time)? {
-                None => break,
-                needed => needed,
-            },
-        };
-        if let Some((index, later)) = needed {
-            let moving = || Error::Moving { time, shard: shards[index].name.to_owned() };
-            cuts.plans[index] = Some(shards[index].plan(Point::Time(later)).ok_or_else(moving)?);
-            unchecked.extend(cuts.read_notes(index)?);
+    while let Err(error) = cuts.follow_moves(&mut unchecked, time) {
+        let Error::Moving { shard: target, .. } = &error else { return Err(error) };
+        if scope.requires(target) {
+            return Err(error);
+        }
+        for moves in &mut cuts.moves {
+            moves.retain(|it| it.destination() != target);
+        }
+        if !flaws.contains(&error) {
+            flaws.push(error);
         }
     }
     let mut plans: Vec<ShardPlan<'a>> = cuts.plans.into_iter().flatten().collect();
     let names: Vec<&str> = plans.iter().map(|plan| plan.name).collect();
+    drop_outdated_claims(&mut plans, point);
     plans.retain(|plan| plan.layout.as_ref().is_some_and(|it| !it.slots.is_empty() || !it.importing.is_empty()));
     let layouts: Vec<&Layout> = plans.iter().filter_map(|plan| plan.layout.as_ref()).collect();
     let owners = owners(&layouts);
     let assigned = layouts.iter().map(|layout| layout.assigned.min(SLOTS)).max().unwrap_or(SLOTS);
     let half_moved = layouts.iter().flat_map(|it| &it.migrating).filter(|(_, target)| !names.contains(&&**target));
     match assigned.saturating_sub(owners.iter().flatten().count()) + half_moved.count() {
-        0 => Ok((plans, owners)),
-        missing => Err(Error::Slots { time, missing }),
+        0 => {}
+        missing if scope.requires_all() || plans.is_empty() => return Err(Error::Slots { time, missing }),
+        missing if point == Point::Time(time) => flaws.push(Error::Slots { time, missing }),
+        // An offset is that of one shard, and the others are not planned.
+        _ => {}
+    }
+    Ok(Plan { point, shards: plans, owners, flaws })
+}
+
+/// A shard that is cut early loses the slots that another one claims later, whatever their epochs: it may have been replaced.
+fn drop_outdated_claims(plans: &mut [ShardPlan<'_>], point: Point) {
+    let mut newest_first: Vec<_> = plans.iter_mut().collect();
+    newest_first.sort_by_key(|plan| Reverse(time_of(plan)));
+    let mut is_claimed = vec![false; SLOTS];
+    for plan in newest_first {
+        let is_early = plan.ends_before(point).is_some();
+        let Some(layout) = &mut plan.layout else { continue };
+        if is_early {
+            let kept: Vec<u16> = each(&layout.slots).filter(|slot| !is_claimed[usize::from(*slot)]).collect();
+            layout.slots = kept.chunk_by(|a, b| a + 1 == *b).map(|run| (run[0], run[run.len() - 1])).collect();
+        }
+        // The source of a move may still claim a slot that its target has already taken.
+        let leaving: BTreeSet<u16> =
+            layout.migrating.iter().map(|(slot, _)| *slot).chain(each(&layout.exporting)).collect();
+        each(&layout.slots)
+            .filter(|slot| !leaving.contains(slot))
+            .for_each(|slot| is_claimed[usize::from(slot)] = true);
     }
 }
 
@@ -77,6 +108,26 @@ fn time_of(plan: &ShardPlan<'_>) -> i64 {
 }
 
 impl Cuts<'_, '_> {
+    /// Moves cuts forward until they contain the arrival of every move.
+    fn follow_moves(&mut self, unchecked: &mut Vec<Move>, time: i64) -> Result<(), Error> {
+        loop {
+            let needed = match unchecked.pop() {
+                Some(Move::Keys { history, offset }) => self.arrival_of_keys(&history, offset, time)?,
+                Some(Move::Slots { .. }) => None,
+                None => match self.arrival_of_slots(time)? {
+                    None => return Ok(()),
+                    needed => needed,
+                },
+            };
+            if let Some((index, later)) = needed {
+                let shard = &self.shards[index];
+                let moving = || Error::Moving { time, shard: shard.name.to_owned() };
+                self.plans[index] = Some(shard.plan(Point::Time(later)).ok_or_else(moving)?);
+                unchecked.extend(self.read_notes(index)?);
+            }
+        }
+    }
+
     /// Reads the layout and the moves at a shard's cut, and returns the moves.
     fn read_notes(&mut self, index: usize) -> Result<Vec<Move>, Error> {
         let Some(plan) = &mut self.plans[index] else { return Ok(Vec::new()) };

@@ -1,10 +1,13 @@
 //! Chooses the objects of a restore.
 
 mod cluster;
+mod replay;
+mod scope;
 mod shard;
 
 use std::collections::BTreeMap;
 
+pub use self::scope::Scope;
 use self::shard::Candidates;
 pub use self::shard::{Point, ShardPlan};
 use crate::catalog::{Catalog, Chain, Shard};
@@ -25,6 +28,8 @@ pub struct Plan<'a> {
     pub shards: Vec<ShardPlan<'a>>,
     /// In a cluster: for each slot, the index of its shard.
     pub owners: Vec<Option<usize>>,
+    /// What would have failed the plan, if its scope had required every shard.
+    pub flaws: Vec<Error>,
 }
 
 /// Plans a restore. `history` restricts it to the replication IDs that start with this text, even if they have been replaced.
@@ -34,6 +39,17 @@ pub fn plan<'a>(
     point: Point,
     history: Option<&str>,
 ) -> Result<Plan<'a>, Error> {
+    plan_for(store, catalog, point, history, &Scope::default())
+}
+
+/// Plans the restore of a part of a deployment. The other shards are in the plan too, as far as they are known.
+pub fn plan_for<'a>(
+    store: &dyn Store,
+    catalog: &'a Catalog,
+    point: Point,
+    history: Option<&str>,
+    scope: &Scope,
+) -> Result<Plan<'a>, Error> {
     let candidates = |(name, shard): (&'a String, &'a Shard)| {
         let mut chains = shard.chains();
         if let Some(prefix) = history {
@@ -42,9 +58,12 @@ pub fn plan<'a>(
         }
         Candidates { name, shard, chains }
     };
-    let shards: Vec<Candidates<'a>> = catalog.shards.iter().map(candidates).collect();
-    if catalog.format.cluster && shards.len() > 1 && (history.is_some() || matches!(point, Point::Offset(_))) {
-        return Err(Error::SeveralShards);
+    let mut shards: Vec<Candidates<'a>> = catalog.shards.iter().map(candidates).collect();
+    if catalog.format.cluster && (history.is_some() || matches!(point, Point::Offset(_))) {
+        shards.retain(|shard| scope.includes(shard.name));
+        if shards.len() > 1 {
+            return Err(Error::SeveralShards);
+        }
     }
     if let Some(prefix) = history {
         let ids = catalog.shards.values().flat_map(|shard| shard.histories.keys());
@@ -57,29 +76,39 @@ pub fn plan<'a>(
     {
         return Err(Error::AmbiguousOffset(offset));
     }
-    let at = |point| plan_at(store, &shards, point, catalog.format.cluster);
+    let at = |point| plan_at(store, &shards, point, catalog.format.cluster, scope);
     if point != Point::Latest {
         return at(point);
     }
-    let ranges = shards.iter().flat_map(|it| &it.chains).flat_map(Chain::ranges);
+    let ranges = shards.iter().filter(|it| scope.includes(it.name)).flat_map(|it| &it.chains).flat_map(Chain::ranges);
     let mut ends: BTreeMap<i64, i64> = ranges.map(|(_, last)| (last, STEP_MS)).collect();
     let mut failure = Error::Empty;
     while let Some((end, step)) = ends.pop_last() {
         match at(Point::Time(end)) {
-            Err(Error::Time(_)) => {}
-            Err(error @ Error::Slots { .. }) => failure = error,
+            Err(Error::Time(_)) if scope.shards.is_empty() => {}
+            // Report the time that lacks the least.
+            Err(Error::Slots { missing, .. })
+                if matches!(failure, Error::Slots { missing: least, .. } if least <= missing) => {}
+            Err(error @ (Error::Slots { .. } | Error::Time(_))) => failure = error,
             Err(error @ Error::Moving { .. }) => {
                 ends.extend((step <= MAX_SKEW_MS).then_some((end - step, step * 2)));
                 failure = error;
             }
-            Ok(plan) if history.is_none() => {
-                let ended = plan.shards.iter().filter_map(ShardPlan::outlived).max();
+            Ok(mut plan) if history.is_none() => {
+                let ended =
+                    plan.shards.iter().filter(|it| scope.includes(it.name)).filter_map(ShardPlan::outlived).max();
                 if let Some(ended) = ended.filter(|ended| end.saturating_sub(*ended) < OUTLIVED_MS) {
                     return Err(Error::TwoPrimaries { replaced: end, promoted: ended });
                 }
-                let stranded = plan.shards.iter().find_map(|it| Some((it.name, catalog.shards[it.name].stranded()?)));
-                let Some((shard, (restorable, newest))) = stranded else { return Ok(plan) };
-                return Err(Error::Stranded { shard: shard.to_owned(), restorable, newest });
+                for name in plan.shards.iter().map(|it| it.name).filter(|name| scope.includes(name)) {
+                    let Some((restorable, newest)) = catalog.shards[name].stranded() else { continue };
+                    let stranded = Error::Stranded { shard: name.to_owned(), restorable, newest };
+                    if scope.requires(name) {
+                        return Err(stranded);
+                    }
+                    plan.flaws.push(stranded);
+                }
+                return Ok(plan);
             }
             result => return result,
         }
@@ -92,18 +121,26 @@ fn plan_at<'a>(
     shards: &[Candidates<'a>],
     point: Point,
     is_cluster: bool,
+    scope: &Scope,
 ) -> Result<Plan<'a>, Error> {
-    let plans: Vec<Option<ShardPlan<'a>>> = shards.iter().map(|shard| shard.plan(point)).collect();
+    let plans: Vec<Option<ShardPlan<'a>>> = shards.iter().map(|shard| scope.plan(shard, point)).collect();
+    let mut chosen = shards.iter().zip(&plans).filter(|(shard, _)| scope.includes(shard.name));
+    // Without a choice, a shard may be missing because it did not exist then.
+    let is_uncovered = match scope.shards.is_empty() {
+        true => chosen.all(|(_, plan)| plan.is_none()),
+        false => chosen.any(|(_, plan)| plan.is_none()),
+    };
     match point {
-        Point::Offset(offset) if plans.iter().all(Option::is_none) => return Err(Error::Offset(offset)),
-        Point::Time(time) if plans.iter().all(Option::is_none) => return Err(Error::Time(time)),
+        Point::Offset(offset) if is_uncovered => return Err(Error::Offset(offset)),
+        Point::Time(time) if is_uncovered => return Err(Error::Time(time)),
         _ => {}
     }
-    let (shards, owners) = match is_cluster {
-        true => cluster::align(store, shards, plans)?,
-        false => (plans.into_iter().flatten().collect(), Vec::new()),
-    };
-    Ok(Plan { point, shards, owners })
+    match is_cluster {
+        true => cluster::align(store, shards, plans, point, scope),
+        false => {
+            Ok(Plan { point, shards: plans.into_iter().flatten().collect(), owners: Vec::new(), flaws: Vec::new() })
+        }
+    }
 }
 
 impl Plan<'_> {

@@ -1,12 +1,10 @@
-//! Chooses the base and the logs that restore one shard, and replays them.
+//! Chooses the base and the logs that restore one shard.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::catalog::{Chain, Link, Shard};
-use crate::format::{BaseInfo, Layout};
-use crate::read::{self, Target};
-use crate::{Error, Store};
+use crate::format::Layout;
 
 /// What to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,49 +84,5 @@ impl ShardPlan<'_> {
         let began = lineage.first()?.0.origin.began;
         let others = shard.chains().into_iter().filter(|chain| lineage.iter().all(|(it, _)| it.id() != chain.id));
         others.flat_map(|chain| chain.ranges()).map(|(_, last)| last).filter(|last| *last <= began).max()
-    }
-
-    /// Reads the description of its base.
-    pub fn base_info(&self, store: &dyn Store) -> Result<BaseInfo, Error> {
-        read::base_info(store, self.chain.base.0, self.chain.base.1)
-    }
-
-    /// The bytes of the logs to download.
-    pub fn log_bytes(&self) -> u64 {
-        self.links.iter().filter(|link| link.from < link.to).map(|link| link.size).sum()
-    }
-
-    /// Feeds the target. `progress` gets the size of each download.
-    pub fn restore(
-        &self,
-        store: &dyn Store,
-        info: &BaseInfo,
-        target: &mut dyn Target,
-        progress: &dyn Fn(u64),
-    ) -> Result<(), Error> {
-        let (history, base) = self.chain.base;
-        // The checksum tells a damaged object from data that the target cannot load.
-        let mut loaded = Ok(());
-        read::read_base(store, history, base, info, &mut |bytes| {
-            loaded = loaded.clone().and_then(|()| target.snapshot(bytes));
-            progress(bytes.len() as u64);
-        })?;
-        loaded.and_then(|()| target.begin_stream(info, base.offset)).map_err(Error::Local)?;
-        for link in self.links.iter().filter(|link| link.from < link.to) {
-            let segment = read::segment(store, link.history, link.log, link.size)?;
-            let cut = match self.point {
-                Point::Time(time) => segment.cut(link.from, time),
-                Point::Offset(offset) => Some(offset),
-                Point::Latest => None,
-            };
-            let to = cut.unwrap_or(link.to).clamp(link.from, link.to);
-            let bytes = &segment.stream[(link.from - link.log.from) as usize..(to - link.log.from) as usize];
-            target.stream(bytes).map_err(Error::Local)?;
-            progress(link.size);
-            if to < link.to {
-                break;
-            }
-        }
-        Ok(())
     }
 }

@@ -34,6 +34,7 @@ mod proxy;
 mod redis_8_8;
 mod replicas;
 mod replicated;
+mod restore;
 mod saved_files;
 mod sentinel_process;
 mod sites;

@@ -1,5 +1,7 @@
 //! Restores one shard of an archive into a server that has no clients and no threads. Nothing expires meanwhile.
 
+mod selection;
+
 use ::archive::format::BaseInfo;
 use ::archive::read::Target;
 use ::cluster::Slot;
@@ -11,6 +13,7 @@ use persistence::load::{Loader, Options, Refused};
 use rdb::encode::Form;
 use resp::args::{Args, OwnedArgs};
 
+pub use self::selection::{Dumped, Selection, Ttls};
 use crate::commands;
 use crate::import::{Loading, Replay, inherit_origin};
 use crate::run::{Executor, OwnTask};
@@ -146,12 +149,16 @@ impl Drop for Restore<'_> {
     }
 }
 
-fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
-    let form = Form { version: rdb::Version::REDIS_8_8, compress: true };
-    let (mut payload, expiry) = (Vec::new(), view.expire().map_or(0, |at| at.0).to_string());
+fn dump(view: &View<'_>) -> Result<Vec<u8>, String> {
+    let (form, mut payload) = (Form { version: rdb::Version::REDIS_8_8, compress: true }, Vec::new());
     rdb::dump::write(form, &mut payload, view.payload())
-        .map_err(|_| format!("cannot move the key {}", view.key().escape_ascii()))?;
-    Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &payload[..], b"ABSTTL"]))
+        .map_err(|_| format!("cannot serialize the key {}", view.key().escape_ascii()))?;
+    Ok(payload)
+}
+
+fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
+    let expiry = view.expire().map_or(0, |at| at.0).to_string();
+    Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &dump(view)?[..], b"ABSTTL"]))
 }
 
 fn note_command(note: &[u8]) -> OwnedArgs {

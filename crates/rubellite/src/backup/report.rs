@@ -6,7 +6,10 @@ use archive::time::Utc;
 use archive::{Error, Store, read};
 use indicatif::HumanBytes;
 
-use super::{progress_bar, restore, say};
+use super::files;
+use super::job::Job;
+use super::options::Options;
+use super::output::{progress_bar, say};
 
 /// One line for each restorable range, and for each gap between them.
 fn ranges(shard: &Shard) -> Vec<String> {
@@ -71,19 +74,65 @@ pub fn verify(store: &dyn Store, mut catalog: Catalog) -> Result<bool, Error> {
     let (mut damage, bar) = (std::mem::take(&mut catalog.damage), progress_bar(catalog.bytes));
     catalog.shards.values().try_for_each(|shard| shard.check(store, &mut damage, &|bytes| bar.inc(bytes)))?;
     bar.finish_and_clear();
-    for error in &damage {
-        say(format_args!("Error: {error}"));
-        if let Error::Damaged { key, .. } = error {
-            catalog.exclude(key);
+    let mut seen = Vec::new();
+    let rehearsal = loop {
+        if !damage.is_empty() {
+            catalog = confirm(store, &mut damage)?;
         }
-    }
+        match rehearse(store, &catalog) {
+            Err(error @ Error::Damaged { .. }) if !seen.contains(&error) => {
+                seen.push(error.clone());
+                damage.push(error);
+            }
+            result => break result,
+        }
+    };
+    damage.iter().for_each(|error| say(format_args!("Error: {error}")));
     say(available(&catalog));
-    let directory =
-        tempfile::tempdir().map_err(|error| Error::Local(format!("cannot create a temporary directory: {error}")))?;
-    restore::run(store, &catalog, Point::Latest, None, directory.path())?;
+    rehearsal?;
     say(match damage.len() {
         0 => "OK: every checksum matches, and the rehearsed restore succeeded".to_owned(),
         count => format!("The rehearsed restore succeeded, but {count} objects are damaged"),
     });
     Ok(damage.is_empty())
+}
+
+/// Lists the archive again, since retention may have deleted objects meanwhile. Keeps the damage that the archive still has, and
+/// returns a catalog without those objects.
+fn confirm(store: &dyn Store, damage: &mut Vec<Error>) -> Result<Catalog, Error> {
+    let mut catalog = Catalog::read(store)?;
+    let gaps: Vec<Error> = catalog.shards.values().flat_map(Shard::missing_logs).collect();
+    let key = |error: &Error| if let Error::Damaged { key, .. } = error { key.clone() } else { String::new() };
+    damage.retain(|error| catalog.damage.contains(error) || catalog.exclude(&key(error)));
+    damage.extend(gaps);
+    Ok(catalog)
+}
+
+fn rehearse(store: &dyn Store, catalog: &Catalog) -> Result<(), Error> {
+    let directory =
+        tempfile::tempdir().map_err(|error| Error::Local(format!("cannot create a temporary directory: {error}")))?;
+    let options = Options::default();
+    let mut job = Job::new(store, catalog, &options, Point::Latest, &[])?;
+    job.announce();
+    files::restore(&mut job, directory.path())
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::format::{Log, ONLY_SHARD};
+
+    use super::*;
+
+    #[test]
+    fn an_object_that_was_deleted_after_the_listing_is_no_damage() {
+        let url = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../archive/fixtures/format-1/failover");
+        let store = archive_store::open(url).unwrap();
+        let (mut shard, mut damage) = (Catalog::read(&*store).unwrap().shards[ONLY_SHARD].clone(), Vec::new());
+        let expired = Log { from: 0, to: 0, until: 1, may_flush: false };
+        shard.histories.values_mut().for_each(|history| history.logs.insert(0, (expired, 1)));
+        shard.check(&*store, &mut damage, &|_| ()).unwrap();
+        assert_eq!(damage.len(), 2);
+        confirm(&*store, &mut damage).unwrap();
+        assert_eq!(damage, []);
+    }
 }

@@ -30,5 +30,5 @@ pub mod tls;
 mod traces;
 mod watchdog;
 
-pub use offline::offline;
+pub use offline::{offline, offline_with};
 pub use start::{main, sentinel_main};

@@ -18,7 +18,13 @@ use super::host::{ProcessHost, SystemClock};
 use super::settings;
 
 /// An empty server that can hold this base, and saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
-pub fn offline(
+pub fn offline(info: &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
+    offline_with(Registry::new(Mode::Server), info, dump, scratch)
+}
+
+/// As [`offline`], with renamed commands.
+pub fn offline_with(
+    registry: Registry,
     &BaseInfo { databases, is_site, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
@@ -41,7 +47,6 @@ pub fn offline(
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
     let host = Arc::new(ProcessHost::new(waker, Arc::default(), None));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
-    let registry = Registry::new(Mode::Server);
     assemble::assemble(
         Parts { config: Arc::new(config), declared: Vec::new(), registry, threads: 1, shards: 1 },
         platform,

@@ -1,0 +1,191 @@
+//! Pipelines single-key commands to a server or a cluster. It learns the slots from redirections, and waits for a restart or a
+//! cluster failover. A command whose reply was lost is sent again.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use arguments::{Login, Server};
+use client::{Address, Client, Value};
+use discovery::Refusal;
+use newtypes::Slot;
+
+/// The longest wait for a reply, or for an unavailable deployment.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
+/// A command may need `MOVED` and then `ASK`. Later rounds start with a pause.
+const PROMPT_ROUNDS: u32 = 3;
+
+pub struct Command {
+    pub db: u16,
+    pub words: Vec<Vec<u8>>,
+}
+
+impl Command {
+    pub fn key(&self) -> &[u8] {
+        &self.words[1]
+    }
+}
+
+pub enum Failure {
+    /// It may pass.
+    Unavailable(Address, String),
+    Refused(Address, String),
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Failure::Unavailable(address, cause) | Failure::Refused(address, cause)) = self;
+        write!(f, "cannot write to {address}: {cause}")
+    }
+}
+
+/// A command, and the target of its `ASK` redirection.
+type Pending<'c> = (&'c Command, Option<Address>);
+
+pub struct Router<'a> {
+    server: &'a Server,
+    /// The first is asked for slots whose owner is unknown.
+    nodes: VecDeque<Address>,
+    owners: BTreeMap<u16, Address>,
+    /// Each with its selected database.
+    connections: BTreeMap<Address, (Client, u16)>,
+}
+
+impl<'a> Router<'a> {
+    pub fn connect(server: &'a Server) -> Result<Self, Failure> {
+        // The connection is not kept, because it may time out during the download.
+        connect(server, &server.address())?;
+        Ok(Router { server, nodes: [server.address()].into(), owners: BTreeMap::new(), connections: BTreeMap::new() })
+    }
+
+    /// Calls `answered` with the final reply to each command, in any order.
+    pub fn send(&mut self, commands: &[Command], mut answered: impl FnMut(&Command, &Value)) -> Result<(), Failure> {
+        let mut pending: Vec<Pending<'_>> = commands.iter().map(|command| (command, None)).collect();
+        let (mut rounds, mut waiting_since) = (0, None);
+        while let Some(failure) = self.round(&mut pending, &mut answered)? {
+            rounds += 1;
+            if rounds >= PROMPT_ROUNDS {
+                if waiting_since.get_or_insert_with(Instant::now).elapsed() > TIMEOUT {
+                    return Err(failure);
+                }
+                std::thread::sleep(PAUSE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends each command once. If some remain pending, returns the reason for one of them.
+    fn round(
+        &mut self,
+        pending: &mut Vec<Pending<'_>>,
+        answered: &mut impl FnMut(&Command, &Value),
+    ) -> Result<Option<Failure>, Failure> {
+        let (mut groups, mut reason) = (BTreeMap::<_, Vec<_>>::new(), None);
+        for (command, asked) in pending.drain(..) {
+            let owner = self.owners.get(&Slot::of(command.key()).number()).unwrap_or(&self.nodes[0]);
+            groups
+                .entry((asked.is_some(), asked.unwrap_or_else(|| owner.clone()), command.db))
+                .or_default()
+                .push(command);
+        }
+        for ((is_asking, address, db), commands) in groups {
+            let replies = match self.pipeline(&address, db, is_asking, &commands) {
+                Err(failure @ Failure::Unavailable(..)) => {
+                    self.connections.remove(&address);
+                    self.owners.retain(|_, owner| *owner != address);
+                    self.nodes.rotate_left(usize::from(self.nodes[0] == address));
+                    pending.extend(commands.into_iter().map(|command| (command, None)));
+                    reason = Some(failure);
+                    continue;
+                }
+                replies => replies?,
+            };
+            let host = if let Address::Tcp { host, .. } = &address { host } else { "127.0.0.1" };
+            for (command, reply) in commands.into_iter().zip(replies) {
+                let asked = match reply.as_error().and_then(Refusal::parse) {
+                    None => {
+                        answered(command, &reply);
+                        continue;
+                    }
+                    Some(Refusal::ReadOnly) => return Err(Failure::Refused(address, error_text(&reply))),
+                    Some(Refusal::Ask(redirect)) => Some(redirect.address(host)),
+                    Some(Refusal::Moved(redirect)) => {
+                        self.learn(redirect.slot, redirect.address(host));
+                        None
+                    }
+                    Some(_) => None,
+                };
+                pending.push((command, asked));
+                reason = Some(Failure::Unavailable(address.clone(), error_text(&reply)));
+            }
+        }
+        Ok(reason)
+    }
+
+    fn learn(&mut self, slot: Slot, owner: Address) {
+        if !self.nodes.contains(&owner) {
+            self.nodes.push_back(owner.clone());
+        }
+        self.owners.insert(slot.number(), owner);
+    }
+
+    fn pipeline(
+        &mut self,
+        address: &Address,
+        db: u16,
+        is_asking: bool,
+        commands: &[&Command],
+    ) -> Result<Vec<Value>, Failure> {
+        let (client, selected) = match self.connections.entry(address.clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert((connect(self.server, address)?, 0)),
+        };
+        // Not pipelined: after a refused `SELECT` the keys would go to another database.
+        if *selected != db {
+            let reply = client.call(&["SELECT", &db.to_string()]).map_err(unavailable(address))?;
+            if reply.as_error().is_some() {
+                return Ok(vec![reply; commands.len()]);
+            }
+            *selected = db;
+        }
+        for command in commands {
+            if is_asking {
+                client.queue(&["ASKING"]);
+            }
+            client.queue(&command.words);
+        }
+        let reply = |_| if is_asking { client.reply().and_then(|_| client.reply()) } else { client.reply() };
+        commands.iter().map(reply).collect::<Result<_, _>>().map_err(unavailable(address))
+    }
+}
+
+fn connect(server: &Server, address: &Address) -> Result<Client, Failure> {
+    let options = client::Options {
+        connect_timeout: Some(CONNECT_TIMEOUT),
+        read_timeout: Some(TIMEOUT),
+        write_timeout: Some(TIMEOUT),
+        secure: server.caller.clone(),
+        ..client::Options::default()
+    };
+    let mut client = Client::connect(address, &options).map_err(unavailable(address))?;
+    if let Login::Refused(cause) = server.log_in(&mut client).map_err(unavailable(address))? {
+        return Err(Failure::Refused(address.clone(), cause));
+    }
+    match error_text(&client.call(&["PING"]).map_err(unavailable(address))?) {
+        cause if cause.starts_with("NOAUTH") || cause.starts_with("DENIED") => {
+            Err(Failure::Refused(address.clone(), cause))
+        }
+        _ => Ok(client),
+    }
+}
+
+fn unavailable(address: &Address) -> impl Fn(client::Error) -> Failure {
+    move |error| Failure::Unavailable(address.clone(), error.to_string())
+}
+
+fn error_text(reply: &Value) -> String {
+    String::from_utf8_lossy(reply.as_error().unwrap_or_default()).into_owned()
+}
