@@ -87,8 +87,8 @@ pub fn plan_for<'a>(
         match at(Point::Time(end)) {
             Err(Error::Time(_)) if scope.shards.is_empty() => {}
             // Report the time that lacks the least.
-            Err(Error::Slots { missing, .. })
-                if matches!(failure, Error::Slots { missing: least, .. } if least <= missing) => {}
+            Err(Error::Slots { missing, .. }) if matches!(failure, Error::Slots { missing: least, .. } if least <= missing) =>
+                {}
             Err(error @ (Error::Slots { .. } | Error::Time(_))) => failure = error,
             Err(error @ Error::Moving { .. }) => {
                 ends.extend((step <= MAX_SKEW_MS).then_some((end - step, step * 2)));

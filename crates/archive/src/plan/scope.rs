@@ -2,7 +2,7 @@
 //!
 //! | That shard | Is restored to |
 //! |---|---|
-//! | was idle shortly before | the end of its archive: an idle shard rarely uploads, but uploads a new write at once |
+//! | was idle shortly before, if that is allowed | the end of its archive: an idle shard rarely uploads, but uploads a new write at once |
 //! | is not required | its last earlier time, if it has one |
 //! | is required | nothing, and the plan fails if the shard had slots |
 
@@ -20,6 +20,8 @@ pub struct Scope {
     pub shards: Vec<String>,
     /// Whether chosen shards may be older than the time, or missing.
     pub allows_partial: bool,
+    /// Whether a shard that was idle counts as unchanged. It may have failed to upload a later write, so the user must be warned.
+    pub allows_idle: bool,
     /// The keys that were excluded from the catalog. A shard does not become idle by losing its newest logs.
     pub damaged: Vec<String>,
 }
@@ -35,7 +37,8 @@ impl Scope {
         let Some(last) = plan.links.last().map(|link| link.log) else { return false };
         let damaged = self.damaged.iter().filter_map(|key| catalog::split(key)).filter(|(it, _, _)| *it == plan.name);
         let listed = shard.histories.values().flat_map(|history| &history.logs).map(|(log, _)| *log);
-        last.from == last.to
+        self.allows_idle
+            && last.from == last.to
             && time.saturating_sub(last.until) <= IDLE_MS
             && listed.chain(damaged.filter_map(|(_, _, name)| Log::parse(name))).all(|log| log.until <= last.until)
     }

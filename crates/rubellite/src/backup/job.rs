@@ -42,6 +42,7 @@ impl<'a> Job<'a> {
         let scope = Scope {
             shards: shards.collect::<Result<_, _>>()?,
             allows_partial: options.allows_partial,
+            allows_idle: true,
             damaged: damaged.to_vec(),
         };
         let plan = plan_for(store, catalog, point, options.history.as_deref(), &scope)?;
@@ -121,7 +122,10 @@ impl<'a> Job<'a> {
             let (shard, name) = (&plan.shards[index], self.label(index));
             match (shard.ends_before(plan.point), shard.point) {
                 (Some(end), _) if self.was_idle(index) => {
-                    say(format_args!("Note: {name} was idle at {}, and has archived no write since", Utc(end)));
+                    say(format_args!(
+                        "Warning: {name} was idle at {}, where its archive ends. A later write is not included.",
+                        Utc(end)
+                    ));
                 }
                 (None, Point::Time(time)) if shard.point != plan.point => {
                     say(format_args!("Restoring {name} to {}, when keys that were moving had reached it", Utc(time)));
