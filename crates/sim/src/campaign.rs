@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::check::Violation;
 use crate::process::Template;
+use crate::progress::Progress;
 use crate::run::{Orders, Outcome, run};
 use crate::scenario::Scenario;
 
@@ -105,6 +106,11 @@ impl Balance {
         )
     }
 
+    /// The progress of all runs together.
+    pub fn total(&self) -> Progress {
+        self.sums.progress
+    }
+
     /// What has broken, and in which universes; the most frequent first.
     pub fn kinds(&self) -> Vec<(&Violation, Vec<u64>)> {
         let mut kinds: BTreeMap<String, (&Violation, Vec<u64>)> = BTreeMap::new();
@@ -123,7 +129,8 @@ impl Balance {
 struct Sums {
     events: u64,
     micros: u64,
-    promises: [usize; 3],
+    progress: Progress,
+    replicated: usize,
     choices: usize,
     healed_most: u64,
     moves: usize,
@@ -134,7 +141,8 @@ impl Sums {
     fn add(&mut self, outcome: &Outcome) {
         self.events += outcome.events;
         self.micros += outcome.micros;
-        self.promises.iter_mut().zip(outcome.promises).for_each(|(sum, n)| *sum += n);
+        self.progress += outcome.progress;
+        self.replicated += outcome.replicated;
         self.choices += outcome.choices;
         self.healed_most = self.healed_most.max(outcome.healed_in);
         self.moves += outcome.moves;
@@ -144,10 +152,10 @@ impl Sums {
 
 impl fmt::Display for Sums {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [writes, waited, excused] = self.promises;
+        let Sums { progress, replicated, .. } = self;
         write!(
             f,
-            "{} events, {:.0} s of virtual time, {writes} promises ({waited} of replicas, {excused} excused), {} choices, \
+            "{} events, {:.0} s of virtual time, {progress}, {replicated} writes confirmed by WAIT, {} choices, \
              healed within {:.1} s",
             self.events,
             self.micros as f64 / 1e6,

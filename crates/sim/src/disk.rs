@@ -80,6 +80,7 @@ struct State {
     fuse: Option<u64>,
     is_dark: bool,
     power_failures: u32,
+    delay_micros: u64,
 }
 
 impl State {
@@ -132,6 +133,10 @@ impl State {
     }
 }
 
+/// The files of a disk at one moment.
+#[derive(Debug)]
+pub struct Image(Vec<(PathBuf, Vec<u8>)>);
+
 /// The disk of one machine. It outlives its processes.
 #[derive(Clone, Default, Debug)]
 pub struct SimDisk(Arc<Mutex<State>>);
@@ -165,6 +170,16 @@ impl SimDisk {
     /// It says that it syncs and does not, or does again.
     pub fn lie(&self, lies: bool) {
         self.0.lock().lies = lies;
+    }
+
+    /// Sets how much longer each piece of background work takes.
+    pub fn set_delay(&self, micros: u64) {
+        self.0.lock().delay_micros = micros;
+    }
+
+    /// That delay, in microseconds.
+    pub fn delay(&self) -> u64 {
+        self.0.lock().delay_micros
     }
 
     /// Syncing what was appended fails, or succeeds again.
@@ -230,6 +245,20 @@ impl SimDisk {
         state.names.retain(|path, _| keep.iter().any(|name| path.ends_with(name)));
         state.kept_names = state.names.clone();
         state.pending.clear();
+    }
+
+    /// A copy of all files, as a process would read them.
+    pub fn image(&self) -> Image {
+        let state = self.0.lock();
+        Image(state.names.keys().filter_map(|path| Some((path.clone(), state.node(path)?.bytes.clone()))).collect())
+    }
+
+    /// Replaces all files with those of an image, except those named in `keep`.
+    pub fn restore(&self, image: Image, keep: &[&str]) {
+        self.wipe(keep);
+        for (path, bytes) in image.0.into_iter().filter(|(path, _)| !keep.iter().any(|name| path.ends_with(name))) {
+            self.place(&path.to_string_lossy(), bytes);
+        }
     }
 
     /// All of a file, if there is one, whether there is power or not.

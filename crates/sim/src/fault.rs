@@ -40,6 +40,16 @@ pub enum Name {
     Full,
     /// A disk says that it has synced, and has not.
     Lie,
+    /// The background work of a server waits longer for its disk.
+    SlowDisk,
+    /// At the end of the fault, a server restarts with the disk that it had at the beginning.
+    RollBack,
+    /// The same, but another replica of its group gets that disk.
+    Clone,
+    /// A replica is replaced with an empty server. In a cluster that is a new node.
+    ReplaceReplica,
+    /// A Sentinel is replaced with one that has a new ID.
+    ReplaceSentinel,
     /// The append-only file of a server is rewritten.
     Rewrite,
     /// A snapshot is saved.
@@ -80,6 +90,11 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Fuse, "fuse"),
     (Name::Full, "full"),
     (Name::Lie, "lie"),
+    (Name::SlowDisk, "slow-disk"),
+    (Name::RollBack, "roll-back"),
+    (Name::Clone, "clone"),
+    (Name::ReplaceReplica, "replace-replica"),
+    (Name::ReplaceSentinel, "replace-sentinel"),
     (Name::Rewrite, "rewrite"),
     (Name::Save, "save"),
     (Name::Users, "users"),
@@ -159,6 +174,7 @@ pub fn plan(scenario: &Scenario, targets: u64, random: &mut Random) -> Vec<Fault
             };
             let amount = match name {
                 Name::Slow => random.between(1_000, 400_000) as i64,
+                Name::SlowDisk => random.between(10_000, 2_000_000) as i64,
                 Name::Clock => {
                     let far = if random.chance(300) { 3_600_000 } else { 5_000 };
                     random.between(0, 2 * far) as i64 - far as i64

@@ -25,6 +25,7 @@
 //! | fault injection | `fault.rs` |
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
 //! | invariants | `check.rs`, `history.rs` |
+//! | limits on progress | `progress.rs` |
 //! | one run | `run/` |
 //! | the cluster bus with hundreds of nodes | `scale.rs` |
 //! | shrinking a failure | `shrink.rs` |
@@ -38,6 +39,7 @@ pub mod fault;
 pub mod history;
 pub mod net;
 pub mod process;
+pub mod progress;
 pub mod random;
 pub mod run;
 pub mod scale;

@@ -171,7 +171,8 @@ fn many(arguments: &Arguments, scenario: &Scenario, template: &Template) -> Exit
             report(arguments, scenario, template, seed, balance.failures[&seed].clone());
         }
     });
-    if kinds.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let progress = scenario.limits.check(balance.total()).inspect_err(|shortfall| println!("{shortfall}"));
+    if kinds.is_empty() && progress.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Makes a failure small, and prints the line that repeats it.

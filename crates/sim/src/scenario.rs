@@ -16,6 +16,9 @@
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
 //!   heal-ms    20000         how long the survivors may take to agree
+//!   min-writes 100           acknowledged writes per run, on average; 1 by default
+//!   max-excused 10%          of those writes may be lost with an excuse; none by default
+//!   max-stopped 5%           of the runs may stop before the final checks; none by default
 //!   server     repl-timeout 6
 //!   fault      crash 0..4    so many of this kind, at moments that the seed draws
 //! ```
@@ -24,6 +27,7 @@ use std::fmt;
 
 use crate::fault::Name;
 use crate::process::operator::Chores;
+use crate::progress::Limits;
 use crate::random::Random;
 
 /// A number, or a range of numbers.
@@ -120,6 +124,8 @@ pub struct Scenario {
     pub run_ms: u64,
     /// How long the survivors may take to agree.
     pub heal_ms: u64,
+    /// The progress that its runs must make.
+    pub limits: Limits,
     /// Lines of the servers' configuration.
     pub server: String,
     /// Lines of the Sentinels' configuration about the group.
@@ -167,6 +173,7 @@ impl Scenario {
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
+            limits: Limits::default(),
             server: String::new(),
             sentinel: Vec::new(),
             faults: Vec::new(),
@@ -212,6 +219,9 @@ impl Scenario {
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,
             "heal-ms" => self.heal_ms = value.parse().ok()?,
+            "min-writes" => self.limits.min_writes = value.parse().ok()?,
+            "max-excused" => self.limits.max_excused_percent = value.strip_suffix('%')?.parse().ok()?,
+            "max-stopped" => self.limits.max_stopped_percent = value.strip_suffix('%')?.parse().ok()?,
             "server" => {
                 self.server.push_str(value);
                 self.server.push('\n');

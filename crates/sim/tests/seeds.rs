@@ -7,6 +7,7 @@ use std::path::Path;
 
 use roster::weaken::Rule;
 use sim::process::Template;
+use sim::progress::{MIN_RUNS, Progress, Shortfall};
 use sim::run::{Orders, run};
 use sim::scenario::Scenario;
 use sim::shrink::shrink;
@@ -36,6 +37,10 @@ scenarios! {
     files: "files.txt",
     planned: "planned.txt",
     replicated_cluster: "replicated-cluster.txt",
+    replicated_cluster_disks: "replicated-cluster-disks.txt",
+    replicated_cluster_members: "replicated-cluster-members.txt",
+    replicated_disks: "replicated-disks.txt",
+    replicated_members: "replicated-members.txt",
     replicated_memory: "replicated-memory.txt",
     replicated_migration: "replicated-migration.txt",
     replicated_reshard: "replicated-reshard.txt",
@@ -50,10 +55,23 @@ scenarios! {
     sites: "sites.txt",
     sites_cluster: "sites-cluster.txt",
     sites_cluster_failover: "sites-cluster-failover.txt",
+    sites_durable: "sites-durable.txt",
     sites_restore: "sites-restore.txt",
     sites_sentinel: "sites-sentinel.txt",
     threads: "threads.txt",
 }
+
+/// Scenarios that a known fault makes fail: the file, the fault, and a part of the violation that it causes. Their tests demand
+/// that violation, so an entry has to go when its fault is fixed.
+const EXPECTED_FAILURES: &[(&str, &str, &str)] = &[
+    (
+        "replicated-cluster-disks.txt",
+        "a rolled-back or cloned disk counts as a complete copy",
+        "lacks acknowledged writes",
+    ),
+    ("replicated-disks.txt", "a rolled-back or cloned disk counts as a complete copy", "lacks acknowledged writes"),
+    ("replicated-members.txt", "a replaced Sentinel keeps its seat as a witness", "still has a seat"),
+];
 
 fn scenario(file: &str) -> Scenario {
     let text = std::fs::read_to_string(Path::new(FOLDER).join(file)).expect("it can be read");
@@ -65,15 +83,21 @@ fn number(name: &str) -> Option<u64> {
 }
 
 fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
-    let count = number("SIM_SEEDS").unwrap_or(20);
+    let count = number("SIM_SEEDS").unwrap_or(MIN_RUNS as u64);
     let fresh = number("SIM_SEED").unwrap_or_else(|| runtime::entropy::seed() >> 16);
     println!("SIM_SEED={fresh} SIM_SEEDS={count}");
     let scenario = scenario(file);
     let template = Template::new(&scenario.server);
-    let mut failures = Vec::new();
+    if let Some((_, fault, symptom)) = EXPECTED_FAILURES.iter().find(|(name, ..)| *name == file) {
+        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
+        assert!((0..500).filter_map(violation).any(|it| it.what.contains(symptom)), "no longer fails: {fault}");
+        return println!("{file}: expected failure: {fault}");
+    }
+    let (mut failures, mut progress) = (Vec::new(), Progress::default());
     for seed in fresh..fresh + count {
         let orders = Orders { seed, ..Orders::default() };
         let outcome = run(&scenario, &template, &orders);
+        progress += outcome.progress;
         if outcome.violation.is_none() {
             continue;
         }
@@ -85,7 +109,19 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
             keep.join(",")
         ));
     }
+    println!("{file}: {progress}");
+    failures.extend(scenario.limits.check(progress).err().map(|shortfall| shortfall.to_string()));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn a_server_that_refuses_all_writes_fails_every_scenario() {
+    for file in SCENARIOS {
+        let mut scenario = scenario(file);
+        scenario.server.push_str("min-replicas-to-write 99\n");
+        let progress = run(&scenario, &Template::new(&scenario.server), &Orders::default()).progress;
+        assert_eq!(scenario.limits.check(progress), Err(Shortfall::Writes), "{file}: {progress}");
+    }
 }
 
 /// Too few universes depend on the read lease; the model in `roster` covers that rule.

@@ -414,10 +414,10 @@ impl<'s> ServerProgram<'s> {
             if self.job.is_none()
                 && let Some(job) = self.server.persistence.jobs.take()
             {
-                self.job = Some((u.now + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
+                self.job = Some((u.now + self.disk.delay() + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }
             if self.flush_at.is_none() && self.server.persistence.aof.requests.is_pending() {
-                self.flush_at = Some(u.now + u.random.between(FLUSH.0, FLUSH.1));
+                self.flush_at = Some(u.now + self.disk.delay() + u.random.between(FLUSH.0, FLUSH.1));
             }
             if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
                 let is_live = self.has_ended() || self.threads.slow_until().is_some() || self.threads.is_calm();

@@ -28,6 +28,7 @@ use crate::process::roamer::{Board, Kept, Roamer};
 use crate::process::script::ScriptProgram;
 use crate::process::server::ServerProgram;
 use crate::process::{Process, Program};
+use crate::progress::Progress;
 use crate::world::{Micros, Pid};
 
 /// For so long after it was asked for, a failover may be a forced one.
@@ -422,6 +423,7 @@ impl World<'_> {
             watch.was_asked |= kept.asked;
             let imports = kept.asked && view.as_ref().is_some_and(|view| view.importing_from(slot).is_some());
             if !owns && !imports {
+                self.progress += Progress::EXCUSED_WRITE;
                 continue;
             }
             // One that has slept through a failover still names the former primary, and may be elected all the same.
@@ -598,6 +600,7 @@ impl World<'_> {
                     *at as f64 / 1e6
                 ));
             }
+            self.progress.excused += usize::from(!has);
         }
         Ok(())
     }

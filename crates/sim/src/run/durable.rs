@@ -8,6 +8,9 @@
 //!
 //! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
 //! must still have every write, and the operator runs `DURABILITY FORCE` on it.
+//!
+//! A run also stops at its first violation if a server has failed while the group depended on it: it was the only running member that
+//! could expose a rolled-back disk, or a majority of the witnesses had just been replaced.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +37,10 @@ pub(super) struct Watch {
     copies: BTreeMap<Pid, (u32, CopyId, GroupId)>,
     /// Groups in which a server has lost data in a restart while no other member was running.
     doomed: BTreeSet<GroupId>,
+    /// Servers that have started from an earlier disk, and have not caught up since.
+    pub outdated: BTreeSet<Pid>,
+    /// The faults have exceeded what the guarantee assumes.
+    pub is_unprotected: bool,
 }
 
 impl Watch {
@@ -44,6 +51,8 @@ impl Watch {
             rosters: BTreeMap::new(),
             copies: BTreeMap::new(),
             doomed: BTreeSet::new(),
+            outdated: BTreeSet::new(),
+            is_unprotected: false,
         }
     }
 }
@@ -94,15 +103,45 @@ impl World<'_> {
         if has_restarted && before.is_some_and(|(_, old, _)| old != copy) && self.members(group).is_empty() {
             self.durable.iter_mut().for_each(|watch| _ = watch.doomed.insert(group));
         }
+        if self.is_outdated(pid)
+            && self.processes[pid.index()].server().is_some_and(|it| it.is_in_sync())
+            && self.lacks(pid).is_none()
+        {
+            self.durable.iter_mut().for_each(|watch| _ = watch.outdated.remove(&pid));
+        }
         // While slots move, a key may be in either shard, and a restarted source may still list a slot that it has handed over.
         if has_changed && self.scenario.chores.reshard == 0 && self.scenario.chores.migrate == 0 {
             for member in self.members(group) {
-                if let Some(key) = self.lacks(member) {
+                if let Some(key) = self.lacks(member).filter(|_| !self.is_outdated(member)) {
                     return Err(format!("a member lacks acknowledged writes: server {}, {key}", member.0));
                 }
             }
         }
         Ok(())
+    }
+
+    fn is_outdated(&self, pid: Pid) -> bool {
+        self.durable.as_ref().is_some_and(|watch| watch.outdated.contains(&pid))
+    }
+
+    /// A fault has stopped a process. Notes whether a group depended on it.
+    pub(super) fn check_assumptions(&mut self) {
+        let Some(watch) = self.durable.as_ref().filter(|_| !self.is_healthy()) else { return };
+        let is_unprotected = watch.rosters.values().any(|roster| {
+            let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
+            let is_listed = |pid: &Pid| watch.copies.get(pid).is_some_and(|(_, copy, _)| roster.members.contains(copy));
+            let is_unchecked = watch.outdated.iter().any(is_listed)
+                && self.members(roster.group).iter().all(|pid| watch.outdated.contains(pid));
+            is_unchecked || retired > 0 && 2 * retired >= roster.witnesses.len()
+        });
+        self.durable.iter_mut().for_each(|watch| watch.is_unprotected |= is_unprotected);
+    }
+
+    /// Why a roster could not survive the failure of a witness that is running.
+    pub(super) fn lost_witness(&self) -> Option<String> {
+        let mut seats = self.durable.as_ref()?.rosters.values().flat_map(|roster| &roster.witnesses);
+        let seat = seats.find(|seat| self.maintenance.is_retired(&seat.name))?;
+        Some(format!("the replaced witness {} still has a seat", seat.name))
     }
 
     /// The running servers whose copy is in the newest roster of a group.

@@ -98,6 +98,12 @@ impl World<'_> {
             Name::Fuse if begins => self.processes[who.index()].disk.light(1 + fault.side % 40),
             Name::Full => self.processes[who.index()].disk.fill(begins),
             Name::Lie => self.processes[who.index()].disk.lie(begins),
+            Name::SlowDisk => self.processes[who.index()].disk.set_delay(if begins { fault.amount as u64 } else { 0 }),
+            Name::RollBack | Name::Clone if begins => self.take_image(number, who),
+            Name::RollBack | Name::Clone => self.start_from_image(number, fault.name == Name::Clone),
+            Name::ReplaceReplica if begins => self.replace_replica(fault.side),
+            Name::ReplaceSentinel if begins => self.replace_sentinel(fault.side),
+            Name::ReplaceReplica | Name::ReplaceSentinel => {}
             Name::Rewrite if begins => {
                 if let Some(server) = self.processes[who.index()].server_mut() {
                     server.ask(&["BGREWRITEAOF"], &mut self.u);
@@ -110,6 +116,9 @@ impl World<'_> {
             Name::Users if begins => self.add_user(who),
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
+        }
+        if begins && matches!(fault.name, Name::Crash | Name::CrashPrimary | Name::Shutdown | Name::ReplaceReplica) {
+            self.check_assumptions();
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ mod cluster_restart;
 mod durable;
 mod files;
 mod happen;
+mod maintenance;
 mod neighbor;
 mod operator;
 mod proxy;
@@ -28,6 +29,7 @@ use crate::process::host::CONFIG;
 use crate::process::sentinel;
 use crate::process::server::{ServerProgram, build};
 use crate::process::{Process, Program, Template};
+use crate::progress::Progress;
 use crate::random::Random;
 use crate::scenario::Scenario;
 use crate::world::{Event, Micros, Pid, Universe};
@@ -67,8 +69,10 @@ pub struct Outcome {
     pub micros: Micros,
     /// The faults that the seed has drawn.
     pub faults: usize,
-    /// Writes that were answered, and of these how many were told to be on replicas, and how many a choice has excused.
-    pub promises: [usize; 3],
+    /// What the clients have achieved.
+    pub progress: Progress,
+    /// Acknowledged writes that `WAIT` has confirmed on a replica.
+    pub replicated: usize,
     /// How often another server became the primary.
     pub choices: usize,
     /// How long it took to agree after everything was healed.
@@ -96,38 +100,37 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
     roster::weaken::set(scenario.weakened);
     let arena = Arena { lives: (0..LIVES).map(|_| OnceCell::new()).collect() };
     let mut world = World::new(scenario, template, orders, &arena);
-    let lived = catch_unwind(AssertUnwindSafe(|| world.live())).unwrap_or_else(|panic| {
+    let lived = catch_unwind(AssertUnwindSafe(|| world.live()));
+    let has_panicked = lived.is_err();
+    let lived = lived.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         Err(text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default())
     });
-    let violation = lived.err().map(|what| Violation { at: world.u.now, what });
-    let appends = world.durable.as_ref().map_or(0, |watch| watch.record.borrow().history.acknowledged);
-    if let Some(watch) = &world.cluster {
-        let (promises, waited) = watch.promises();
-        return Outcome {
-            violation,
-            hash: world.u.trace.hash(),
-            events: world.u.events,
-            micros: world.u.now,
-            faults: world.faults.len(),
-            promises: [promises + appends, waited, watch.excused],
-            choices: watch.promotions,
-            healed_in: world.healed_in,
-            moves: watch.bench.borrow().moved,
-            both: watch.longest_both,
-        };
+    let mut violation = lived.err().map(|what| Violation { at: world.u.now, what });
+    let mut progress = world.progress;
+    if let Some(watch) = &world.durable {
+        progress.acknowledged += watch.record.borrow().history.acknowledged;
+        if violation.take_if(|_| watch.is_unprotected && !has_panicked).is_some() {
+            progress.stopped = 1;
+        }
     }
+    let cluster = world.cluster.as_ref();
+    let (promises, replicated) =
+        cluster.map_or((world.ledger.len(), world.ledger.with_replicas(1)), cluster::Watch::promises);
+    progress.acknowledged += promises;
+    progress.excused += cluster.map_or(world.ledger.excused, |watch| watch.excused);
     Outcome {
         violation,
         hash: world.u.trace.hash(),
         events: world.u.events,
         micros: world.u.now,
         faults: world.faults.len(),
-        promises: [world.ledger.len() + appends, world.ledger.with_replicas(1), world.ledger.excused],
-        choices: world.choices,
+        progress,
+        replicated,
+        choices: cluster.map_or(world.choices, |watch| watch.promotions),
         healed_in: world.healed_in,
-        moves: 0,
-        both: 0,
+        moves: cluster.map_or(0, |watch| watch.bench.borrow().moved),
+        both: cluster.map_or(0, |watch| watch.longest_both),
     }
 }
 
@@ -150,6 +153,9 @@ struct World<'s> {
     roles: Vec<(u32, bool)>,
     keep: Option<Vec<usize>>,
     ledger: Ledger,
+    /// What neither the ledger nor a watch counts.
+    progress: Progress,
+    maintenance: maintenance::Maintenance,
     /// What servers have promised to keep in files.
     kept: Vec<files::Kept>,
     /// The server that is to be the primary, by who sees everything, and which life of it.
@@ -192,6 +198,8 @@ impl<'s> World<'s> {
             think,
             keep: orders.keep.clone(),
             ledger: Ledger::default(),
+            progress: Progress { runs: 1, ..Progress::default() },
+            maintenance: maintenance::Maintenance::default(),
             kept: vec![files::Kept::default(); servers],
             chosen: (Pid(0), 1),
             chosen_at: 0,
@@ -352,6 +360,7 @@ impl<'s> World<'s> {
         while let Some(event) = self.u.next(until) {
             self.happen(event)?;
         }
+        self.continue_replacements();
         Ok(())
     }
 
@@ -440,6 +449,8 @@ impl<'s> World<'s> {
             // before the choice was not known to whoever chose.
             if (promise.by, promise.life) == self.chosen && promise.at > self.chosen_at {
                 self.ledger.add(promise);
+            } else {
+                self.progress += Progress::EXCUSED_WRITE;
             }
         }
         Ok(())
@@ -498,6 +509,7 @@ impl<'s> World<'s> {
                 return Ok(true);
             };
             if self.u.now - began >= OPERATOR && self.has_stopped()? {
+                self.progress.stopped = 1;
                 return Ok(false);
             }
             self.u.trace.say(self.u.now, || format!("not yet: {why}"));
@@ -511,6 +523,9 @@ impl<'s> World<'s> {
         let is_stopping = |server: &ServerProgram| node::shutdown::is_under_way(server.server);
         if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
             return Some(format!("server {} is shutting down", process.pid.0));
+        }
+        if let Some(why) = self.lost_witness() {
+            return Some(why);
         }
         if self.cluster.is_some() {
             return self.discord();

@@ -49,6 +49,8 @@ impl World<'_> {
             }
             self.pass(self.u.now + SLICE)?;
         }
+        let acknowledged: usize = self.proxy_clients().map(|client| client.acknowledged()).sum();
+        self.progress.acknowledged += acknowledged;
         if self.proxy_clients().any(|client| client.acknowledged() == 0) {
             return Err("a client of the proxy has had no write acknowledged".to_owned());
         }

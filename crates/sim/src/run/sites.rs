@@ -78,7 +78,7 @@ impl World<'_> {
             }
         }
         self.healed_in = self.u.now - began;
-        if scenario.nothing_lost { self.check_additions(&sites[0], &tally.borrow()) } else { Ok(()) }
+        self.check_additions(&sites[0], &tally.borrow())
     }
 
     fn start_site(&mut self, site: usize, sites: &[Vec<Pid>]) {
@@ -238,7 +238,9 @@ impl World<'_> {
                 reply.lines().last()?.trim_start_matches(':').parse::<usize>().ok()
             };
             let found = nodes.iter().filter_map(&mut count).max().unwrap_or(0);
-            if !(tally.acknowledged[at]..=tally.possible[at]).contains(&found) {
+            self.progress.acknowledged += tally.acknowledged[at];
+            self.progress.excused += tally.acknowledged[at].saturating_sub(found);
+            if self.scenario.nothing_lost && !(tally.acknowledged[at]..=tally.possible[at]).contains(&found) {
                 return Err(format!(
                     "{} has {found} additions, not {}..={}",
                     command[1], tally.acknowledged[at], tally.possible[at]

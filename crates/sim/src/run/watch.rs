@@ -274,7 +274,10 @@ impl World<'_> {
         if self.sentinels == 0 {
             return Ok(());
         }
-        self.hear(pid)?;
+        // A Sentinel with a new ID can vote twice in an epoch.
+        if !self.maintenance.has_retired_voters() {
+            self.hear(pid)?;
+        }
         // With a roster, an election only chooses who tries.
         if self.durable.is_some() { Ok(()) } else { self.promotions(pid) }
     }

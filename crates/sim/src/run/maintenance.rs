@@ -1,0 +1,151 @@
+//! What operators do to the machines of a group with `durability replicated`: they replace them, and clone or roll back their disks.
+//!
+//! An operation is skipped unless all servers are running and in sync. Other faults may follow it at any time.
+
+use std::collections::BTreeMap;
+
+use ::cluster::{NodeId, ShardId};
+
+use super::World;
+use super::cluster::view_of;
+use crate::disk::Image;
+use crate::process::host::CONFIG;
+use crate::process::sentinel::GROUP;
+use crate::process::server::{PORT, address};
+use crate::world::Pid;
+
+/// The files that a server keeps when it gets the data of another.
+const OWN_FILES: &[&str] = &[CONFIG, "nodes.conf", "nodes.conf.previous", "nodes.conf.witness"];
+
+/// The operations in progress.
+#[derive(Default)]
+pub(super) struct Maintenance {
+    /// By the number of the fault: the server, the generation of its machine, and its disk when the fault began.
+    images: BTreeMap<usize, (Pid, usize, Image)>,
+    /// The machines that were replaced, with their former Sentinel or node IDs.
+    retired: Vec<(Pid, String)>,
+    /// New cluster nodes, and the shards that they have yet to join.
+    joining: BTreeMap<Pid, ShardId>,
+}
+
+impl Maintenance {
+    /// Whether the witness of this name is gone for good.
+    pub fn is_retired(&self, name: &str) -> bool {
+        self.retired.iter().any(|(_, id)| name.starts_with(id))
+    }
+
+    /// Whether a Sentinel or cluster node has forgotten its votes.
+    pub fn has_retired_voters(&self) -> bool {
+        !self.retired.is_empty()
+    }
+
+    fn generation(&self, pid: Pid) -> usize {
+        self.retired.iter().filter(|(retired, _)| *retired == pid).count()
+    }
+}
+
+impl World<'_> {
+    /// Whether all servers are running and in sync.
+    pub(super) fn is_healthy(&self) -> bool {
+        let is_linked = |n: usize| self.processes[n].server().is_some_and(|it| it.leads() || it.is_in_sync());
+        (0..self.servers).all(|n| self.processes[n].is_up() && is_linked(n)) && self.roster_disagreement().is_none()
+    }
+
+    fn primary_of(&self, pid: Pid) -> Pid {
+        self.processes[pid.index()].server().and_then(|it| it.follows()).map_or(pid, |(primary, _)| primary)
+    }
+
+    /// A replica that `fits`.
+    fn some_replica(&self, draw: u64, fits: impl Fn(Pid) -> bool) -> Option<Pid> {
+        let mut all = (0..self.servers).map(|n| Pid(((n + draw as u16 as usize) % self.servers) as u16));
+        all.find(|pid| self.primary_of(*pid) != *pid && fits(*pid))
+    }
+
+    /// Copies the disk of a server for the fault of this number.
+    pub(super) fn take_image(&mut self, number: usize, who: Pid) {
+        let pid = Pid(who.0 % self.servers as u16);
+        let image = (pid, self.maintenance.generation(pid), self.processes[pid.index()].disk.image());
+        self.maintenance.images.insert(number, image);
+    }
+
+    /// Restarts a server from that image: the same server, or with `is_clone` another replica of its group.
+    pub(super) fn start_from_image(&mut self, number: usize, is_clone: bool) {
+        let Some((source, generation, image)) = self.maintenance.images.remove(&number) else { return };
+        let is_sibling = |pid: Pid| pid != source && self.primary_of(pid) == self.primary_of(source);
+        let target = if is_clone { self.some_replica(self.faults[number].side, is_sibling) } else { Some(source) };
+        let is_possible = self.is_healthy() && generation == self.maintenance.generation(source);
+        let Some(pid) = target.filter(|_| is_possible) else { return };
+        self.u.trace.say(self.u.now, || format!("server {} gets an earlier disk of server {}", pid.0, source.0));
+        let process = &mut self.processes[pid.index()];
+        process.stop(true, &mut self.u);
+        process.disk.restore(image, if is_clone { OWN_FILES } else { &[] });
+        self.durable.iter_mut().for_each(|watch| _ = watch.outdated.insert(pid));
+        self.revive(pid);
+    }
+
+    /// Restarts a Sentinel with a new configuration file, and half of the time with an empty disk. The others are reset.
+    pub(super) fn replace_sentinel(&mut self, draw: u64) {
+        let all = self.servers..self.servers + self.sentinels;
+        let primary = self.primary_of(Pid(0));
+        if all.is_empty() || !self.is_healthy() || self.dissent(primary, all.clone()).is_some() {
+            return;
+        }
+        let config = self.first_paper(primary, self.sentinels);
+        let process = &mut self.processes[self.servers + (draw >> 1) as usize % self.sentinels];
+        let pid = process.pid;
+        let Some(sentinel) = process.sentinel_mut() else { return };
+        let id = sentinel.ask(&["SENTINEL", "MYID"], &mut self.u);
+        self.maintenance.retired.extend(id.lines().nth(1).map(|id| (pid, id.to_owned())));
+        process.stop(true, &mut self.u);
+        if draw & 1 == 1 {
+            process.disk.wipe(&[]);
+        }
+        process.disk.place(CONFIG, config);
+        for other in &mut self.processes[all] {
+            if let Some(sentinel) = other.sentinel_mut() {
+                sentinel.ask(&["SENTINEL", "RESET", GROUP], &mut self.u);
+                other.nudge(&mut self.u);
+            }
+        }
+        self.revive(pid);
+    }
+
+    /// Replaces a replica with an empty server.
+    pub(super) fn replace_replica(&mut self, draw: u64) {
+        let Some(pid) = self.some_replica(draw, |_| true).filter(|_| self.is_healthy()) else { return };
+        let process = &mut self.processes[pid.index()];
+        if let Some(view) = process.server().and_then(view_of) {
+            self.maintenance.retired.push((pid, view.me().id.to_string()));
+            self.maintenance.joining.insert(pid, view.me().shard);
+        }
+        process.stop(true, &mut self.u);
+        process.disk.wipe(&[CONFIG]);
+        self.revive(pid);
+    }
+
+    /// Sends the `CLUSTER FORGET`, `MEET` and `REPLICATE` that replaced nodes still need.
+    pub(super) fn continue_replacements(&mut self) {
+        if self.maintenance.retired.is_empty() {
+            return;
+        }
+        let servers = self.processes[..self.servers].iter();
+        let views: BTreeMap<Pid, _> = servers.filter_map(|it| Some((it.pid, view_of(it.server()?)?))).collect();
+        for (_, name) in self.maintenance.retired.clone() {
+            let Some(id) = NodeId::parse(name.as_bytes()) else { continue };
+            for (pid, _) in views.iter().filter(|(_, view)| view.find(&id).is_some()) {
+                self.order(*pid, &["CLUSTER", "FORGET", &name]);
+            }
+        }
+        for (pid, shard) in self.maintenance.joining.clone() {
+            let primary = views.iter().find(|(_, view)| view.me().is_primary && view.me().shard == shard);
+            let (Some(own), Some((primary, theirs))) = (views.get(&pid), primary) else { continue };
+            if !own.me().is_primary {
+                self.maintenance.joining.remove(&pid);
+            } else if own.find(&theirs.me().id).is_some() {
+                self.order(pid, &["CLUSTER", "REPLICATE", theirs.me().id.as_str()]);
+            } else {
+                self.order(pid, &["CLUSTER", "MEET", &address(*primary).to_string(), &PORT.to_string()]);
+            }
+        }
+    }
+}
