@@ -5,6 +5,7 @@
 //!   stream 17 2a00 3            from this byte of the increment on, its commands are the stream from this offset, in this database
 //!   at 17 9c1e… 2a00            a checkpoint: the increment's length, a digest of all files up to there, the offset there
 //!   at 3f 05ab… 2a28
+//!   local                       no other server has had these data: the position is kept for the archive
 //!   sum 41d3…                   of the lines above
 //! ```
 //!
@@ -56,6 +57,8 @@ pub struct Position {
     pub stream: Stream,
     /// Only the first four are written.
     pub checkpoints: Vec<Checkpoint>,
+    /// The AOF has never been replicated.
+    pub is_local: bool,
 }
 
 impl Position {
@@ -84,6 +87,9 @@ impl Position {
         out.push(b'\n');
         for Checkpoint { len, digest, offset } in self.checkpoints.iter().take(MAX_CHECKPOINTS) {
             writeln!(out, "at {len:x} {digest:x} {offset:x}")?;
+        }
+        if self.is_local {
+            writeln!(out, "local")?;
         }
         let sum = xxh3_64(out);
         writeln!(out, "sum {sum:x}")
@@ -116,7 +122,7 @@ impl Position {
             }
         }
         let (id, second) = ids?;
-        Some(Position { id, second, stream: stream?, checkpoints })
+        Some(Position { id, second, stream: stream?, checkpoints, is_local: lines.lines().any(|line| line == "local") })
     }
 }
 
@@ -131,12 +137,19 @@ mod tests {
             second: Some(([b'b'; 40], most)),
             stream: Stream { start: most, offset: most, db: Some(u16::MAX) },
             checkpoints: vec![Checkpoint { len: most, digest: u64::MAX, offset: most }; MAX_CHECKPOINTS],
+            is_local: true,
         }
     }
 
     #[test]
     fn a_position_is_read_as_it_was_written() {
-        let smallest = Position { id: [b'0'; 40], second: None, stream: Stream::default(), checkpoints: Vec::new() };
+        let smallest = Position {
+            id: [b'0'; 40],
+            second: None,
+            stream: Stream::default(),
+            checkpoints: Vec::new(),
+            is_local: false,
+        };
         for position in [smallest, largest()] {
             assert_eq!(Position::parse(&position.to_bytes()), Some(position));
         }

@@ -152,6 +152,7 @@ impl Aof {
     fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, AofError> {
         let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base)?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
+        log.position.is_archived = config.archive.url.is_some();
         Ok(log)
     }
 

@@ -10,7 +10,7 @@
 //!
 //! Invariants
 //! 1. A checkpoint is recorded only while loading the files would give exactly the data of its offset ([`Recorder::is_exact`]).
-//! 2. A server that takes no part in replication has no position file and pays only for the digest.
+//! 2. A server that neither replicates nor archives has no position file and pays only for the digest.
 
 use std::path::PathBuf;
 
@@ -45,6 +45,8 @@ pub(super) struct Recorder {
     pub(super) next_is_exact: bool,
     /// This server has a primary or replicas, or had them.
     pub(super) is_wanted: bool,
+    /// This server has an archive, which it continues from its position after a restart.
+    pub(super) is_archived: bool,
     /// The ids and files that the position file was last written for, and last synced for.
     recorded: Option<(History, u64)>,
     durable: Option<(History, u64)>,
@@ -65,6 +67,7 @@ impl Recorder {
             is_exact: false,
             next_is_exact: false,
             is_wanted: false,
+            is_archived: false,
             recorded: None,
             durable: None,
             has_complained: false,
@@ -104,7 +107,7 @@ impl Recorder {
 
     /// Records that the increment is about to end at `len` and `at`, between two transactions.
     pub(super) fn announce(&mut self, journal: &Journal, digest: &Digest, len: u64, at: ReplOffset) {
-        if self.is_wanted {
+        if self.is_kept() {
             self.record(journal, Some(Point { len, hash: digest.of_increment(), offset: at.0 }));
         }
     }
@@ -132,16 +135,24 @@ impl Recorder {
     /// Another server is about to hold the data under the current id. If the files do not give those data, their checkpoints go: that
     /// server could otherwise continue from one of them.
     pub(super) fn share(&mut self, journal: &Journal) {
-        self.is_wanted = true;
+        let was_local = !std::mem::replace(&mut self.is_wanted, true) && self.is_archived;
         match self.is_exact {
             true => self.record(journal, None),
             false => self.write(journal, Vec::new()),
         }
+        if was_local {
+            self.durable = None;
+            self.sync();
+        }
+    }
+
+    fn is_kept(&self) -> bool {
+        self.is_wanted || self.is_archived
     }
 
     /// Writes the position file.
     pub(super) fn record(&mut self, journal: &Journal, upcoming: Option<Point>) {
-        if self.is_wanted && self.is_exact {
+        if self.is_kept() && self.is_exact {
             let before = self.digest.before;
             let points = [upcoming, self.written, self.synced].into_iter().flatten();
             self.write(journal, points.map(|point| point.checkpoint(before)).collect());
@@ -150,7 +161,7 @@ impl Recorder {
 
     /// The manifest is about to name this base before the current increment. A start finds a checkpoint with either manifest.
     pub(super) fn prepare_base(&mut self, journal: &Journal, base: u64) {
-        if !(self.is_wanted && self.next_is_exact) {
+        if !(self.is_kept() && self.next_is_exact) {
             return;
         }
         let befores = [Some(base), self.is_exact.then_some(self.digest.before)].into_iter().flatten();
@@ -182,7 +193,9 @@ impl Recorder {
         // Read after the bytes that the checkpoints are about: a newer id also names everything before it.
         let history = journal.history();
         let second = history.second.map(|(id, limit)| (id.digits(), limit.0));
-        let bytes = Position { id: history.id.digits(), second, stream: self.stream, checkpoints }.to_bytes();
+        let bytes =
+            Position { id: history.id.digits(), second, stream: self.stream, checkpoints, is_local: !self.is_wanted }
+                .to_bytes();
         let result = self.open().and_then(|file| file.overwrite(&bytes));
         self.recorded = Some((history, self.digest.before));
         self.check(result);

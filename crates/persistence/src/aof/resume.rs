@@ -35,7 +35,7 @@ pub type Pause<'p, E> = &'p mut dyn FnMut() -> Result<(), E>;
 pub struct Found {
     /// The digest of all files.
     pub digest: Digest,
-    /// Whether there is a position file.
+    /// Whether there is a position file, other than that of an AOF that was never replicated.
     pub has_file: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
@@ -87,13 +87,14 @@ pub fn find<E: From<DiskError>>(
         let matching = hash(disk, increment, &mut digest, &checkpoints, pause)?;
         newest = matching.map(|checkpoint| (index, checkpoint)).or(newest);
     }
+    let has_file = file.is_some() && !position.as_ref().is_some_and(|position| position.is_local);
     let recovered = match position.zip(newest) {
         Some((position, (index, checkpoint))) => {
             recover(disk, &increments[index..], &position, checkpoint, backlog_size, pause)?
         }
         None => None,
     };
-    Ok(Found { digest, has_file: file.is_some(), recovered })
+    Ok(Found { digest, has_file, recovered })
 }
 
 /// Gives `each` a file piece by piece.
