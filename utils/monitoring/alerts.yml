@@ -129,6 +129,29 @@ groups:
           summary: "The archive of {{ $labels.instance }} is {{ $value }} s behind"
           description: A disaster would lose the writes since then. ARCHIVE STATUS shows the last error of the store.
 
+      - alert: RubelliteArchiveStale
+        expr: redis_archive_restorable_age_seconds{job="rubellite"} > 600
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} cannot restore the last {{ $value }} s"
+          description: See ARCHIVE STATUS. The threshold must exceed archive-interval.
+
+      - alert: RubelliteShardNotArchived
+        expr: redis_archive_last_status{job="rubellite"} == 0 and redis_archive_writer_epoch{job="rubellite"} == 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees no server that archives its data"
+          description: The primary is fenced, lacks archive-url or cannot reach the store. ARCHIVE STATUS shows the cause.
+
+      - alert: RubelliteArchiveBaseFailing
+        expr: redis_archive_last_base_status{job="rubellite"} == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store a base in its archive"
+          description: Restores get slower, and nothing expires. ARCHIVE STATUS shows the cause.
+
       - alert: RubelliteKeysUnsaved
         expr: redis_unsaved_keys{job="rubellite"} > 0
         labels: { severity: critical }

@@ -1,4 +1,4 @@
-//! What the threads of one server share about its archive, and the work of the thread that stores bases.
+//! What the threads of one server share about its archive.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 
-use crate::catalog::Shard;
 use crate::feed::Feed;
 use crate::format::{self, Base, BaseInfo, Layout, Move};
-use crate::{Error, Store, retention};
+use crate::listing::UsableBase;
+use crate::{Error, Store};
 
 /// The history that a primary is archiving.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,6 +20,12 @@ pub struct Timeline {
     pub id: String,
     /// A base before this offset is followed by a gap.
     pub(crate) unbroken_from: u64,
+    /// A restore follows this history once its logs have reached this offset and passed this time.
+    pub(crate) first: (u64, i64),
+    /// The monotonic time before which retention does not run.
+    pub(crate) probation_end: i64,
+    /// Whether `ARCHIVE TAKEOVER` has begun it.
+    pub(crate) is_takeover: bool,
 }
 
 impl Timeline {
@@ -31,7 +37,7 @@ impl Timeline {
 /// How far archiving has come.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
-    /// `None` on a replica, and until a primary has reached the store.
+    /// `None` unless the server is its shard's writer.
     pub timeline: Option<Timeline>,
     /// The newest base from which the logs lead to `offset`.
     pub base: Option<Base>,
@@ -43,12 +49,48 @@ pub struct Status {
     pub uploaded: u64,
     /// How often it has given up journal bytes that were not archived.
     pub gaps: u64,
+    /// The newest time that this writer knows to be restorable.
+    pub restorable: Option<i64>,
+    /// The epoch of its claim; 0 until its first log.
+    pub epoch: u64,
+    /// Whether the store has been searched for a base that the timeline continues.
+    pub is_surveyed: bool,
+    /// The history that has `base`.
+    base_directory: String,
+    /// Only later times can be restored from `base`.
+    pub(crate) inherited_until: i64,
+    /// Whether a base of this process had any keys.
+    pub(crate) has_stored_keys: bool,
+    /// A run, and the offset up to which its unarchived bytes hold no write.
+    pub(crate) idle_to: (u64, u64),
 }
 
 impl Status {
     /// Whether the archive can restore the data at `time`.
     pub fn covers(&self, time: i64) -> bool {
-        self.base.is_some_and(|base| base.offset <= self.offset && base.time < self.until) && time <= self.until
+        let has_passed = |(offset, time): (u64, i64)| offset <= self.offset && time < self.until;
+        self.base.is_some_and(|base| has_passed((base.offset, self.inherited_until)))
+            && self.timeline.as_ref().is_some_and(|timeline| has_passed(timeline.first))
+            && time <= self.until
+    }
+
+    pub(crate) fn note_restorable(&mut self) {
+        if self.covers(0) {
+            self.restorable = Some(self.until);
+        }
+    }
+
+    fn set_base(&mut self, UsableBase { directory, base, inherited_until }: UsableBase) {
+        (self.base_directory, self.base, self.inherited_until) = (directory, Some(base), inherited_until);
+        self.note_restorable();
+    }
+
+    /// Only a base from the current offset on can be continued.
+    fn start_over(&mut self) {
+        self.base = None;
+        if let Some(timeline) = &mut self.timeline {
+            timeline.unbroken_from = self.offset;
+        }
     }
 }
 
@@ -67,6 +109,11 @@ impl Archiver {
     /// The current status.
     pub fn status(&self) -> Status {
         self.status.lock().clone()
+    }
+
+    /// Starts keeping the journal of a server that has just loaded its files.
+    pub fn loaded(&self, now: i64) {
+        self.feed.loaded(now);
     }
 
     /// Notes a promotion or a full sync at the time when it happens, and starts keeping the journal.
@@ -89,12 +136,13 @@ impl Archiver {
         self.feed.limit(now, limit)
     }
 
-    /// The bytes that are kept for the archive, and the time of the oldest.
+    /// The bytes that are kept for the archive, and the time of the oldest write among them.
     pub fn pending(&self, now: i64) -> (u64, Option<i64>) {
         let Some(run) = self.feed.track(now) else { return (0, None) };
-        let (start, journal) = (ReplOffset(run.start), &self.feed.journal);
-        let bytes = journal.end().0.saturating_sub(start.0);
-        (bytes, journal.marks(start..=start).first().filter(|_| bytes > 0).map(|mark| mark.time))
+        let ((serial, idle_to), journal) = (self.status.lock().idle_to, &self.feed.journal);
+        let (first, end) = (ReplOffset(run.start.max(if serial == run.serial { idle_to } else { 0 })), journal.end());
+        let oldest = journal.marks(first..=first).first().filter(|_| first < end).map(|mark| mark.time);
+        (end.0.saturating_sub(run.start), oldest)
     }
 
     /// Uploads a snapshot of this timeline.
@@ -110,25 +158,59 @@ impl Archiver {
         format::put_json(store, &base.key(&directory, "json"), info)?;
         let mut status = self.status.lock();
         status.uploaded += info.size;
+        status.has_stored_keys |= info.keys > 0;
         if status.timeline.as_ref().is_some_and(|it| it.id == timeline.id && it.unbroken_from <= base.offset) {
-            status.base = Some(base);
+            status.set_base(UsableBase { directory, base, inherited_until: base.time });
         }
         Ok(())
     }
 
-    /// Deletes what no time from `cutoff` on needs, and returns the number of objects. If objects that the current data need have
-    /// disappeared from the store, it deletes nothing and starts over with a new base.
-    pub fn maintain(&self, store: &dyn Store, cutoff: i64) -> Result<usize, Error> {
-        let status = self.status();
-        let Some(timeline) = status.timeline.as_ref().filter(|_| status.covers(0)) else { return Ok(0) };
-        let (shard, objects) = Shard::read(store, &timeline.shard)?;
-        if !shard.chains().iter().any(|chain| chain.id == timeline.id && chain.to >= status.offset) {
-            let mut status = self.status.lock();
-            (status.timeline, status.base) = (None, None);
-            return Err(Error::damaged(&timeline.directory(), "a base or a log has disappeared from it"));
+    pub(crate) fn begin_timeline(&self, timeline: Timeline) {
+        let mut status = self.status.lock();
+        (status.offset, status.until, status.is_surveyed) = (timeline.unbroken_from, 0, false);
+        status.timeline = Some(timeline);
+    }
+
+    pub(crate) fn end_timeline(&self, leaves_gap: bool) {
+        let mut status = self.status.lock();
+        (status.timeline, status.base, status.restorable, status.epoch) = (None, None, None, 0);
+        status.gaps += u64::from(leaves_gap);
+    }
+
+    /// The journal before `offset` was given up.
+    pub(crate) fn skip_to(&self, offset: u64) {
+        let mut status = self.status.lock();
+        (status.offset, status.gaps) = (offset, status.gaps + 1);
+        status.start_over();
+    }
+
+    /// Records the base from which the store's logs lead into this timeline, if there is one.
+    pub(crate) fn surveyed(&self, timeline: &Timeline, found: Option<UsableBase>) {
+        let mut status = self.status.lock();
+        if status.timeline.as_ref() == Some(timeline) {
+            status.is_surveyed = true;
+            if let Some(found) = found {
+                status.set_base(found);
+            }
         }
-        let expired = retention::expired(&shard, &objects, &timeline.id, cutoff);
-        expired.iter().try_for_each(|key| store.delete(key).map_err(Error::store("delete", key)))?;
-        Ok(expired.len())
+    }
+
+    /// Checks that the base exists. It is the oldest object of the chain, so a lifecycle rule deletes it first.
+    pub(crate) fn probe_base(&self, store: &dyn Store) -> Result<(), Error> {
+        let status = self.status();
+        let Some(base) = status.base else { return Ok(()) };
+        let exists = |extension| format::exists(store, &base.key(&status.base_directory, extension));
+        if exists("rdb")? && exists("json")? { Ok(()) } else { self.lose_base(&status) }
+    }
+
+    /// The chain of an earlier status is broken. That is an error, unless another chain has replaced it.
+    pub(crate) fn lose_base(&self, seen: &Status) -> Result<(), Error> {
+        let mut status = self.status.lock();
+        if (&status.timeline, status.base) != (&seen.timeline, seen.base) {
+            return Ok(());
+        }
+        status.restorable = None;
+        status.start_over();
+        Err(Error::damaged(&seen.base_directory, "a base or a log has disappeared from it, so a new base follows"))
     }
 }

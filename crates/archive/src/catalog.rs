@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::format::{self, Base, Format, Log, ONLY_SHARD, Origin};
+use crate::format::{self, Base, Format, Log, ONLY_SHARD, Origin, Term};
 use crate::{Error, Object, Store};
 
 /// The objects of one replication ID.
@@ -24,9 +24,16 @@ pub struct History {
     pub bases: Vec<Base>,
     /// The logs with their sizes, in the order of offsets.
     pub logs: Vec<(Log, u64)>,
+    /// When it was the shard's writer. A history of format 1 has none.
+    pub terms: Vec<Term>,
 }
 
 impl History {
+    /// The last time at which its server is known to have been a primary.
+    pub(crate) fn end(&self) -> i64 {
+        self.logs.iter().map(|(log, _)| log.until).fold(self.origin.began, i64::max)
+    }
+
     /// Its replication ID.
     pub fn id(&self) -> &str {
         self.directory.rsplit('/').next().unwrap_or_default()
@@ -74,14 +81,15 @@ pub(crate) struct Chain<'a> {
     pub to: u64,
     /// The last time that its logs cover.
     pub until: i64,
-    /// When each successor took over, and when it and its own successors ended; in order. A deposed primary may go on uploading, and
-    /// so does one whose replica was promoted by mistake.
+    /// The highest floor of the histories from that of the base on.
+    pub floor: i64,
+    /// The periods that belong to other histories, in order: later terms, and in format 1 the lives of successors.
     pub replaced: Vec<(i64, i64)>,
 }
 
 impl Chain<'_> {
     pub fn first(&self) -> i64 {
-        self.base.1.time + 1
+        self.base.1.time.max(self.floor).saturating_add(1)
     }
 
     /// The first and last time of each range in which no successor was the primary.
@@ -156,7 +164,7 @@ impl Shard {
     fn ends(&self) -> BTreeMap<&str, i64> {
         let mut ends = BTreeMap::new();
         for (id, history) in &self.histories {
-            let end = history.logs.iter().map(|(log, _)| log.until).fold(history.origin.began, i64::max);
+            let end = history.end();
             for (ancestor, _) in self.lineage(id) {
                 ends.entry(ancestor.id()).and_modify(|last| *last = end.max(*last)).or_insert(end);
             }
@@ -167,20 +175,54 @@ impl Shard {
     pub(crate) fn chains(&self) -> Vec<Chain<'_>> {
         let (mut chains, ends) = (Vec::new(), self.ends());
         for (id, history) in &self.histories {
-            let successors =
-                self.histories.iter().filter(|(_, it)| it.origin.parents.iter().any(|fork| fork.id == *id));
-            let mut replaced: Vec<_> = successors.map(|(id, it)| (it.origin.began, ends[&**id])).collect();
-            replaced.sort_unstable();
+            let successors = self
+                .histories
+                .iter()
+                .filter(|(_, it)| it.terms.is_empty() && it.origin.parents.iter().any(|fork| fork.id == *id));
+            let replaced: Vec<_> = successors.map(|(id, it)| (it.origin.began, ends[&**id])).collect();
+            let lineage = self.lineage(id);
             for base in self.bases(id) {
+                let used = lineage.iter().skip_while(|(it, _)| !std::ptr::eq(*it, base.0));
+                let floor = used.map(|(it, _)| it.origin.floor).max().unwrap_or(0);
                 // A base counts only once a log has reached its offset, which shows that its writes were committed.
                 let links = self.links(id, base.1.offset);
                 let own = links.iter().filter(|link| std::ptr::eq(link.history, history));
                 if let Some((until, to)) = own.map(|link| (link.log.until, link.to)).max() {
-                    chains.push(Chain { id, history, base, to, until, replaced: replaced.clone() });
+                    chains.push(Chain { id, history, base, to, until, floor, replaced: replaced.clone() });
                 }
             }
         }
+        self.apply_terms(&mut chains);
         chains
+    }
+
+    /// Takes from each chain the times that belong to a later term. A term displaces others only from its first restorable time.
+    fn apply_terms(&self, chains: &mut [Chain<'_>]) {
+        let mut terms = Vec::new();
+        for (id, history) in &self.histories {
+            for term in &history.terms {
+                let usable = chains.iter().filter(|it| it.id == id && it.until > term.since && it.until >= it.first());
+                terms.extend(usable.map(Chain::first).min().map(|first| (term.epoch, term.since.max(first - 1), id)));
+            }
+        }
+        terms.sort_unstable();
+        let mut end = i64::MAX;
+        for (epoch, since, id) in terms.into_iter().rev() {
+            let is_earlier = |history: &History| match history.terms.iter().min() {
+                Some(first) => first.epoch < epoch,
+                None => history.origin.began <= since,
+            };
+            let displaced =
+                chains.iter_mut().filter(|chain| since < end && chain.id != id && is_earlier(chain.history));
+            displaced.for_each(|chain| chain.replaced.push((since, end)));
+            end = end.min(since);
+        }
+        chains.iter_mut().for_each(|chain| chain.replaced.sort_unstable());
+    }
+
+    /// The history with the newest term, or in format 1 the one that began last.
+    pub(crate) fn writer(&self) -> Option<&History> {
+        self.histories.values().max_by_key(|it| (it.terms.iter().max().copied(), it.origin.began))
     }
 
     /// The first and last time of each range that can be restored, in order.
@@ -200,7 +242,11 @@ impl Shard {
     /// If the newest logs follow no base: the last time that can be restored, and the time that they reach.
     pub fn stranded(&self) -> Option<(i64, i64)> {
         let restorable = self.chains().iter().map(|chain| chain.until).max()?;
+        let writer = self.writer()?;
         let is_needed = |history: &&History| {
+            if !history.terms.is_empty() {
+                return std::ptr::eq(*history, writer);
+            }
             // A deposed primary's last logs may overlap those of its successor in any way.
             !self.histories.values().flat_map(|it| &it.origin.parents).any(|fork| history.directory.ends_with(&fork.id))
         };
@@ -226,9 +272,22 @@ pub struct Catalog {
 impl Catalog {
     /// Lists the archive.
     pub fn read(store: &dyn Store) -> Result<Catalog, Error> {
-        let format = Format::read(store)?;
+        let format = match Format::read(store) {
+            Err(Error::NoArchive) => None,
+            format => Some(format?),
+        };
         let (objects, mut damage) = (store.list("", "").map_err(Error::store("list", ""))?, Vec::new());
         let mut shards = assemble(store, &objects, &mut damage)?;
+        let format = match format {
+            Some(format) => format,
+            None if shards.is_empty() => return Err(Error::NoArchive),
+            // It is the oldest object, so a lifecycle rule may have deleted it while no server was running.
+            None => {
+                damage.push(Error::damaged(format::FORMAT, "it is missing"));
+                let cluster = !shards.contains_key(ONLY_SHARD);
+                Format { version: format::VERSION, deployment: String::new(), cluster, founder: String::new() }
+            }
+        };
         shards.retain(|name, _| format.cluster != (name == ONLY_SHARD));
         let bytes = objects.iter().map(|object| object.size).fold(0, u64::saturating_add);
         Ok(Catalog { format, shards, bytes, damage })
@@ -261,6 +320,8 @@ fn assemble(store: &dyn Store, objects: &[Object], damage: &mut Vec<Error>) -> R
         let history = history.or_insert_with(|| History { directory: format!("{shard}/{id}"), ..History::default() });
         if let Some(log) = Log::parse(name) {
             history.logs.push((log, object.size));
+        } else if let Some(term) = Term::parse(name) {
+            history.terms.push(term);
         } else if let Some((base, "json")) = Base::parse(name) {
             match base.key(&history.directory, "rdb") {
                 key if snapshots.contains(&*key) => history.bases.push(base),

@@ -3,8 +3,42 @@
 use std::fmt;
 
 use crate::StoreError;
-use crate::format::{FORMAT, ID_FILE, VERSION};
+use crate::format::{FORMAT, VERSION};
 use crate::time::Utc;
+
+const TAKEOVER: &str = "To make this server's data the newest backup, run ARCHIVE TAKEOVER";
+
+/// Why a primary may not write the archive of its own deployment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// It has started without data.
+    Empty,
+    /// It lacks archived writes, and has not started from the writer's last files.
+    Older,
+    /// Its data do not come from the writer's.
+    Diverged,
+    /// Another server has taken the archive from it.
+    Replaced,
+    /// It has a copy of the data of a writer that was still running.
+    WriterIsRunning,
+    /// It continues unless the writer uploads within this time.
+    Waiting { seconds: i64 },
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Refusal::Empty => "this server started empty, but the archive has data; 'rubellite restore' recovers them",
+            Refusal::Older => "this server started from older data than the archive has",
+            Refusal::Diverged => "this server's data do not continue those of the archive's latest writer",
+            Refusal::Replaced => "another primary has replaced this server as the archive's writer",
+            Refusal::WriterIsRunning => "this server is a clone of a running primary, and needs its own archive-url",
+            Refusal::Waiting { seconds } => {
+                return write!(f, "waiting {seconds} s to see whether the archive's previous writer is still running");
+            }
+        })
+    }
+}
 
 /// A failure, with its cause.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,6 +53,12 @@ pub enum Error {
     Newer(u64),
     /// The archive belongs to the deployment with this ID.
     Foreign(String),
+    /// The archive is a cluster's and the server is not in one, or the reverse.
+    OtherMode { is_cluster: bool },
+    /// This primary is not the writer of its shard.
+    Refused(Refusal),
+    /// No logs appear for the history that this replica follows.
+    NoWriter,
     /// No base is followed by a log.
     Empty,
     /// This time cannot be restored.
@@ -44,6 +84,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the store works, but this server may not write to it.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Error::Refused(_) | Error::Foreign(_) | Error::OtherMode { .. })
+    }
+
     pub(crate) fn store(action: &'static str, key: &str) -> impl FnOnce(StoreError) -> Error {
         move |cause| Error::Store { action, key: key.to_owned(), cause }
     }
@@ -69,8 +114,16 @@ impl fmt::Display for Error {
             Error::Foreign(id) => write!(
                 f,
                 "the archive belongs to another deployment ({id}). Restore from it, or use another archive-url. \
-                 To continue it with this server's data, write that ID to the file {ID_FILE} in the data directory"
+                 {TAKEOVER}"
             ),
+            Error::OtherMode { is_cluster } => {
+                let mode = if *is_cluster { "a cluster" } else { "not a cluster" };
+                write!(f, "the archive belongs to another deployment, which is {mode}; use another archive-url")
+            }
+            Error::Refused(refusal) => write!(f, "{refusal}. {TAKEOVER}"),
+            Error::NoWriter => {
+                f.write_str("no server is archiving this shard; check archive-url and ARCHIVE STATUS on the primary")
+            }
             Error::Empty => f.write_str("the archive has no complete base with a log yet"),
             Error::Time(time) => write!(f, "the archive does not cover {}", Utc(*time)),
             Error::Offset(offset) => write!(f, "the archive does not cover offset {offset}"),

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::format::{Fork, Layout, Move, Notes, Origin};
 
 /// The most ancestors that a history names. Older ones are found through theirs.
-const PARENTS: usize = 16;
+pub(crate) const PARENTS: usize = 16;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Run {
@@ -21,12 +21,29 @@ pub(crate) struct Run {
     pub origin: Origin,
     /// The first offset that is kept.
     pub start: u64,
+    /// Whether it began with the data that the server loaded at its start.
+    pub is_from_start: bool,
+    /// How many of the parents were the current history during this run.
+    followed: usize,
+}
+
+impl Run {
+    /// Its replication ID, and then those of its parents.
+    pub fn ids(&self) -> impl Iterator<Item = &String> {
+        [&self.id].into_iter().chain(self.origin.parents.iter().map(|fork| &fork.id))
+    }
+
+    /// The parents that the server has left by a failover, not by a restart.
+    pub fn followed(&self) -> &[Fork] {
+        &self.origin.parents[..self.followed]
+    }
 }
 
 #[derive(Default)]
 struct State {
     run: Option<(Run, Arc<Hold>)>,
     runs: u64,
+    has_just_loaded: bool,
     notes: Notes,
 }
 
@@ -47,6 +64,15 @@ impl Feed {
         Feed { journal, state: Mutex::default() }
     }
 
+    /// Begins a run with the data that the server has just loaded.
+    pub fn loaded(&self, now: i64) {
+        {
+            let mut state = self.state.lock();
+            (state.run, state.has_just_loaded) = (None, true);
+        }
+        self.track(now);
+    }
+
     /// Follows the journal's history. `None` while the journal sleeps.
     pub fn track(&self, now: i64) -> Option<Run> {
         let mut state = self.state.lock();
@@ -58,15 +84,21 @@ impl Feed {
             if let Some((parent, fork)) = history.second.filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes()) {
                 run.origin.parents.insert(0, Fork { id: parent.to_string(), offset: fork.0 });
                 run.origin.parents.truncate(PARENTS);
+                run.followed = (run.followed + 1).min(PARENTS);
                 (run.id, run.origin.began) = (id.clone(), now);
             }
             if run.id == id {
                 return Some(run.clone());
             }
         }
-        let start = self.journal.end();
+        // A restart has left the last writes of its files in the backlog. The archive may lack them.
+        let is_from_start = std::mem::take(&mut state.has_just_loaded);
+        let backlog = self.journal.backlog().filter(|_| is_from_start);
+        let start = backlog.map_or_else(|| self.journal.end(), |backlog| backlog.start);
+        let parents = history.second.iter().map(|(id, fork)| Fork { id: id.to_string(), offset: fork.0 }).collect();
+        let origin = Origin { began: now, parents, floor: if is_from_start { now } else { 0 } };
         state.runs += 1;
-        let run = Run { serial: state.runs, id, origin: Origin { began: now, parents: Vec::new() }, start: start.0 };
+        let run = Run { serial: state.runs, id, origin, start: start.0, is_from_start, followed: 0 };
         state.run = self.journal.hold_spillable(start).map(|hold| (run, Arc::new(hold)));
         self.journal.forget_marks(start);
         state.run.as_ref().map(|(run, _)| run.clone())
@@ -128,6 +160,11 @@ impl Feed {
         let is_keys = |it: &Move| matches!(it, Move::Keys { .. });
         moves.pop_if(|(at, last)| *at == now && is_keys(last) && last.destination() == moved.destination());
         moves.push((now, moved));
+    }
+
+    pub fn has_notes_from(&self, time: i64) -> bool {
+        let Notes { layouts, moves, .. } = &self.state.lock().notes;
+        layouts.last().is_some_and(|(at, _)| *at >= time) || moves.last().is_some_and(|(at, _)| *at >= time)
     }
 
     pub fn notes_before(&self, time: i64) -> Notes {

@@ -9,10 +9,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Store, StoreError};
 
+/// The oldest format whose readers can restore the archive. Format 2 only adds objects and fields.
 pub(crate) const VERSION: u64 = 1;
 pub(crate) const FORMAT: &str = "format.json";
 /// The file in a server's directory that names its deployment.
 pub const ID_FILE: &str = "archive.id";
+/// The file in a server's directory that holds its [`Ticket`].
+pub const TICKET_FILE: &str = "archive.ticket";
+/// The argument of the `PING` that precedes the deletions of a `SITE FLUSH` in the stream.
+pub const SITE_FLUSH: &[u8] = b"site-flush";
+/// The most bytes of the stream in one log.
+pub(crate) const LOG_BYTES: u64 = 8 << 20;
+/// An idle writer uploads an empty log this often.
+pub(crate) const HEARTBEAT_MS: i64 = 60_000;
+/// A writer whose log is this late is presumed to have stopped.
+pub(crate) const GRACE_MS: i64 = 10_000;
 /// The shard of a deployment that is not a cluster.
 pub const ONLY_SHARD: &str = "main";
 /// The largest difference between the clocks of two shards that a restore corrects.
@@ -50,6 +61,81 @@ pub struct Origin {
     pub began: i64,
     /// The histories that it continues, the nearest first.
     pub parents: Vec<Fork>,
+    /// It cannot restore this time or earlier ones, because the data then were not those of its parents.
+    #[serde(default)]
+    pub floor: i64,
+}
+
+impl Origin {
+    /// A history without a readable `parent.json` has no parents.
+    pub(crate) fn read(store: &dyn Store, directory: &str) -> Result<Origin, Error> {
+        match read_json(store, &origin_key(directory)) {
+            Err(Error::Damaged { .. }) => Ok(Origin::default()),
+            result => result.map(Option::unwrap_or_default),
+        }
+    }
+}
+
+/// The name `term-<epoch>-<since>`: a history has held the claim of this epoch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Term {
+    /// Of two terms that contain a time, the one with the higher epoch counts.
+    pub epoch: u64,
+    /// The term contains all later times.
+    pub since: i64,
+}
+
+impl Term {
+    pub(crate) fn key(self, directory: &str) -> String {
+        format!("{directory}/term-{:020}-{}", self.epoch, self.since)
+    }
+
+    pub(crate) fn parse(name: &str) -> Option<Term> {
+        let (epoch, since) = name.strip_prefix("term-")?.split_once('-')?;
+        Some(Term { epoch: epoch.parse::<u32>().ok()?.into(), since: parse_time(since)? })
+    }
+}
+
+/// What a claim or a log says of its writer, for a server that wants to follow it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct WriterNote {
+    /// The next log is due after this time. 0 if the writer has shut down.
+    pub next_ms: u32,
+    /// The logs have no write after this offset.
+    pub written: u64,
+    /// A restart from the writer's files has at least these data.
+    pub saved: Option<Fork>,
+    /// The writer has never had any data.
+    pub is_blank: bool,
+}
+
+/// What entitles the data of a directory to continue an archive.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ticket {
+    /// The histories for which a server in this directory has made a claim, or was about to.
+    pub histories: Vec<String>,
+    /// Where that server ran.
+    pub place: String,
+    /// After a restore, how much of which history the data stand for.
+    pub restored: Option<Fork>,
+    /// The position of the restored data.
+    pub position: Option<Fork>,
+    /// The snapshot file was restored for one start, and is deleted when it has been loaded.
+    pub is_transient: bool,
+}
+
+impl Ticket {
+    /// A damaged file entitles to nothing.
+    pub fn parse(bytes: &[u8]) -> Ticket {
+        serde_json::from_slice(bytes).unwrap_or_default()
+    }
+
+    /// The content of the file.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string(self).expect("a ticket has only string keys") + "\n"
+    }
 }
 
 /// An earlier history, whose bytes are shared up to an offset.
@@ -121,6 +207,8 @@ impl Move {
 pub(crate) struct Notes {
     pub layouts: Vec<(i64, Layout)>,
     pub moves: Vec<(i64, Move)>,
+    /// Absent in format 1.
+    pub writer: Option<WriterNote>,
 }
 
 impl Notes {
@@ -151,6 +239,7 @@ impl Notes {
         Notes {
             layouts: self.layouts.iter().take(layouts).cloned().collect(),
             moves: self.moves.iter().take_while(|(at, _)| *at < time).cloned().collect(),
+            writer: None,
         }
     }
 }
@@ -227,6 +316,14 @@ pub(crate) fn read_json<T: DeserializeOwned>(store: &dyn Store, key: &str) -> Re
     match store.get(key, 0..DOCUMENT) {
         Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|cause| Error::damaged(key, cause)),
         Err(StoreError::NotFound) => Ok(None),
+        Err(cause) => Err(Error::store("read", key)(cause)),
+    }
+}
+
+pub(crate) fn exists(store: &dyn Store, key: &str) -> Result<bool, Error> {
+    match store.get(key, 0..1) {
+        Ok(_) => Ok(true),
+        Err(StoreError::NotFound) => Ok(false),
         Err(cause) => Err(Error::store("read", key)(cause)),
     }
 }

@@ -9,9 +9,9 @@
 //! |---|---|
 //! | Object names and JSON documents; the encoding of a log | `format.rs`, `segment.rs` |
 //! | The part of the journal that is not archived yet | `feed.rs` |
-//! | Uploading logs, and following failovers | `uploader.rs` |
-//! | Whether a server may write to an archive | `identity.rs` |
-//! | Bases, maintenance and status | `archiver.rs`, `retention.rs` |
+//! | Uploading logs, and following failovers | `uploader.rs`, `writer.rs`, `standby.rs` |
+//! | Whether a server may write to an archive | `lineage/` |
+//! | Bases, maintenance and status | `archiver.rs`, `maintenance.rs`, `retention.rs` |
 //! | Which times can be restored | `catalog.rs` |
 //! | Choosing the objects of a restore, and reading them | `plan/`, `read.rs` |
 //! | A consistent restore of a cluster whose keys were moving | `plan/cluster.rs` |
@@ -24,17 +24,25 @@ pub mod catalog;
 mod error;
 mod feed;
 pub mod format;
-mod identity;
+mod idle;
+mod lineage;
+mod listing;
+mod maintenance;
 pub mod plan;
 pub mod read;
 mod retention;
 mod segment;
+mod situation;
+mod standby;
 mod store;
 pub mod time;
 mod uploader;
+mod writer;
 
 pub use archiver::{Archiver, Status, Timeline};
-pub use error::Error;
+pub use error::{Error, Refusal};
+pub use maintenance::Maintenance;
 pub use read::Checksum;
+pub use situation::{Loaded, Local, Situation};
 pub use store::{Object, Replies, Requests, Store, StoreError};
-pub use uploader::{Situation, Uploader};
+pub use uploader::Uploader;

@@ -13,7 +13,7 @@ use journal::renames::original_name;
 use memchr::memmem;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::format::{Log, Notes};
+use crate::format::{Log, Notes, SITE_FLUSH};
 
 const MAGIC: &[u8; 8] = b"RBLOG001";
 /// LZ4 cannot expand a block by more than this factor.
@@ -90,6 +90,7 @@ impl Segment {
         let is_flush = |at: usize| starts(at + 5, b"8\r\nflushall") || starts(at + 5, b"7\r\nflushdb");
         [b"*1\r\n$", b"*2\r\n$"].iter().any(|head| memmem::find_iter(&self.stream, head).any(is_flush))
             || memmem::find(&self.stream, b"renamed-command:").is_some()
+            || memmem::find(&self.stream, SITE_FLUSH).is_some()
     }
 
     /// Each flush with its time and the offset of its atomic operation.
@@ -105,7 +106,9 @@ impl Segment {
             let offset = scanner.good_up_to();
             let Ok(Some(Item::Command(args, _))) = scanner.next() else { return found };
             let name = original_name(&args).or(args.get(0)).unwrap_or_default();
-            if let Some(name) = FLUSHES.into_iter().find(|flush| name.eq_ignore_ascii_case(flush.as_bytes())) {
+            let flush = FLUSHES.into_iter().find(|flush| name.eq_ignore_ascii_case(flush.as_bytes()));
+            let is_site_flush = name.eq_ignore_ascii_case(b"ping") && args.get(1) == Some(SITE_FLUSH);
+            if let Some(name) = flush.or(is_site_flush.then_some("SITE FLUSH")) {
                 let time = self.marks.iter().rfind(|mark| mark.offset <= offset).unwrap_or(first).time;
                 found.push((Mark { time, offset }, name));
             }

@@ -1,218 +1,167 @@
-//! Turns the journal into logs, and follows changes of role.
+//! Follows a server's changes of role.
 //!
 //! | The server is | Each step |
 //! |---|---|
-//! | a primary under a new replication ID | writes `parent.json`, and continues where the logs of its ancestors end |
-//! | a primary | uploads the committed bytes, when the interval has passed or a log is full |
-//! | a former primary that follows its successor | uploads the rest of its own history, whose time marks only it has |
-//! | a replica | looks how far its primary has come, and releases that much of the journal |
+//! | a primary without a claim | tries to become the writer (`lineage/`) |
+//! | the writer | uploads a log if one is due (`writer.rs`) |
+//! | a former writer that follows its successor | uploads the rest of its own history, whose time marks only it has |
+//! | a replica | looks how far its primary has come (`standby.rs`) |
 //!
-//! A step that fails changes nothing and is repeated. If the store did take the object, the next one overlaps it, which readers allow.
+//! A step that fails is repeated. If the store did take a log, the next one overlaps it, which readers allow.
 
-use journal::ReplOffset;
-
-use crate::catalog::{self, Shard};
 use crate::feed::Run;
-use crate::format::{self, Log};
-use crate::segment::Segment;
-use crate::{Archiver, Error, Store, Timeline, identity};
+use crate::format::{LOG_BYTES, WriterNote};
+use crate::idle::IdleScan;
+use crate::lineage::Lineage;
+use crate::standby::Standby;
+use crate::writer::{self, Writer};
+use crate::{Archiver, Error, Loaded, Local, Refusal, Situation, Store};
 
-/// The most bytes of the stream in one log.
-const LOG: u64 = 8 << 20;
-/// An idle primary uploads an empty log this often, so that "nothing was written" differs from "not archived".
-const IDLE_MS: i64 = 60_000;
-
-/// What an uploader needs to know of its server.
-#[derive(Clone, Debug, Default)]
-pub struct Situation {
-    /// The current time.
-    pub now: i64,
-    /// The name of the server's shard.
-    pub shard: String,
-    /// All shards of its cluster; none outside a cluster.
-    pub cluster_shards: Vec<String>,
-    /// The content of its `archive.id` file.
-    pub deployment: Option<String>,
-    /// Whether it is a primary.
-    pub is_primary: bool,
-    /// False while it may have been replaced without knowing it, as just after a restart.
-    pub may_begin: bool,
-    /// No later offset is uploaded.
-    pub committed: u64,
-    /// The milliseconds between two logs.
-    pub interval: i64,
-    /// Upload now, whatever the interval.
-    pub is_urgent: bool,
-}
+/// The shortest and the longest pause before a refused primary tries again.
+const REFUSED_MS: (i64, i64) = (1000, 300_000);
 
 /// The state of the thread that uploads logs.
-#[derive(Default)]
 pub struct Uploader {
-    deployment: Option<String>,
-    /// The run of the timeline in the status.
-    serial: u64,
-    /// When the last log was cut, or the store was last polled.
-    last: i64,
-    /// When its history was last seen to be in the store.
-    checked: i64,
-    /// On a replica: the last log of its primary that it has seen.
-    seen: String,
+    lineage: Lineage,
+    writer: Option<Writer>,
+    standby: Option<Standby>,
+    scan: IdleScan,
+    /// Whether the server has started empty, and has had no write since.
+    is_blank: bool,
+    refused: Option<Refused>,
+    /// The last failure to write the server's files.
+    unsaved: Option<Error>,
+}
+
+/// A history that may not write. Times are monotonic.
+struct Refused {
+    id: String,
+    since: i64,
+    retry_at: i64,
 }
 
 impl Uploader {
-    /// The ID of the archive's deployment, once this server is known to belong to it.
-    pub fn deployment(&self) -> Option<&str> {
-        self.deployment.as_deref()
+    /// For a server that has loaded its data.
+    pub fn new(loaded: Loaded, local: &dyn Local) -> Self {
+        let (is_blank, lineage) = (loaded.is_empty, Lineage::new(loaded, local));
+        Uploader {
+            lineage,
+            writer: None,
+            standby: None,
+            scan: IdleScan::default(),
+            is_blank,
+            refused: None,
+            unsaved: None,
+        }
     }
 
-    /// Does what is due, and returns whether that was anything. `pause` sleeps briefly.
+    /// What is wrong although the last step has succeeded.
+    pub fn warning(&self) -> Option<Error> {
+        let is_overdue = self.standby.as_ref().is_some_and(|standby| standby.is_overdue);
+        is_overdue.then_some(Error::NoWriter).or_else(|| self.unsaved.clone())
+    }
+
+    /// Does what is due, and returns whether that was anything.
     pub fn step(
         &mut self,
         archiver: &Archiver,
         store: &dyn Store,
+        local: &dyn Local,
         situation: &Situation,
-        pause: &dyn Fn(),
     ) -> Result<bool, Error> {
         let Some(run) = archiver.feed.track(situation.now) else { return Ok(false) };
-        let status = archiver.status();
-        let Some(timeline) = status.timeline else {
-            return match situation.is_primary {
-                true if situation.may_begin => self.begin(archiver, store, situation, &run).map(|()| true),
-                true => Ok(false),
-                false => self.follow(archiver, store, situation, &run),
-            };
-        };
-        let is_current = run.serial == self.serial && run.id == timeline.id;
-        let fork = run.origin.parents.iter().find(|fork| fork.id == timeline.id && run.serial == self.serial);
         let (end, now) = archiver.feed.journal.seal_time(situation.now);
-        let limit = match fork {
-            _ if is_current && !situation.is_primary => return Ok(false),
-            _ if is_current => situation.committed.min(end.0),
-            Some(fork) if run.start < fork.offset => fork.offset,
-            _ => {
-                let mut status = archiver.status.lock();
-                (status.timeline, status.base) = (None, None);
-                // The same history in a new run has lost its backlog on disk.
-                status.gaps += u64::from(run.id == timeline.id && situation.is_primary);
-                return Ok(true);
-            }
-        };
-        if run.start > status.offset {
+        let has_write = self.scan.has_write(&archiver.feed.journal, &run, end.0, situation.is_primary);
+        {
             let mut status = archiver.status.lock();
-            status.timeline = Some(Timeline { unbroken_from: run.start, ..timeline });
-            (status.base, status.offset, status.gaps) = (None, run.start, status.gaps + 1);
-            return Ok(true);
+            status.idle_to = (run.serial, self.scan.idle_to);
+            self.is_blank &= !has_write && run.is_from_start && !status.has_stored_keys;
         }
-        let Some(waiting) = limit.checked_sub(run.start) else { return Ok(false) };
-        // A write in the millisecond of the last log is in it, but only a later log covers its time.
-        let is_covered = || archiver.feed.journal.marks(end..=end).iter().all(|mark| mark.time < status.until);
-        // A cluster is restored to a time that all shards cover, so an idle shard must not lag.
-        let is_idle = waiting == 0 && situation.cluster_shards.is_empty() && is_covered();
-        let has_new_base = status.base.is_some_and(|base| base.time >= status.until);
-        let is_due =
-            situation.now.abs_diff(self.last) as i64 >= situation.interval.max(if is_idle { IDLE_MS } else { 0 });
-        if !(is_due || situation.is_urgent || has_new_base || waiting >= LOG || !is_current) {
-            return Ok(false);
-        }
-        let mut to = limit.min(run.start + LOG);
-        let mut marks = archiver.feed.journal.marks(ReplOffset(run.start)..=ReplOffset(to));
-        if let Some(mark) = marks.last().filter(|mark| to < limit && mark.offset > run.start) {
-            to = mark.offset;
-        }
-        let until = match marks.last() {
-            _ if is_current && to == end.0 => now,
-            // The bytes from a fork on are the successor's, and so are their times.
-            _ if !is_current && to == limit => marks.iter().rfind(|mark| mark.offset < to).map_or(0, |it| it.time),
-            mark => mark.map_or(status.until, |mark| mark.time),
-        };
-        if to == run.start && until <= status.until {
-            return Ok(false);
-        }
-        if situation.is_urgent || situation.now.abs_diff(self.checked) >= IDLE_MS as u64 {
-            if format::read_json::<serde_json::Value>(store, &format::origin_key(&timeline.directory()))?.is_none() {
-                let mut status = archiver.status.lock();
-                (status.timeline, status.base) = (None, None);
-                return Err(Error::damaged(&timeline.directory(), "it has disappeared, so a new base follows"));
+        let pending = writer::Pending { run: &run, end: end.0, now, has_write, is_blank: self.is_blank };
+        let result = match &mut self.writer {
+            Some(writer) if writer.has_ended(situation, &run) => {
+                // The same history in a new run has lost its backlog on disk.
+                archiver.end_timeline(writer.history() == run.id && situation.is_primary);
+                self.writer = None;
+                Ok(true)
             }
-            self.checked = situation.now;
-        }
-        marks.retain(|mark| mark.offset < to);
-        let stream = archiver.feed.read(run.serial, run.start, to, pause);
-        // After the read, because a journal that has restarted may have other bytes at the same offsets.
-        if archiver.feed.track(situation.now).as_ref() != Some(&run) {
-            return Ok(true);
-        }
-        let Some(stream) = stream else {
-            archiver.feed.release(run.serial, end.0, now);
-            return Err(Error::Local("cannot read the replication backlog from disk".to_owned()));
+            Some(writer) => match writer.step(archiver, (store, local), situation, &pending) {
+                Err(Error::Refused(refusal)) => {
+                    archiver.end_timeline(false);
+                    self.writer = None;
+                    let error = self.lineage.concede(&run, refusal);
+                    if self.lineage.is_forced(situation) { Ok(true) } else { Err(error) }
+                }
+                result => result,
+            },
+            None if situation.is_primary => self.begin(archiver, (store, local), situation, &pending),
+            None => self.follow(
+                archiver,
+                (store, local),
+                situation,
+                &run,
+                has_write.then(|| end.0.saturating_sub(run.start)),
+            ),
         };
-        let segment = Segment { marks, notes: archiver.feed.notes_before(until), stream };
-        let key = Log { from: run.start, to, until, may_flush: segment.may_flush() }.key(&timeline.directory());
-        let object = segment.encode(&key);
-        format::put(store, &key, object.len() as u64, &mut &object[..])?;
-        archiver.feed.release(run.serial, to, until);
-        if to == limit {
-            self.last = situation.now;
+        if result != Ok(false) {
+            self.unsaved = self.lineage.save(local).err();
         }
-        let mut status = archiver.status.lock();
-        (status.offset, status.until, status.uploaded) = (to, until, status.uploaded + object.len() as u64);
-        Ok(true)
+        result
     }
 
-    fn begin(&mut self, archiver: &Archiver, store: &dyn Store, situation: &Situation, run: &Run) -> Result<(), Error> {
-        let deployment = identity::join(store, situation, run)?;
-        let mut timeline = Timeline { shard: situation.shard.clone(), id: run.id.clone(), unbroken_from: run.start };
-        if !situation.cluster_shards.is_empty() {
-            format::put_json(
-                store,
-                &format::shard_key(&timeline.shard),
-                &serde_json::json!({ "deployment": deployment }),
-            )?;
+    fn begin(
+        &mut self,
+        archiver: &Archiver,
+        io: (&dyn Store, &dyn Local),
+        situation: &Situation,
+        pending: &writer::Pending<'_>,
+    ) -> Result<bool, Error> {
+        let (run, now) = (pending.run, situation.monotonic);
+        self.standby = None;
+        self.refused.take_if(|refused| refused.id != run.id);
+        if let Some(refused) = &self.refused {
+            if pending.end.saturating_sub(run.start) > LOG_BYTES {
+                archiver.feed.release(run.serial, pending.end, pending.now);
+                return Ok(false);
+            }
+            if now < refused.retry_at && !situation.is_urgent {
+                return Ok(false);
+            }
         }
-        self.deployment = Some(deployment);
-        format::put_json(store, &format::origin_key(&timeline.directory()), &run.origin)?;
-        let (shard, _) = Shard::read(store, &timeline.shard)?;
-        let reach = |base: format::Base| shard.links(&run.id, base.offset).last().map_or(base.offset, |link| link.to);
-        let base = shard.bases(&run.id).last().map(|(_, base)| *base).filter(|base| reach(*base) >= run.start);
-        timeline.unbroken_from = base.map_or(run.start, |base| base.offset);
-        (self.serial, self.last) = (run.serial, 0);
-        let mut status = archiver.status.lock();
-        (status.timeline, status.base, status.offset, status.until) = (Some(timeline), base, run.start, 0);
-        Ok(())
+        if !situation.may_begin {
+            return Ok(false);
+        }
+        let written = run.origin.parents.first().map_or(pending.end, |fork| fork.offset);
+        let note = WriterNote { written, ..pending.note(situation, false) };
+        match self.lineage.acquire(io, situation, run, note) {
+            Ok(tenure) => {
+                (self.writer, self.refused) =
+                    (tenure.map(|tenure| Writer::begin(archiver, tenure, situation, run)), None);
+                Ok(true)
+            }
+            Err(error) => {
+                let is_final = error.is_refusal() && !matches!(error, Error::Refused(Refusal::Waiting { .. }));
+                let since = self.refused.as_ref().map_or(now, |refused| refused.since);
+                let retry_at = now + ((now - since) / 2).clamp(REFUSED_MS.0, REFUSED_MS.1);
+                self.refused = is_final.then(|| Refused { id: run.id.clone(), since, retry_at });
+                Err(error)
+            }
+        }
     }
 
     fn follow(
         &mut self,
         archiver: &Archiver,
-        store: &dyn Store,
+        io: (&dyn Store, &dyn Local),
         situation: &Situation,
         run: &Run,
+        waiting: Option<u64>,
     ) -> Result<bool, Error> {
-        if (situation.now.abs_diff(self.last) as i64) < situation.interval {
+        let standby = Standby::resume(&mut self.standby, situation, run);
+        if !standby.is_due(situation, waiting) && !self.lineage.may_release(situation, run) {
             return Ok(false);
         }
-        if self.deployment.is_none() {
-            match identity::join(store, situation, run) {
-                // Its primary has not begun yet, and reports any conflict itself.
-                Err(Error::NoArchive | Error::Foreign(_)) => {}
-                joined => self.deployment = Some(joined?),
-            }
-        }
-        let directory = format!("{}/{}", situation.shard, run.id);
-        if !self.seen.starts_with(&directory) {
-            self.seen.clear();
-        }
-        let objects = store.list(&directory, &self.seen).map_err(Error::store("list", &directory))?;
-        if let Some(log) = objects.iter().filter_map(|object| Log::parse(catalog::split(&object.key)?.2)).max() {
-            self.seen = log.key(&directory);
-            let mut status = archiver.status.lock();
-            (status.offset, status.until) = (log.to, log.until);
-        }
-        if !self.seen.is_empty() {
-            let status = archiver.status();
-            archiver.feed.release(run.serial, status.offset, status.until);
-        }
-        self.last = situation.now;
-        Ok(true)
+        self.lineage.follow(io, situation, run)?;
+        standby.poll(archiver, io.0, situation, run).map(|()| true)
     }
 }

@@ -200,6 +200,7 @@ const OWN: &[&str] = &[
     "archive|flush",
     "archive|help",
     "archive|status",
+    "archive|takeover",
     "client|durability",
     "cluster|aside",
     "durability",

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::archive::format::{Layout, Move, ONLY_SHARD};
-use ::archive::{Archiver, Error};
+use ::archive::format::{Layout, Move, ONLY_SHARD, SITE_FLUSH};
+use ::archive::{Archiver, Error, Loaded, Refusal};
 use ::cluster::{Slot, SlotSet, View};
-use journal::Journal;
+use journal::{Journal, Kind, Unit};
 use parking_lot::Mutex;
+use persistence::backlog::SpillStatus;
 use platform::{LogLevel, Platform};
 
 use crate::control::Control;
@@ -15,19 +16,29 @@ use crate::control::Control;
 /// How far the unarchived journal may exceed `repl-backlog-size` in memory, when the disk takes no more of it.
 const MEMORY: u64 = 256 << 20;
 
-/// The two kinds of uploads. Each has its own thread.
+/// What can fail on its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
     /// Logs.
     Logs,
-    /// Bases, and retention.
+    /// Bases, and the audit of the logs since the last one.
     Bases,
+    /// Deleting expired objects. Its failure leaves everything restorable.
+    Retention,
 }
 
-/// A client in `ARCHIVE FLUSH` or `ARCHIVE BASE`.
+/// The `ARCHIVE` subcommands that wait.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Goal {
+    Flush,
+    Base,
+    Takeover,
+}
+
+/// A client that waits for the archive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Request {
-    pub work: Work,
+    pub goal: Goal,
     pub time: i64,
     pub client: u64,
     pub thread: usize,
@@ -37,8 +48,10 @@ pub(crate) struct Request {
 struct State {
     requests: Vec<Request>,
     /// By [`Work`], the failure of its last attempt.
-    errors: [Option<String>; 2],
+    errors: [Option<Error>; 3],
     failures: u64,
+    /// From the end of loading until the uploader takes it.
+    loaded: Option<Loaded>,
     /// Since when this primary has had no base.
     unprotected_since: Option<i64>,
 }
@@ -58,6 +71,24 @@ impl Archive {
         let clock = platform.clock.clone();
         journal.keep_marks(Box::new(move || clock.unix_millis()));
         Archive { archiver: Archiver::new(journal.clone()), platform, journal, state: Mutex::default() }
+    }
+
+    /// The server has loaded these data.
+    pub(crate) fn loaded(&self, loaded: Loaded) {
+        self.archiver.loaded(self.journal.seal_time(self.platform.clock.unix_millis()).1);
+        self.state.lock().loaded = Some(loaded);
+    }
+
+    pub(crate) fn take_loaded(&self) -> Option<Loaded> {
+        self.state.lock().loaded.take()
+    }
+
+    /// Marks the deletions that follow, so that `archive list` can show them. The caller holds the global lock.
+    pub(crate) fn note_site_flush(&self) {
+        let (mut bytes, mut unit) = (Vec::new(), Unit::new());
+        resp::encode::command(&mut bytes, &[&b"PING"[..], SITE_FLUSH]);
+        unit.raw(None, Kind::StreamOnly, &bytes);
+        self.journal.append(&unit);
     }
 
     /// Notes a change of role or slots. The caller holds the global lock, so the time is ordered against all writes.
@@ -81,8 +112,12 @@ impl Archive {
     }
 
     /// Bounds the memory of the unarchived journal. It runs on the control thread, because the uploader may be stuck in a request.
-    pub(crate) fn tick(&self, control: &Control) {
-        let limit = control.config.replication.repl_backlog_size.saturating_add(MEMORY);
+    pub(crate) fn tick(&self, control: &Control, spill: SpillStatus) {
+        // Bytes that the disk has room for are on their way there. A working store is also given time for one large value.
+        let is_working = self.state.lock().errors[Work::Logs as usize].is_none();
+        let value = if is_working { control.config.clients.proto_max_bulk_len } else { 0 };
+        let in_transit = spill.capacity.saturating_sub(spill.bytes).max(value);
+        let limit = control.config.replication.repl_backlog_size.saturating_add(MEMORY).saturating_add(in_transit);
         if let Some(bytes) = self.archiver.limit_memory(self.platform.clock.unix_millis(), limit) {
             let text =
                 format!("Archive: giving up {bytes} unarchived bytes, which exceed repl-backlog-disk-size or the disk");
@@ -97,13 +132,21 @@ impl Archive {
     pub(crate) fn report(&self, work: Work, error: Option<&Error>) {
         let mut state = self.state.lock();
         state.failures += u64::from(error.is_some());
-        let before = std::mem::replace(&mut state.errors[work as usize], error.map(Error::to_string));
+        let before = std::mem::replace(&mut state.errors[work as usize], error.cloned());
         drop(state);
         match (before, error) {
-            (None, Some(error)) => self.platform.host.log(LogLevel::Warning, &format!("Archive: {error}; retrying")),
+            (before, Some(error)) if before.as_ref().is_none_or(|before| state_name(before) != state_name(error)) => {
+                let suffix = if error.is_refusal() { "" } else { "; retrying" };
+                self.platform.host.log(LogLevel::Warning, &format!("Archive: {error}{suffix}"));
+            }
             (Some(_), None) => self.platform.host.log(LogLevel::Notice, "Archive: working again"),
             _ => {}
         }
+    }
+
+    /// Drops the failure of work that this server no longer does.
+    pub(crate) fn forget(&self, work: Work) {
+        self.state.lock().errors[work as usize] = None;
     }
 
     pub(crate) fn request(&self, request: Request) {
@@ -111,8 +154,8 @@ impl Archive {
     }
 
     /// The time of the last request of this kind that is still open.
-    pub(crate) fn requested(&self, work: Work) -> Option<i64> {
-        self.state.lock().requests.iter().filter(|request| request.work == work).map(|request| request.time).max()
+    pub(crate) fn requested(&self, goal: Goal) -> Option<i64> {
+        self.state.lock().requests.iter().filter(|request| request.goal == goal).map(|request| request.time).max()
     }
 
     pub(crate) fn take_requests(&self, is_over: impl Fn(&Request) -> bool) -> Vec<Request> {
@@ -124,25 +167,38 @@ impl Archive {
         let (status, now) = (self.archiver.status(), self.platform.clock.unix_millis());
         let (pending, oldest) = if control.recovering { (0, None) } else { self.archiver.pending(now) };
         let state = self.state.lock();
-        let error = state.errors.iter().flatten().next();
-        let since = oldest.into_iter().chain(state.unprotected_since).min().filter(|_| !control.is_replica());
-        let name = match () {
-            () if error.is_some() => "failing",
-            () if control.is_replica() => "standby",
-            () if status.covers(0) => "archiving",
-            () => "starting",
+        let [logs, bases, retention] = state.errors.each_ref().map(Option::as_ref);
+        let error = logs.or(bases);
+        let is_unarchived = !control.is_replica() || logs == Some(&Error::NoWriter);
+        let since = oldest.into_iter().chain(state.unprotected_since).min().filter(|_| is_unarchived);
+        let restorable = status.restorable.or(state.unprotected_since);
+        let name = match error {
+            Some(error) => state_name(error),
+            None if control.is_replica() => "standby",
+            None if status.covers(0) => "archiving",
+            None => "starting",
         };
+        let age = |time: Option<i64>| (now - time.unwrap_or(now)).max(0) / 1000;
+        let outcome = |error: Option<&Error>| if error.is_some() { "err" } else { "ok" }.to_owned();
+        let text =
+            |error: Option<&Error>| error.map(Error::to_string).unwrap_or_default().replace(char::is_control, " ");
         let url = control.config.archive.url.as_deref().unwrap_or_default();
         vec![
             ("archive_state", name.to_owned()),
             ("archive_url", url.escape_ascii().to_string()),
-            ("archive_last_status", if error.is_some() { "err" } else { "ok" }.to_owned()),
-            ("archive_last_error", error.map_or_else(String::new, |error| error.replace(char::is_control, " "))),
-            ("archive_lag_seconds", ((now - since.unwrap_or(now)).max(0) / 1000).to_string()),
+            ("archive_last_status", outcome(error)),
+            ("archive_last_error", text(error)),
+            ("archive_restorable_time", (status.restorable.unwrap_or(0) / 1000).to_string()),
+            ("archive_restorable_age_seconds", if control.is_replica() { -1 } else { age(restorable) }.to_string()),
+            ("archive_lag_seconds", age(since).to_string()),
             ("archive_lag_bytes", pending.to_string()),
             ("archive_offset", status.offset.to_string()),
             ("archive_last_time", (status.until / 1000).to_string()),
             ("archive_last_base_time", status.base.map_or(0, |base| base.time / 1000).to_string()),
+            ("archive_last_base_status", outcome(bases)),
+            ("archive_retention_status", outcome(retention)),
+            ("archive_retention_error", text(retention)),
+            ("archive_writer_epoch", status.epoch.to_string()),
             ("archive_uploaded_bytes", status.uploaded.to_string()),
             ("archive_errors", state.failures.to_string()),
             ("archive_gaps", status.gaps.to_string()),
@@ -150,8 +206,16 @@ impl Archive {
     }
 }
 
+fn state_name(error: &Error) -> &'static str {
+    match error {
+        Error::Refused(Refusal::Waiting { .. }) => "starting",
+        Error::Refused(_) => "fenced",
+        _ => "failing",
+    }
+}
+
 /// The directory of this server's shard in the archive.
-pub(crate) fn shard_name(control: &Control) -> String {
+pub fn shard_name(control: &Control) -> String {
     control.cluster.as_ref().map_or_else(|| ONLY_SHARD.to_owned(), |view| view.me().shard.to_string())
 }
 

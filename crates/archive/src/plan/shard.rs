@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use crate::Error;
 use crate::catalog::{Chain, Link, Shard};
-use crate::format::Layout;
+use crate::format::{Fork, Layout, Ticket};
 
 /// What to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,7 +54,7 @@ impl<'a> Candidates<'a> {
                 .filter(|it| it.ranges().iter().any(|(first, last)| (*first..=*last).contains(&time)))
                 .max_by_key(|it| {
                     // The primary of that time, or else its first successor.
-                    let began = it.history.origin.began;
+                    let began = it.history.origin.began.max(it.floor);
                     (began < time, Reverse(began.abs_diff(time)), it.base.1.time)
                 }),
             Point::Offset(offset) => chains
@@ -71,18 +72,49 @@ impl<'a> Candidates<'a> {
     }
 }
 
-impl ShardPlan<'_> {
+impl<'a> ShardPlan<'a> {
+    /// The newest data of one shard, whatever the other shards have. `None` if it has never had a base.
+    pub fn latest(name: &'a str, shard: &'a Shard) -> Result<Option<Self>, Error> {
+        let candidates = Candidates { name, shard, chains: shard.chains() };
+        // A writer that stopped before its first base has never reported its logs as restorable.
+        let had_base = shard.writer().is_some_and(|writer| !shard.bases(writer.id()).is_empty());
+        if let Some((restorable, newest)) = shard.stranded().filter(|_| had_base) {
+            return Err(Error::Stranded { shard: name.to_owned(), restorable, newest });
+        }
+        let last = candidates.chains.iter().flat_map(Chain::ranges).map(|(_, last)| last).max();
+        Ok(last.and_then(|time| candidates.plan(Point::Time(time))))
+    }
+
+    /// The position of the restored data, which end at `offset`.
+    pub fn position(&self, offset: u64) -> Fork {
+        Fork { id: self.chain.id.to_owned(), offset }
+    }
+
+    /// The ticket for those data. The latest restorable data stand for the whole archive, even if they lack its last bytes.
+    pub fn ticket(&self, shard: &Shard, is_latest: bool, offset: u64) -> Ticket {
+        let end = shard.writer().filter(|_| is_latest).map(|writer| Fork {
+            id: writer.id().to_owned(),
+            offset: writer.logs.iter().map(|(log, _)| log.to).max().unwrap_or(0),
+        });
+        let position = Some(self.position(offset));
+        Ticket { restored: end.or_else(|| position.clone()), position, ..Ticket::default() }
+    }
+
     /// If a replica had been promoted, but its archive ends before the restored time: that end.
     pub fn outlived(&self) -> Option<i64> {
         let Point::Time(time) = self.point else { return None };
-        self.chain.replaced.iter().map(|(_, ended)| *ended).filter(|ended| *ended < time).max()
+        // A newer term of its own leaves no doubt which primary counts.
+        let is_doubtful = |(began, ended): &&(i64, i64)| {
+            *ended < time && self.chain.history.terms.iter().all(|term| term.since <= *began)
+        };
+        self.chain.replaced.iter().filter(is_doubtful).map(|(_, ended)| *ended).max()
     }
 
-    /// If the data come from a start of a server, and not from the history before it: the last time of that history.
+    /// If the data come from a start of a server, and may differ from the history before it: the last time of that history.
     pub fn before_restart(&self, shard: &Shard) -> Option<i64> {
         let lineage = shard.lineage(self.chain.id);
-        let began = lineage.first()?.0.origin.began;
-        let others = shard.chains().into_iter().filter(|chain| lineage.iter().all(|(it, _)| it.id() != chain.id));
+        let began = lineage.first()?.0.origin.began.max(self.chain.floor);
+        let others = shard.chains().into_iter().filter(|chain| chain.id != self.chain.id);
         others.flat_map(|chain| chain.ranges()).map(|(_, last)| last).filter(|last| *last <= began).max()
     }
 }

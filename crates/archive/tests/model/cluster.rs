@@ -132,8 +132,7 @@ impl World {
             is_urgent: true,
             ..Situation::default()
         };
-        let Node { archiver, uploader, .. } = &mut self.shards[index].node;
-        while uploader.step(archiver, &self.store, &situation, &|| ()).expect("the store is up") {}
+        while self.shards[index].node.step(&self.store, &situation).expect("the store is up") {}
     }
 
     fn base(&self, index: usize) {

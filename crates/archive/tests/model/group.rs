@@ -9,7 +9,7 @@ use archive::catalog::Catalog;
 use archive::format::{BaseInfo, ONLY_SHARD};
 use archive::plan::{Point, plan};
 use archive::read::Target;
-use archive::{Error, Situation};
+use archive::{Error, Maintenance, Situation};
 use journal::{DbIndex, History, Kind, ReplId, ReplOffset, Unit};
 use proptest::prelude::*;
 
@@ -24,8 +24,7 @@ struct World {
     writes: Vec<(i64, u64)>,
     committed: u64,
     ids: u8,
-    /// The `archive.id` of a server that has restarted.
-    id_file: Option<String>,
+    takeover: Option<i64>,
     /// The earliest time that retention must keep.
     cutoff: i64,
 }
@@ -41,7 +40,7 @@ impl World {
             writes: Vec::new(),
             committed: u64::MAX,
             ids: 0,
-            id_file: None,
+            takeover: None,
             cutoff: 1001,
         };
         world.settle();
@@ -74,7 +73,7 @@ impl World {
         let situation = Situation {
             now: self.now(),
             shard: ONLY_SHARD.to_owned(),
-            deployment: self.nodes[index].uploader.deployment().map(str::to_owned).or(self.id_file.clone()),
+            takeover: self.takeover,
             is_primary: index == 0,
             may_begin: true,
             committed: self.committed,
@@ -82,8 +81,12 @@ impl World {
             is_urgent: interval == 1,
             ..Situation::default()
         };
-        let Node { archiver, uploader, .. } = &mut self.nodes[index];
-        uploader.step(archiver, &self.store, &situation, &|| ())
+        self.nodes[index].step(&self.store, &situation)
+    }
+
+    fn expire(&self, cutoff: i64) -> Result<usize, Error> {
+        let now = self.now();
+        Maintenance::default().expire(&self.nodes[0].archiver, &self.store, (now, now), now - cutoff).unwrap_or(Ok(0))
     }
 
     fn base(&mut self) {
@@ -180,7 +183,7 @@ proptest! {
                 }
                 _ => {
                     world.cutoff = world.cutoff.max(world.now() - 8);
-                    let _ = world.nodes[0].archiver.maintain(&world.store, world.cutoff);
+                    let _ = world.expire(world.cutoff);
                 }
             }
         }
@@ -253,7 +256,7 @@ fn retention_deletes_what_a_newer_base_replaces() {
     world.upload_writes(1);
     world.base();
     world.upload_writes(1);
-    assert!(world.nodes[0].archiver.maintain(&world.store, world.now()).expect("the store is up") > 0);
+    assert!(world.expire(world.now()).expect("the store is up") > 0);
     assert!(world.store.objects.lock().keys().all(|key| !key.contains(&"0".repeat(40))), "the first history is gone");
     assert_eq!(world.restore(Point::Time(1002)), Err(Error::Time(1002)));
     assert_eq!(world.restore(Point::Latest), Ok(4));
@@ -270,7 +273,7 @@ fn a_missing_log_is_reported_and_causes_a_new_base() {
     let catalog = Catalog::read(&world.store).expect("an archive");
     catalog.shards[ONLY_SHARD].check(&world.store, &mut damage, &|_| ()).expect("the store is up");
     assert_eq!(damage.len(), 1);
-    assert!(world.nodes[0].archiver.maintain(&world.store, 0).is_err());
+    assert!(world.expire(0).is_err());
     world.settle();
     assert_eq!(world.restore(Point::Latest), Ok(3));
 }
@@ -298,33 +301,16 @@ fn an_unrelated_server_writes_nothing() {
 }
 
 #[test]
-fn a_replica_that_is_promoted_by_mistake_does_not_end_the_backup() {
-    let mut world = World::new();
-    world.upload_writes(1);
-    world.nodes.swap(0, 1);
-    world.nodes[0].journal.change_id(ReplId::from_entropy([9; 20]));
-    world.settle();
-    let promoted = world.now();
-    world.nodes.swap(0, 1);
-    world.upload_writes(3);
-    assert_eq!(world.restore(Point::Latest), Err(Error::TwoPrimaries { replaced: world.now(), promoted }));
-    assert_eq!([promoted, world.now()].map(|time| world.restore(Point::Time(time))), [Ok(1), Ok(4)]);
-    world.pass(120_000);
-    world.upload_writes(1);
-    assert_eq!(world.restore(Point::Latest), Ok(5));
-}
-
-#[test]
-fn a_late_restart_without_data_leaves_the_old_history() {
+fn a_late_takeover_without_data_leaves_the_old_history() {
     let mut world = World::new();
     world.upload_writes(2);
-    let (stopped, offset, deployment) = (world.now(), world.writes[0].1, "0".repeat(40));
+    let (stopped, offset) = (world.now(), world.writes[0].1);
     world.pass(1000);
     world.nodes[0] = node(&world.clock, History::new(ReplId::from_entropy([9; 20])), ReplOffset(0));
-    (world.writes, world.id_file) = (Vec::new(), Some(deployment));
+    (world.writes, world.takeover) = (Vec::new(), Some(world.now()));
     world.settle();
     world.upload_writes(1);
-    assert_eq!(world.nodes[0].archiver.maintain(&world.store, world.now() - 100), Ok(0));
+    assert_eq!(world.expire(world.now() - 100), Ok(0));
     assert_eq!(world.restore(Point::Time(stopped)), Ok(2));
     assert_eq!(world.restore(Point::Offset(offset)), Err(Error::AmbiguousOffset(offset)));
     let catalog = Catalog::read(&world.store).expect("an archive");

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use archive::format::{Base, BaseInfo};
-use archive::{Archiver, Checksum, Object, Store, StoreError, Uploader};
+use archive::{Archiver, Checksum, Error, Loaded, Local, Maintenance, Object, Situation, Store, StoreError, Uploader};
 use journal::{History, Journal, ReplOffset};
 use parking_lot::Mutex;
 
@@ -18,17 +18,24 @@ pub enum Health {
     Down,
     /// It stores logs, but reports a failure.
     LosesReplies,
+    AppendOnly,
 }
 
 #[derive(Default)]
 pub struct Memory {
     pub objects: Mutex<BTreeMap<String, Vec<u8>>>,
     pub health: Mutex<Health>,
+    pub requests: AtomicUsize,
 }
 
 impl Memory {
     fn unless(&self, health: Health) -> Result<(), StoreError> {
         if *self.health.lock() == health { Err(StoreError::Failed("down".into())) } else { Ok(()) }
+    }
+
+    fn request(&self) -> Result<(), StoreError> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.unless(Health::Down)
     }
 
     pub fn key_of(&self, part: &str, nth: usize) -> String {
@@ -38,7 +45,7 @@ impl Memory {
 
 impl Store for Memory {
     fn put(&self, key: &str, _: u64, bytes: &mut dyn Read) -> Result<(), StoreError> {
-        self.unless(Health::Down)?;
+        self.request()?;
         let (mut content, mut objects) = (Vec::new(), self.objects.lock());
         bytes.read_to_end(&mut content).expect("it is in memory");
         if objects.contains_key(key) {
@@ -49,42 +56,82 @@ impl Store for Memory {
     }
 
     fn get(&self, key: &str, range: Range<u64>) -> Result<Vec<u8>, StoreError> {
-        self.unless(Health::Down)?;
+        self.request()?;
         let objects = self.objects.lock();
         let content = objects.get(key).ok_or(StoreError::NotFound)?;
         Ok(content.iter().take(range.end as usize).skip(range.start as usize).copied().collect())
     }
 
     fn list(&self, directory: &str, after: &str) -> Result<Vec<Object>, StoreError> {
-        self.unless(Health::Down)?;
+        let objects = self.list_first(directory, after, usize::MAX)?;
+        self.requests.fetch_add(objects.len() / 1000, Ordering::Relaxed);
+        Ok(objects)
+    }
+
+    fn list_first(&self, directory: &str, after: &str, limit: usize) -> Result<Vec<Object>, StoreError> {
+        self.request()?;
         let objects = self.objects.lock();
-        let found = objects.iter().filter(|(key, _)| key.starts_with(directory) && key.as_str() > after);
+        let found = objects.iter().filter(|(key, _)| key.starts_with(directory) && key.as_str() > after).take(limit);
         Ok(found.map(|(key, content)| Object { key: key.clone(), size: content.len() as u64 }).collect())
     }
 
     fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.unless(Health::Down)?;
+        self.request()?;
+        self.unless(Health::AppendOnly).map_err(|_| StoreError::Denied("append-only".into()))?;
         self.objects.lock().remove(key);
         Ok(())
     }
 }
 
+/// A server's data directory.
+#[derive(Default)]
+pub struct Files(pub Mutex<BTreeMap<String, String>>);
+
+impl Local for Files {
+    fn read(&self, name: &str) -> Option<Vec<u8>> {
+        self.0.lock().get(name).map(|text| text.clone().into_bytes())
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<(), Error> {
+        self.0.lock().insert(name.to_owned(), text.to_owned());
+        Ok(())
+    }
+
+    fn pause(&self) {}
+}
+
 pub struct Node {
+    pub files: Files,
     pub journal: Arc<Journal>,
     pub archiver: Archiver,
     pub uploader: Uploader,
 }
 
 pub fn node(clock: &Arc<AtomicI64>, history: History, at: ReplOffset) -> Node {
+    let node = started(clock, history, at, Files::default(), Loaded::default());
+    // As after a full sync.
+    node.journal.restart(history, at, None);
+    node.archiver.track(clock.load(Ordering::Relaxed));
+    node
+}
+
+pub fn started(clock: &Arc<AtomicI64>, history: History, at: ReplOffset, files: Files, loaded: Loaded) -> Node {
     let (journal, time) = (Arc::new(Journal::new(history, at, 1 << 14)), clock.clone());
     journal.keep_marks(Box::new(move || time.load(Ordering::Relaxed)));
     journal.restart(history, at, None);
     let archiver = Archiver::new(journal.clone());
-    archiver.track(clock.load(Ordering::Relaxed));
-    Node { journal, archiver, uploader: Uploader::default() }
+    archiver.loaded(clock.load(Ordering::Relaxed));
+    Node { journal, archiver, uploader: Uploader::new(loaded, &files), files }
 }
 
 impl Node {
+    /// A step of the uploader, and the search for a base that follows a claim.
+    pub fn step(&mut self, store: &Memory, situation: &Situation) -> Result<bool, Error> {
+        let situation = Situation { monotonic: situation.now, ..situation.clone() };
+        let has_worked = self.uploader.step(&self.archiver, store, &self.files, &situation)?;
+        Ok(Maintenance::default().audit(&self.archiver, store, (situation.now, 0))? || has_worked)
+    }
+
     /// Stores a base with this content, if the server has begun archiving and the store takes it.
     pub fn store_base(&self, store: &Memory, time: i64, bytes: &[u8]) {
         let Some(timeline) = self.archiver.status().timeline else { return };

@@ -38,6 +38,10 @@ pub static ROWS: &[Row] = &[
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
+    Row::new("archive|takeover", Group::Server, "9.1.0", 2)
+        .summary("Make this primary the archive's writer, and its data the newest backup")
+        .complexity("O(N), N = keys, if a new base is needed. Other clients are served meanwhile.")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::NO_MULTI]),
     Row::new("durability", Group::Server, "9.1.0", -2)
         .summary("Inspect and repair the roster of in-sync copies")
         .complexity("Depends on the subcommand."),

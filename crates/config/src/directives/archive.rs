@@ -1,7 +1,7 @@
 //! Continuous backups.
 
 use super::INT_MAX;
-use crate::kind::{Given, Kind, anything, int, optional_text};
+use crate::kind::{Given, Kind, YES_NO, anything, int, optional_text};
 use crate::reason::Reason;
 
 const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
@@ -38,4 +38,6 @@ section! {
     base_interval: u64 = 86_400 => "archive-base-interval", Period;
     /// How far back the archive stays restorable, in the same notation.
     retention: u64 = 7 * 86_400 => "archive-retention", Period;
+    /// A primary that starts without a snapshot file or an AOF first restores the latest data of its archive.
+    restore_on_start: bool = false => "archive-restore-on-start", YES_NO;
 }

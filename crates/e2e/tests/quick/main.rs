@@ -8,6 +8,7 @@ mod support;
 
 mod advisories;
 mod archive;
+mod archive_lineage;
 mod backup;
 mod bad_input;
 mod benchmark;

@@ -1,16 +1,17 @@
-//! ARCHIVE STATUS, BASE and FLUSH.
+//! ARCHIVE STATUS, BASE, FLUSH and TAKEOVER.
 
 use resp::error::persistence::{ARCHIVE_OFF, ARCHIVE_ON_REPLICA};
 use session::Waiting;
 
 use super::{Call, ControlBinding, Done, free};
-use crate::archive::{Request, Work};
+use crate::archive::{Goal, Request};
 
 pub(super) const TABLE: &[ControlBinding] = &[
-    free("archive|base", |call| wait_for(call, Work::Bases)),
-    free("archive|flush", |call| wait_for(call, Work::Logs)),
+    free("archive|base", |call| wait_for(call, Goal::Base)),
+    free("archive|flush", |call| wait_for(call, Goal::Flush)),
     free("archive|help", super::help::help),
     free("archive|status", status),
+    free("archive|takeover", |call| wait_for(call, Goal::Takeover)),
 ];
 
 fn status(call: &mut Call<'_, '_>) -> Done {
@@ -28,14 +29,14 @@ fn status(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-fn wait_for(call: &mut Call<'_, '_>, work: Work) -> Done {
+fn wait_for(call: &mut Call<'_, '_>, goal: Goal) -> Done {
     let server = call.executor.server;
     let archive = server.archive.as_ref().ok_or(ARCHIVE_OFF)?;
     if call.executor.control().is_replica() {
         return Err(ARCHIVE_ON_REPLICA);
     }
     let (_, time) = server.journal.seal_time(server.engine.clock().unix_millis());
-    archive.request(Request { work, time, client: call.client.id(), thread: call.executor.me });
+    archive.request(Request { goal, time, client: call.client.id(), thread: call.executor.me });
     call.client.waiting = Waiting::Action;
     Ok(())
 }

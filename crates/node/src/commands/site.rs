@@ -65,6 +65,9 @@ fn flush(call: &mut Call<'_, '_>) -> Done {
     let del =
         server.registry.by_fullname(b"del").map(|id| (server.registry.row(id), server.handlers.bound[id.index()]));
     let Some((row, Bound::Data(handler, _))) = del else { return Err(error::site::unsupported(call.row.fullname)) };
+    if let Some(archive) = &server.archive {
+        archive.note_site_flush();
+    }
     for db in server.engine.counts().into_keys() {
         let mut names: Vec<Box<[u8]>> = Vec::new();
         for shard in call.executor.lease.all_shards() {

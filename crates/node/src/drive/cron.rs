@@ -39,7 +39,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);
     if let Some(archive) = &server.archive {
-        archive.tick(&executor.control());
+        archive.tick(&executor.control(), server.persistence.spill.status());
     }
     executor.evict_in_background();
     executor.trim_tracked();

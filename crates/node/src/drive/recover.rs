@@ -1,7 +1,7 @@
 //! Loading at startup. Clients connect meanwhile, and get `LOADING` until `Control::loading` is cleared.
 
 use engine::background::Sleeper;
-use persistence::load::{LoadError, Reader, Recovery};
+use persistence::load::{LoadError, Reader, Recovery, peek};
 
 use crate::control::{Gate, Guard};
 use crate::import::{Files, Loading};
@@ -15,6 +15,7 @@ use crate::server::{LogLevel, Server};
 pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<u64, LoadError> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
+    let has_aof = server.archive.is_some() && peek::has_aof(&*server.disk, &executor.control().config);
     let (recovery, has_whole_aof) = {
         let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
         let mut reader = Reader::new(&loading, &mut files);
@@ -36,6 +37,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.persistence.schedule_rewrite();
     }
     let offset = server.journal.end().0;
+    super::archive::loaded(server, has_aof);
     if recovery == Recovery::Unverified {
         server.watched.with(|monitored| monitored.loaded_unverified());
     }

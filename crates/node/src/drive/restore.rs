@@ -71,6 +71,14 @@ impl<'s> Restore<'s> {
         self.scanner.good_up_to()
     }
 
+    /// Makes the saved file record this position, from which a server can continue the archive without a new base.
+    pub fn set_position(&self, position: &::archive::format::Fork) {
+        if let Some(id) = journal::ReplId::parse(position.id.as_bytes()) {
+            let (history, offset) = (journal::History::new(id), journal::ReplOffset(position.offset));
+            self.executor.server.journal.restart(history, offset, Some(self.replay.db()));
+        }
+    }
+
     /// The number of keys.
     pub fn keys(&mut self) -> u64 {
         let count = |shard: &mut Shard| {

@@ -30,6 +30,11 @@ impl Default for Replay {
 }
 
 impl Replay {
+    /// The selected database.
+    pub(crate) fn db(&self) -> keyspace::DbIndex {
+        self.client.db
+    }
+
     /// Executes one command.
     pub fn execute(&mut self, executor: &mut Executor<'_>, args: Args<'_>) -> Result<(), Refused> {
         self.execute_beside(executor, args, &mut Nobody)

@@ -10,6 +10,7 @@
 
 mod error;
 mod files;
+pub mod peek;
 mod progress;
 mod recover;
 mod snapshot;

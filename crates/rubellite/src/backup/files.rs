@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read};
 use std::net::ToSocketAddrs;
 use std::path::Path;
 
-use archive::format::{BaseInfo, ID_FILE};
+use archive::format::{BaseInfo, ID_FILE, TICKET_FILE};
 use archive::read::Target;
 use archive::{Checksum, Error};
 use node::drive::restore::Restore;
@@ -67,10 +67,15 @@ fn write_shard(
     directory: &Path,
 ) -> Result<(), Error> {
     let (dump, mut info) = (directory.join(DUMP), replayer.info(index).clone());
+    let shard = &job.plan.shards[index];
     let save = |restore: &mut Restore<'_>, edits: bool| {
         if edits {
             restore.retain(&job.options.selection).map_err(Error::Local)?;
             replayer.change_ttls(index, restore)?;
+        }
+        // In a cluster, keys may have been moved between the shards.
+        if job.is_latest() && !job.edits_keys() && !job.catalog.format.cluster {
+            restore.set_position(&shard.position(restore.offset()));
         }
         restore.save().map(|()| restore.keys()).map_err(Error::Local)
     };
@@ -98,6 +103,8 @@ fn write_shard(
     // Edited data must not become the newest backup.
     if !job.edits_keys() {
         write(&directory.join(ID_FILE), &format!("{}\n", job.catalog.format.deployment))?;
+        let ticket = shard.ticket(&job.catalog.shards[shard.name], job.is_latest(), offset);
+        write(&directory.join(TICKET_FILE), &ticket.to_text())?;
     }
     if job.catalog.format.cluster {
         write(&directory.join("nodes.conf"), &job.plan.nodes_conf(index, ids))?;

@@ -5,6 +5,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use archive::Store;
+use archive_store::Retries;
 use config::Config;
 use node::drive::{archive as threads, assemble};
 use node::server::Server;
@@ -22,6 +23,13 @@ pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Res
     let store =
         archive_store::open(&String::from_utf8_lossy(url)).map_err(|error| format!("Invalid archive-url: {error}"))?;
     let store: Arc<dyn Store> = store.into();
+    if config.archive.restore_on_start {
+        let retries = Retries::Patient(|error| log::warning(format!("Archive: {error}; retrying")));
+        let patient =
+            archive_store::open_with(&String::from_utf8_lossy(url), retries).map_err(|error| error.to_string())?;
+        super::archive_restore::restore_if_empty(server, config, &*patient)
+            .map_err(|error| format!("Fatal: archive-restore-on-start has failed: {error}"))?;
+    }
     let (sender, receiver) = mpsc::channel();
     let bases = store.clone();
     spawn("archive-bases", move || threads::run_bases(server, io_threads + assemble::ARCHIVE, &*bases))?;

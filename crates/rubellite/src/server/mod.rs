@@ -12,6 +12,7 @@
 //! (`sentinel.rs`).
 
 mod archive;
+mod archive_restore;
 mod bus;
 mod console;
 mod control;

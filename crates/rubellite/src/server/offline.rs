@@ -25,14 +25,28 @@ pub fn offline(info: &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<S
 /// As [`offline`], with renamed commands.
 pub fn offline_with(
     registry: Registry,
+    info: &BaseInfo,
+    dump: &Path,
+    scratch: Option<&Path>,
+) -> Result<Server, String> {
+    static PROCESS: Once = Once::new();
+    PROCESS.call_once(|| {
+        structures::hash::seed(entropy::seed(), entropy::seed());
+        let mut config = Config::default();
+        config.general.loglevel = LogLevel::Nothing;
+        log::set(settings::log_settings(&config));
+    });
+    beside_server(registry, info, dump, scratch)
+}
+
+/// The same in a process that already has its hash seed and its log.
+pub fn beside_server(
+    registry: Registry,
     &BaseInfo { databases, is_site, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
 ) -> Result<Server, String> {
-    static SEED: Once = Once::new();
-    SEED.call_once(|| structures::hash::seed(entropy::seed(), entropy::seed()));
     let mut config = Config::default();
-    config.general.loglevel = LogLevel::Nothing;
     (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
     config.clients.proto_max_bulk_len = i64::MAX as u64;
     // The name is not stored.
@@ -43,7 +57,6 @@ pub fn offline_with(
         config.cluster.enabled = true;
         config.cluster.config_file = scratch.join("nodes.conf").as_os_str().as_bytes().to_vec();
     }
-    log::set(settings::log_settings(&config));
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
     let host = Arc::new(ProcessHost::new(waker, Arc::default(), None));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };

@@ -32,16 +32,28 @@ pub const CHECKS: &[Check] = &[
         name: "archive-behind",
         gravity: Danger,
         title: "Writes are not reaching the archive",
-        why: "They cannot be restored from archive-url until the store takes them.",
+        why: "They cannot be restored from archive-url until a primary has uploaded them.",
         look: Look::Data(|server| {
             let lag = server.info.int("archive_lag_seconds")?;
             let interval = server.config.int("archive-interval").unwrap_or(1);
+            let age = server.info.int("archive_restorable_age_seconds").unwrap_or(0);
             let fact = match server.info.text("archive_last_error") {
+                "" if age > interval + 120 => format!("the newest restorable time is {} old", several(age, "second")),
                 "" if lag <= interval + 60 => return None,
                 "" => format!("the oldest unarchived write is {} old", several(lag, "second")),
                 error => crate::text::shown(error),
             };
             Some(Case::new(fact).tell(server, "ARCHIVE STATUS"))
+        }),
+    },
+    Check {
+        name: "archive-retention",
+        gravity: Warning,
+        title: "Expired objects stay in the archive",
+        why: "The archive grows without limit, unless a lifecycle rule of the bucket deletes them.",
+        look: Look::Data(|server| {
+            let error = Some(server.info.text("archive_retention_error")).filter(|error| !error.is_empty())?;
+            Some(Case::new(crate::text::shown(error)).tell(server, "ARCHIVE STATUS"))
         }),
     },
     Check {
@@ -139,6 +151,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("save-failed", "rdb_last_bgsave_status:err"),
     ("aof-failed", "aof_last_write_status:err"),
     ("archive-behind", "archive_lag_seconds:300"),
+    ("archive-behind", "archive_lag_seconds:0; archive_restorable_age_seconds:300"),
+    ("archive-retention", "archive_retention_error:denied"),
     ("unsaved-keys", "unsaved_keys:3"),
     ("empty-restart", "save=; appendonly=no; connected_slaves:2"),
     ("nothing-kept", "save=; appendonly=no; connected_slaves:0; maxmemory_policy:noeviction; maxmemory:0"),

@@ -7,15 +7,15 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use ::archive::format::{Base, BaseInfo};
-use ::archive::{Checksum, Error, Store, Timeline};
+use ::archive::{Checksum, Error, Maintenance, Store, Timeline};
 use engine::background::Sleeper;
 use engine::lease::Taken;
 use persistence::export::{Closed, Export, Sink, Step};
 use platform::disk::{DiskError, ScratchFile};
 use platform::replication_id;
 
-use super::{POLL, answer, failure};
-use crate::archive::{Archive, Work};
+use super::{POLL, answer, failure, monotonic_ms};
+use crate::archive::{Archive, Goal, Work};
 use crate::commands;
 use crate::drive::snapshot;
 use crate::run::{Executor, OwnTask};
@@ -23,8 +23,6 @@ use crate::server::{LogLevel, Server};
 
 /// Bytes that are gathered before a write to the file.
 const WRITE: usize = 256 * 1024;
-/// The longest time between two runs of retention, in ms.
-const MAINTENANCE_MS: i64 = 3_600_000;
 /// The pause after a failure, in ms.
 const RETRY_MS: i64 = 5000;
 /// A snapshot yields the CPU for half of this time after working this long.
@@ -32,18 +30,33 @@ const SLICE: Duration = Duration::from_millis(2);
 
 /// Runs until the server exits. The thread is executor `me`.
 pub fn run(server: &Server, me: usize, store: &dyn Store) {
-    let Some(archive) = &server.archive else { return };
-    let (mut unsent, mut failed_at, mut maintained) = (None::<Snapshot>, 0, (0, None));
+    let mut bases = Bases::default();
     while !server.is_over() {
         server.host.sleep(POLL);
+        bases.step(server, me, store);
+    }
+}
+
+/// The state of the thread.
+#[derive(Default)]
+pub struct Bases {
+    unsent: Option<Snapshot>,
+    /// A base was begun and is not stored yet.
+    is_unfinished: bool,
+    /// Monotonic.
+    retry_at: i64,
+    maintenance: Maintenance,
+}
+
+impl Bases {
+    /// Does the most urgent work that is due.
+    pub fn step(&mut self, server: &Server, me: usize, store: &dyn Store) {
+        let Some(archive) = &server.archive else { return };
         let (control, status) = (server.control.load(), archive.archiver.status());
-        let (config, now) = (&control.config, server.engine.clock().unix_millis());
-        unsent.take_if(|snapshot| status.timeline.as_ref() != Some(&snapshot.timeline));
-        if control.is_replica() {
-            archive.report(Work::Bases, None);
-            continue;
-        }
-        if !control.loading && !server.journal.is_awake() {
+        let (config, now) = (&control.config.archive, server.engine.clock().unix_millis());
+        self.unsent.take_if(|snapshot| status.timeline.as_ref() != Some(&snapshot.timeline));
+        // A replica that is promoted before its first sync has no journal.
+        if !control.is_replica() && !control.loading && !server.journal.is_awake() {
             with_global_lock(server, me, |executor| {
                 if !executor.control().is_replica() {
                     server.journal.wake(replication_id(&*server.host));
@@ -51,32 +64,46 @@ pub fn run(server: &Server, me: usize, store: &dyn Store) {
                 }
             });
         }
-        let is_requested =
-            archive.requested(Work::Bases).is_some_and(|time| status.base.is_none_or(|base| base.time <= time));
-        let may_try = is_requested || !(failed_at..failed_at + RETRY_MS).contains(&now);
-        let Some(timeline) = status.timeline.as_ref().filter(|_| may_try) else { continue };
-        let retention = config.archive.retention as i64 * 1000;
-        let is_due = status.base.is_none_or(|base| now - base.time >= config.archive.base_interval as i64 * 1000);
-        let result = if is_due || unsent.is_some() || is_requested {
-            store_base(server, me, store, archive, timeline, &mut unsent)
-        } else if status.covers(0)
-            && (maintained.1 != status.base || now - maintained.0 >= retention.min(MAINTENANCE_MS))
-        {
-            archive.archiver.maintain(store, now - retention).map(|deleted| {
-                maintained = (now, status.base);
-                if deleted > 0 {
-                    server
-                        .host
-                        .log(LogLevel::Notice, &format!("Archive: deleted {deleted} objects beyond archive-retention"));
-                }
-            })
-        } else {
-            continue;
+        let Some(timeline) = status.timeline.as_ref().filter(|_| !control.is_replica()) else {
+            return [Work::Bases, Work::Retention].into_iter().for_each(|work| archive.forget(work));
         };
-        archive.report(Work::Bases, result.as_ref().err());
-        if let Err(error) = result {
-            failed_at = server.engine.clock().unix_millis();
-            answer(server, archive, failure(&error), |request| request.work == Work::Bases || status.base.is_none());
+        let is_requested =
+            archive.requested(Goal::Base).is_some_and(|time| status.base.is_none_or(|base| base.time <= time));
+        if !is_requested && monotonic_ms(server) < self.retry_at {
+            return;
+        }
+        let is_due = status.base.is_none_or(|base| now - base.time >= config.base_interval as i64 * 1000);
+        let result = if status.is_surveyed && (is_due || self.is_unfinished || is_requested) {
+            let stored = store_base(server, me, store, archive, timeline, &mut self.unsent);
+            self.is_unfinished = stored != Ok(true);
+            stored
+        } else {
+            self.maintenance.audit(&archive.archiver, store, (now, monotonic_ms(server)))
+        };
+        if result != Ok(false) {
+            archive.report(Work::Bases, result.as_ref().err());
+        }
+        match result {
+            Ok(true) => {}
+            Ok(false) => self.expire(server, archive, store, now, config.retention as i64 * 1000),
+            Err(error) => {
+                self.retry_at = monotonic_ms(server) + RETRY_MS;
+                answer(server, archive, failure(&error), |request| request.goal == Goal::Base || status.base.is_none());
+            }
+        }
+    }
+
+    fn expire(&mut self, server: &Server, archive: &Archive, store: &dyn Store, now: i64, period: i64) {
+        match self.maintenance.expire(&archive.archiver, store, (now, monotonic_ms(server)), period) {
+            None => {}
+            Some(Err(error @ Error::Damaged { .. })) => archive.report(Work::Bases, Some(&error)),
+            Some(result) => {
+                archive.report(Work::Retention, result.as_ref().err());
+                if let Ok(deleted @ 1..) = result {
+                    let text = format!("Archive: deleted {deleted} objects beyond archive-retention");
+                    server.host.log(LogLevel::Notice, &text);
+                }
+            }
         }
     }
 }
@@ -97,7 +124,7 @@ fn with_global_lock<R>(server: &Server, me: usize, work: impl FnOnce(&mut Execut
     result
 }
 
-/// A snapshot stays in `unsent` until the store has it.
+/// A snapshot stays in `unsent` until the store has it. Returns false if none can be taken now.
 fn store_base(
     server: &Server,
     me: usize,
@@ -105,11 +132,11 @@ fn store_base(
     archive: &Archive,
     timeline: &Timeline,
     unsent: &mut Option<Snapshot>,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     if unsent.is_none() {
         *unsent = take_snapshot(server, me, timeline)?;
     }
-    let Some(Snapshot { base, info, file, .. }) = unsent else { return Ok(()) };
+    let Some(Snapshot { base, info, file, .. }) = unsent else { return Ok(false) };
     archive.archiver.store_base(
         store,
         timeline,
@@ -120,7 +147,7 @@ fn store_base(
         format!("Archive: stored a base of {} keys and {} bytes at offset {}", info.keys, info.size, base.offset);
     server.host.log(LogLevel::Notice, &text);
     *unsent = None;
-    Ok(())
+    Ok(true)
 }
 
 struct Snapshot {

@@ -3,81 +3,117 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ::archive::format::ID_FILE;
+use ::archive::format::Fork;
 use ::archive::time::{AHEAD_MS, Utc};
-use ::archive::{Error, Situation, Store, Uploader};
+use ::archive::{Error, Local, Situation, Store, StoreError, Uploader};
+use persistence::load::peek;
 use resp::error::persistence::{ARCHIVE_NOT_BEGUN, ARCHIVE_ON_REPLICA};
 
-use super::{POLL, answer, failure};
-use crate::archive::{Archive, Work, shard_name};
-use crate::control::{Control, Gate};
+use super::{POLL, answer, failure, monotonic_ms, startup};
+use crate::archive::{Archive, Goal, Work, shard_name};
+use crate::control::{Control, Gate, Role};
 use crate::server::{LogLevel, Server};
 
 /// The pause after a failure, in ms.
 const RETRY_MS: i64 = 1000;
+/// The same after the store has refused the credentials.
+const DENIED_MS: i64 = 10_000;
 /// How long a client waits for a primary that may not begin, as in a cluster that has just been created.
 const BEGIN_MS: i64 = 5000;
 
 /// Runs until the server exits, and then uploads what is left. Returns whether the archive has everything.
 pub fn run(server: &Server, store: &dyn Store) -> bool {
-    let Some(archive) = &server.archive else { return true };
-    let (mut uploader, mut retry_at) = (Uploader::default(), 0);
-    let mut deployment = read_id(server);
-    let (mut ended_at, monotonic_ms) = (None, || (server.engine.clock().nanos() / 1_000_000) as i64);
-    loop {
-        let control = server.control.load();
-        let now = server.engine.clock().unix_millis();
-        if server.is_over() && ended_at.is_none() {
-            ended_at = Some(server.journal.seal_time(now).1);
+    let mut logs = Logs::default();
+    while !server.is_over() {
+        server.host.sleep(logs.step(server, store));
+    }
+    // A log covers only the milliseconds before its own.
+    let (_, ended_at) = server.journal.seal_time(server.engine.clock().unix_millis());
+    server.host.sleep(Duration::from_millis(2));
+    logs.finish(server, store);
+    let is_writing = logs.uploader.is_some() && !server.control.load().is_replica();
+    !is_writing || server.archive.iter().all(|archive| archive.archiver.status().covers(ended_at + 1))
+}
+
+/// The state of the thread.
+#[derive(Default)]
+pub struct Logs {
+    /// `None` until the data are loaded.
+    uploader: Option<Uploader>,
+    /// The monotonic time of the last failure, and the pause after it.
+    failed: Option<(i64, i64)>,
+    /// The position of the snapshot file, and the count and time of the saves when it was read.
+    snapshot: (Option<Fork>, Option<(u64, i64)>),
+}
+
+impl Logs {
+    /// Does what is due, and returns how long to sleep.
+    pub fn step(&mut self, server: &Server, store: &dyn Store) -> Duration {
+        let Some(archive) = &server.archive else { return POLL };
+        let is_requested = [Goal::Flush, Goal::Base, Goal::Takeover].iter().any(|it| archive.requested(*it).is_some());
+        if self
+            .failed
+            .is_some_and(|(at, pause)| monotonic_ms(server) < at + if is_requested { RETRY_MS } else { pause })
+        {
+            return POLL;
         }
-        let is_requested = archive.requested(Work::Logs).is_some() || archive.requested(Work::Bases).is_some();
-        if control.recovering || monotonic_ms() < retry_at && ended_at.is_none() {
-            if ended_at.is_some() {
-                return true;
-            }
-            server.host.sleep(POLL);
-            continue;
+        match (self.attempt(server, archive, store, false), is_requested) {
+            (true, true) => Duration::from_millis(1),
+            (true, false) => Duration::ZERO,
+            (false, true) => POLL / 10,
+            (false, false) => POLL,
         }
-        let status = archive.archiver.status();
-        if status.timeline.is_none() && uploader.deployment().is_none() {
-            // An operator may have written it to resolve a conflict.
-            deployment = read_id(server);
+    }
+
+    /// Uploads the last logs of a server that has stopped.
+    pub fn finish(&mut self, server: &Server, store: &dyn Store) {
+        while server.archive.as_ref().is_some_and(|archive| self.attempt(server, archive, store, true)) {}
+    }
+
+    /// Returns whether it has made progress.
+    fn attempt(&mut self, server: &Server, archive: &Archive, store: &dyn Store, is_closing: bool) -> bool {
+        let (control, files) = (server.control.load(), Files(server));
+        if self.uploader.is_none() && !control.recovering {
+            self.uploader = archive.take_loaded().map(|loaded| Uploader::new(loaded, &files));
         }
-        let mut situation = situation(server, &control, now);
-        situation.deployment = deployment.clone();
+        let Some(uploader) = &mut self.uploader else { return false };
+        let before = archive.archiver.status();
+        if is_closing && control.is_replica() && before.timeline.is_none() {
+            return false;
+        }
+        let saves = server.persistence.status().history;
+        if self.snapshot.1.replace((saves.saves, saves.last_save)) != self.snapshot.1 {
+            self.snapshot.0 = peek::snapshot_position(&*server.disk, &control.config).map(startup::fork);
+        }
+        let takeover = archive.requested(Goal::Takeover);
         // A client that waits for a base needs no log before that base is stored.
-        situation.is_urgent = ended_at.is_some() || archive.requested(Work::Logs).is_some() && status.base.is_some();
-        let began = monotonic_ms();
-        let result =
-            uploader.step(&archive.archiver, store, &situation, &|| server.host.sleep(Duration::from_millis(1)));
-        let result = result.and_then(|has_worked| save_id(server, &uploader, &mut deployment).map(|()| has_worked));
+        let awaits_writer = archive.requested(Goal::Base).is_some() && before.timeline.is_none();
+        let is_urgent = takeover.is_some() || archive.requested(Goal::Flush).is_some() || awaits_writer;
+        let (_, now) = server.journal.seal_time(server.engine.clock().unix_millis());
+        let snapshot = self.snapshot.0.clone();
+        let situation = Situation { snapshot, is_urgent, is_closing, takeover, ..situation(server, &control, now) };
+        let result = uploader.step(&archive.archiver, store, &files, &situation);
         match &result {
             Ok(false) => {}
-            Ok(true) => archive.report(Work::Logs, clock_fault(server, archive).as_ref()),
+            Ok(true) => archive.report(Work::Logs, clock_fault(server, archive).or(uploader.warning()).as_ref()),
+            // A planned failover has overtaken the step.
+            Err(Error::Refused(_)) if server.control.load().is_replica() => {}
             Err(error) => {
                 archive.report(Work::Logs, Some(error));
-                answer(server, archive, failure(error), |request| request.time <= now);
-                retry_at = monotonic_ms() + RETRY_MS;
+                // A takeover that came during the step gets its own attempt.
+                answer(server, archive, failure(error), |request| {
+                    request.time <= now && (request.goal != Goal::Takeover || takeover.is_some())
+                });
+                let is_denied = matches!(error, Error::Store { cause: StoreError::Denied(_), .. });
+                self.failed = Some((monotonic_ms(server), if is_denied { DENIED_MS } else { RETRY_MS }));
             }
         }
-        if control.is_replica() && status.timeline.is_none() {
-            // Listing a large directory is slow, and a replica is in no hurry.
-            retry_at = retry_at.max(monotonic_ms() + (monotonic_ms() - began).min(RETRY_MS));
+        let epoch = archive.archiver.status().epoch;
+        if epoch > before.epoch {
+            server.host.log(LogLevel::Notice, &format!("Archive: this server is the writer, in epoch {epoch}"));
         }
-        if is_requested {
-            answer_requests(server, archive, &situation);
-        }
-        if let Some(ended_at) = ended_at {
-            let is_complete = !situation.is_primary || archive.archiver.status().covers(ended_at + 1);
-            if is_complete || result.is_err() || result == Ok(false) && now > ended_at + 1 {
-                return is_complete;
-            }
-        }
-        if result != Ok(true) {
-            server.host.sleep(if is_requested || ended_at.is_some() { POLL / 10 } else { POLL });
-        } else if situation.is_urgent {
-            server.host.sleep(Duration::from_millis(1));
-        }
+        answer_requests(server, archive, &situation);
+        result == Ok(true)
     }
 }
 
@@ -93,11 +129,14 @@ fn situation(server: &Server, control: &Control, now: i64) -> Situation {
     let mut cluster_shards: Vec<String> = nodes.map(|node| node.shard.to_string()).collect();
     cluster_shards.sort_unstable();
     cluster_shards.dedup();
+    let aof = &server.persistence.aof;
     Situation {
         now,
         shard: shard_name(control),
         cluster_shards,
-        deployment: None,
+        monotonic: monotonic_ms(server),
+        is_linked: matches!(control.role, Role::Replica { online: true, .. }),
+        fsynced: (aof.is_on() && !aof.is_incomplete()).then(|| server.journal.fsynced.get().0),
         is_primary: !control.is_replica(),
         may_begin: control.guard.is_none()
             && matches!(control.gate, Gate::Off | Gate::Open)
@@ -106,15 +145,15 @@ fn situation(server: &Server, control: &Control, now: i64) -> Situation {
         committed: if server.durability.is_on() { server.journal.committed.get().0 } else { u64::MAX },
         // Early by one poll, so that no write waits longer than the interval.
         interval: i64::from(control.config.archive.interval) * 1000 - POLL.as_millis() as i64,
-        is_urgent: false,
+        ..Situation::default()
     }
 }
 
 fn answer_requests(server: &Server, archive: &Archive, situation: &Situation) {
     let status = archive.archiver.status();
-    answer(server, archive, None, |request| match request.work {
-        Work::Logs => status.covers(request.time + 1),
-        Work::Bases => status.covers(0) && status.base.is_some_and(|base| base.time > request.time),
+    answer(server, archive, None, |request| match request.goal {
+        Goal::Flush | Goal::Takeover => status.covers(request.time + 1),
+        Goal::Base => status.covers(0) && status.base.is_some_and(|base| base.time > request.time),
     });
     if !situation.is_primary {
         answer(server, archive, Some(ARCHIVE_ON_REPLICA), |request| request.time < situation.now);
@@ -123,16 +162,18 @@ fn answer_requests(server: &Server, archive: &Archive, situation: &Situation) {
     }
 }
 
-fn read_id(server: &Server) -> Option<String> {
-    let text = server.disk.read(Path::new(ID_FILE)).ok()??;
-    Some(String::from_utf8_lossy(&text).trim().to_owned()).filter(|id| !id.is_empty())
-}
+struct Files<'s>(&'s Server);
 
-fn save_id(server: &Server, uploader: &Uploader, saved: &mut Option<String>) -> Result<(), Error> {
-    let Some(id) = uploader.deployment().filter(|id| saved.as_deref() != Some(*id)) else { return Ok(()) };
-    let written = server.disk.replace(Path::new(ID_FILE), format!("{id}\n").as_bytes());
-    written.map_err(|error| Error::Local(error.to_string()))?;
-    server.host.log(LogLevel::Notice, &format!("Archive: this server belongs to deployment {id}"));
-    *saved = Some(id.to_owned());
-    Ok(())
+impl Local for Files<'_> {
+    fn read(&self, name: &str) -> Option<Vec<u8>> {
+        self.0.disk.read(Path::new(name)).ok()?
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<(), Error> {
+        self.0.disk.replace(Path::new(name), text.as_bytes()).map_err(|error| Error::Local(error.to_string()))
+    }
+
+    fn pause(&self) {
+        self.0.host.sleep(Duration::from_millis(1));
+    }
 }

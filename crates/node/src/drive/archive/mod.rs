@@ -2,11 +2,13 @@
 
 mod bases;
 mod logs;
+mod startup;
 
 use std::time::Duration;
 
-pub use self::bases::run as run_bases;
-pub use self::logs::run as run_logs;
+pub use self::bases::{Bases, run as run_bases};
+pub use self::logs::{Logs, run as run_logs};
+pub(super) use self::startup::loaded;
 use crate::archive::{Archive, Request};
 use crate::server::Server;
 
@@ -18,6 +20,10 @@ fn answer(server: &Server, archive: &Archive, error: Option<resp::error::Error>,
     for Request { client, thread, .. } in archive.take_requests(is_over) {
         server.clients.mailboxes[thread].post(session::Letter::Answered { client, error: error.clone(), offset: 0 });
     }
+}
+
+fn monotonic_ms(server: &Server) -> i64 {
+    (server.engine.clock().nanos() / 1_000_000) as i64
 }
 
 fn failure(error: &::archive::Error) -> Option<resp::error::Error> {

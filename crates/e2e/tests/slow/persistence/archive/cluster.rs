@@ -70,6 +70,7 @@ fn undo_a_flush_across_resharding(archive: &Archive) {
     moment.check_on(&cluster.nodes);
     let mut client = e2e::cluster::Client::of(&cluster.nodes).patient();
     (0..moment.acknowledged).step_by(7).for_each(|key| client.expect(&key.to_string(), "value", wait::PATIENCE));
+    cluster.nodes.iter().for_each(|node| node.connect().expect("ARCHIVE TAKEOVER", "OK"));
     // The first round waits for the bases. Only then can every shard cover the same time.
     cluster.nodes.iter().chain(&cluster.nodes).for_each(flush);
     moment.check_on(&archive.restore(&[]));
@@ -111,6 +112,18 @@ fn no_key_is_lost_on_its_way_to_a_shard_whose_clock_is_fast() {
     for time in times {
         assert_eq!(keys(&archive.restore(&["--to-time", &time])), Vec::from_iter(0..300), "at {time}");
     }
+}
+
+#[test]
+fn a_node_without_data_files_restores_its_shard() {
+    let (archive, arguments) = (Archive::in_directory(), [NODE, &["--archive-restore-on-start", "yes"]].concat());
+    let mut cluster = create((0..3).map(|_| archive.start(&arguments)).collect());
+    (0..100).map(|key| key.to_string()).collect::<Vec<_>>().iter().map(String::as_str).for_each(writer(&cluster.nodes));
+    flush(&cluster.nodes[1]);
+    cluster.nodes[1].kill_and_restart();
+    cluster.wait_until_whole();
+    flush(&cluster.nodes[1]);
+    assert_eq!(keys(&cluster.nodes), Vec::from_iter(0..100));
 }
 
 #[test]

@@ -114,6 +114,16 @@ fn clients_go_on_while_the_store_hangs_for_a_minute() {
 }
 
 #[test]
+fn one_large_value_leaves_no_gap() {
+    let archive = Archive::in_directory();
+    let server = archive.start(&["--repl-backlog-disk-size", "0"]);
+    flush(&server);
+    assert!(!server.connect().call(&["SET", "large", &"v".repeat(400 << 20)]).unwrap().is_error());
+    flush(&server);
+    assert_eq!(server.info("archive_gaps"), "0");
+}
+
+#[test]
 fn refused_credentials_are_reported_and_never_shown() {
     let (mut archive, _s3) = s3::bucket();
     archive.environment.push(("AWS_SECRET_ACCESS_KEY", format!("{SECRET}-either")));

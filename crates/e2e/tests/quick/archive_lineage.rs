@@ -1,0 +1,105 @@
+//! Which server continues an archive. The rules are tested in the `archive` crate; here they meet real files.
+
+use std::fs;
+use std::path::Path;
+
+use e2e::{Program, Server};
+
+use crate::support::archive::{Archive, flush};
+
+fn with_a_key(archive: &Archive, arguments: &[&str]) -> Server {
+    let server = archive.start(&[&["--save", ""], arguments].concat());
+    flush(&server);
+    server.connect().expect("SET first 1", "OK");
+    flush(&server);
+    server
+}
+
+fn restored_keys(archive: &Archive) -> i64 {
+    archive.restore(&[])[0].run("DBSIZE").integer()
+}
+
+fn bases(archive: &Archive) -> usize {
+    archive.run(&["archive", "list", &archive.url]).stdout.lines().filter(|line| line.starts_with("  base")).count()
+}
+
+#[test]
+fn a_server_that_restarts_empty_needs_a_takeover() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &[]);
+    server.kill_and_restart();
+    let reply = server.run("ARCHIVE FLUSH").to_string();
+    assert!(reply.contains("started empty") && reply.contains("ARCHIVE TAKEOVER"), "{reply}");
+    assert_eq!([server.info("archive_state"), server.info("archive_restorable_time")], ["fenced", "0"]);
+    assert_eq!(restored_keys(&archive), 1);
+    server.connect().expect("ARCHIVE TAKEOVER", "OK");
+    assert_ne!(server.info("archive_restorable_time"), "0");
+    assert_eq!(restored_keys(&archive), 0);
+}
+
+#[test]
+fn a_restart_continues_without_a_new_base() {
+    for appendonly in ["yes", "no"] {
+        let archive = Archive::in_directory();
+        let mut server = with_a_key(&archive, &["--appendonly", appendonly]);
+        server.connect().expect("SAVE", "OK");
+        server.kill_and_restart();
+        server.connect().expect("SET second 2", "OK");
+        server.connect().expect("ARCHIVE FLUSH", "OK");
+        assert_eq!((restored_keys(&archive), bases(&archive)), (2, 1), "appendonly {appendonly}");
+    }
+}
+
+#[test]
+fn an_empty_server_restores_itself_at_every_start() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    for count in 1..4 {
+        server.kill_and_restart();
+        assert_eq!(server.run("INCR first").integer(), count + 1);
+        server.connect().expect("ARCHIVE FLUSH", "OK");
+    }
+    assert_eq!(bases(&archive), 1);
+}
+
+#[test]
+fn an_archive_of_format_1_is_continued() {
+    fn copy(from: &Path, to: &Path) {
+        fs::create_dir_all(to).unwrap();
+        for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+            let (from, to) = (entry.path(), to.join(entry.file_name()));
+            if from.is_dir() { copy(&from, &to) } else { fs::copy(from, to).map(drop).unwrap() }
+        }
+    }
+    let (archive, restored) = (Archive::in_directory(), tempfile::tempdir().unwrap());
+    copy(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../archive/fixtures/format-1/failover"),
+        archive.directory.path(),
+    );
+    assert!(archive.restore_into(restored.path(), &[]).status.success());
+    let start = |files: &[&str]| {
+        let server = Server::prepare(&Program::ours(), &["--archive-retention", "36500d"]);
+        files.iter().for_each(|name| _ = fs::copy(restored.path().join(name), server.file(name)).unwrap());
+        archive.boot(server)
+    };
+    assert!(start(&["archive.id"]).run("ARCHIVE FLUSH").to_string().contains("started empty"));
+    let server = start(&["archive.id", "dump.rdb"]);
+    server.connect().expect("SET upgraded 1", "OK");
+    server.connect().expect("ARCHIVE FLUSH", "OK");
+    let history = server.info("master_replid");
+    assert_eq!(archive.restore(&["--history", &history])[0].run("EXISTS after-flush upgraded").integer(), 2);
+}
+
+#[test]
+fn a_site_flush_is_listed() {
+    let archive = Archive::in_directory();
+    let server = with_a_key(&archive, &["--site-name", "eu"]);
+    server.connect().expect("SITE FLUSH", "OK");
+    flush(&server);
+    let list = archive.run(&["archive", "list", &archive.url]).stdout;
+    let line = list.lines().find(|line| line.contains("SITE FLUSH")).unwrap_or_else(|| panic!("{list}"));
+    assert_eq!(
+        archive.restore(&["--to-time", line.split_whitespace().nth(2).unwrap()])[0].run("GET first").text(),
+        "1"
+    );
+}

@@ -1,0 +1,35 @@
+//! What a start would find in the working directory, without loading it.
+
+use ::aof::Names;
+use config::Config;
+use journal::{ReplId, ReplOffset};
+use platform::disk::{self, Disk};
+use rdb::{Decoder, Event};
+
+/// The replication ID and offset are among the first auxiliary fields.
+const HEAD: usize = 4096;
+
+/// Whether a start would load an AOF.
+pub fn has_aof(disk: &dyn Disk, config: &Config) -> bool {
+    let name = &config.aof.appendfilename;
+    let manifest = disk::path(&config.aof.appenddirname).join(disk::path(&Names::new(name).manifest()));
+    config.aof.appendonly && disk.len(&manifest).or_else(|| disk.len(disk::path(name))).is_some()
+}
+
+/// The position that the snapshot file records, if there is one.
+pub fn snapshot_position(disk: &dyn Disk, config: &Config) -> Option<(ReplId, ReplOffset)> {
+    let mut head = [0; HEAD];
+    let len = disk.open(disk::path(&config.snapshot.dbfilename)).ok()??.read_at(0, &mut head).ok()?;
+    let (mut decoder, mut id) = (Decoder::new(rdb::decode::Options::default()), None);
+    decoder.feed(&head[..len]);
+    loop {
+        match decoder.next().ok()?? {
+            Event::Aux { name: b"repl-id", value } => id = ReplId::parse(value),
+            Event::Aux { name: b"repl-offset", value } => {
+                return Some((id?, ReplOffset(str::from_utf8(value).ok()?.parse().ok()?)));
+            }
+            Event::Header(_) | Event::Aux { .. } => {}
+            _ => return None,
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! `archive-restore-on-start`: a primary without data files gets a snapshot file from its archive, which it then loads.
+
+use std::path::Path;
+
+use archive::catalog::Catalog;
+use archive::format::{ID_FILE, TICKET_FILE, Ticket};
+use archive::plan::ShardPlan;
+use archive::{Error, Store};
+use config::Config;
+use node::drive::restore::Restore;
+use node::server::Server;
+use persistence::load::peek;
+use platform::disk;
+use runtime::log;
+
+use super::offline;
+
+/// Does nothing if the server has data files or a primary, or if the archive has no data of its shard.
+pub fn restore_if_empty(server: &Server, config: &Config, store: &dyn Store) -> Result<(), Error> {
+    let (control, dump) = (server.control.load(), disk::path(&config.snapshot.dbfilename));
+    let is_replica = control.is_replica() || control.cluster.as_ref().is_some_and(|view| !view.me().is_primary);
+    if is_replica || server.disk.len(dump).is_some() || peek::has_aof(&*server.disk, config) {
+        return Ok(());
+    }
+    let catalog = match Catalog::read(store) {
+        Err(Error::NoArchive) => return Ok(()),
+        catalog => catalog?,
+    };
+    let Some((name, shard)) = catalog.shards.get_key_value(&node::archive::shard_name(&control)) else { return Ok(()) };
+    let Some(plan) = ShardPlan::latest(name, shard)? else { return Ok(()) };
+    log::notice("Archive: there are no data files, so the latest archived data are being restored");
+    let own = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?.map(|bytes| Ticket::parse(&bytes));
+    let write = |name: &str, text: String| server.disk.replace(Path::new(name), text.as_bytes()).map_err(local);
+    let info = plan.base_info(store)?;
+    let scratch = config.cluster.enabled.then(|| tempfile::tempdir_in(".")).transpose().map_err(local)?;
+    let target = offline::beside_server(
+        server.registry.clone(),
+        &info,
+        dump,
+        scratch.as_ref().map(|directory| directory.path()),
+    )
+    .map_err(local)?;
+    let mut restore = Restore::new(&target);
+    plan.restore(store, &info, &mut restore, &|_| ())?;
+    let Ticket { restored, position, .. } = plan.ticket(shard, true, restore.offset());
+    write(ID_FILE, format!("{}\n", catalog.format.deployment))?;
+    write(TICKET_FILE, Ticket { restored, position, is_transient: true, ..own.unwrap_or_default() }.to_text())?;
+    restore.set_position(&plan.position(restore.offset()));
+    restore.save().map_err(local)
+}
+
+fn local(cause: impl ToString) -> Error {
+    Error::Local(cause.to_string())
+}
