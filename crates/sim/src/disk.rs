@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::{
-    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
+    Syncer,
 };
 
 use crate::random::Random;
@@ -295,7 +296,28 @@ impl Use<'_> {
     }
 }
 
+/// A file without a name, which ends with its process.
+struct Scratch(Vec<u8>);
+
+impl ScratchFile for Scratch {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let end = offset as usize + bytes.len();
+        self.0.resize(self.0.len().max(end), 0);
+        self.0[offset as usize..end].copy_from_slice(bytes);
+        Ok(())
+    }
+
+    fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()> {
+        into.copy_from_slice(&self.0[offset as usize..][..into.len()]);
+        Ok(())
+    }
+}
+
 impl Disk for SimDisk {
+    fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
+        Ok(Box::new(Scratch(Vec::new())))
+    }
+
     fn make_folder(&self, path: &Path) -> Result<PathBuf> {
         Ok(path.components().filter(|part| *part != Component::CurDir).collect())
     }

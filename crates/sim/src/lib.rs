@@ -11,7 +11,7 @@
 //! faults are healed, and the nodes must agree within a bounded time (*convergence*).
 //!
 //! Invariants
-//! 1. A run is a function of its seed and scenario: no threads, real clocks, files or randomly ordered maps. Every
+//! 1. A run is a function of its seed and scenario: no concurrency, real clocks, files or randomly ordered maps. Every
 //!    reproduction checks that equal seeds give equal traces.
 //! 2. The code under test is the real `node::server::Server` with its `Worker`, `Follower` and `ReplicationCron`. This
 //!    crate replaces only `rubellite` and `runtime`: sockets, timers and threads.

@@ -7,6 +7,7 @@
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, migrate, failover, force
 //!   rest-ms    600           how long it rests in between
 //!   site       cluster 2 1   one line for each active-active site: single, sentinel, or a cluster's shards and replicas
+//!   archive    yes           the servers share an archive, and the run draws its own faults
 //!   clients    1..3
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
@@ -92,6 +93,8 @@ pub struct Scenario {
     pub shards: Span,
     /// Active-active sites. With any, they are the whole deployment.
     pub sites: Vec<SiteShape>,
+    /// Whether the run is about an archive.
+    pub archive: bool,
     /// What the operator of a cluster does.
     pub chores: Chores,
     /// How long the operator rests between two chores, on average, in ms.
@@ -157,6 +160,7 @@ impl Scenario {
             name: name.to_owned(),
             shards: one(0),
             sites: Vec::new(),
+            archive: false,
             chores: Chores::default(),
             rest_ms: 600,
             tags: 12,
@@ -194,6 +198,7 @@ impl Scenario {
         match key {
             "shards" => self.shards = Span::parse(value)?,
             "site" => self.sites.push(SiteShape::parse(value)?),
+            "archive" if value == "yes" => self.archive = true,
             "chore" => {
                 let (name, weight) = value.split_once(char::is_whitespace)?;
                 let weight = weight.trim().parse().ok()?;

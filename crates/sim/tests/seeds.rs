@@ -28,6 +28,7 @@ macro_rules! scenarios {
 }
 
 scenarios! {
+    archive: "archive.txt",
     cluster: "cluster.txt",
     cluster_migration: "cluster-migration.txt",
     cluster_planned: "cluster-planned.txt",

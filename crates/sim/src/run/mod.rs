@@ -4,6 +4,7 @@
 //!   build ─► faults happen, clients write ─► heal: all faults are over, everybody runs ─► converge ─► final checks
 //! ```
 
+mod archive;
 mod cluster;
 mod cluster_restart;
 mod durable;
@@ -176,6 +177,7 @@ impl<'s> World<'s> {
         let shards = scenario.shards.draw(&mut shape) as usize;
         let servers = shards.max(1) * (1 + scenario.replicas.draw(&mut shape) as usize);
         let servers = scenario.sites.iter().map(|site| site.servers()).reduce(|sum, n| sum + n).unwrap_or(servers);
+        let servers = if scenario.archive { 0 } else { servers };
         let sentinels = scenario.sentinels.draw(&mut shape) as usize;
         let clients = scenario.clients.draw(&mut shape) as usize;
         let think = scenario.think_ms.draw(&mut shape) * 1000;
@@ -299,6 +301,9 @@ impl<'s> World<'s> {
     }
 
     fn live(&mut self) -> Result<(), String> {
+        if self.scenario.archive {
+            return self.live_with_archive();
+        }
         if !self.scenario.sites.is_empty() {
             return self.live_as_sites();
         }
