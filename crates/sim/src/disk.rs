@@ -384,7 +384,8 @@ impl Disk for SimDisk {
         what.step(&mut state)?;
         let bytes = state.node(from).map(|node| node.bytes.clone());
         let bytes = bytes.ok_or_else(|| what.failed(ErrorKind::NotFound, NOT_THERE))?;
-        state.make(to, bytes);
+        let node = state.make(to, bytes);
+        state.nodes.entry(node).and_modify(Node::keep);
         Ok(())
     }
 

@@ -91,7 +91,7 @@ impl Disk for SystemDisk {
     }
 
     fn copy(&self, from: &Path, to: &Path) -> Result<()> {
-        fs::copy(from, to).map(|_| ()).map_err(failed(Operation::Write, to))
+        fs::copy(from, to).and_then(|_| fs::File::open(to)?.sync_all()).map_err(failed(Operation::Write, to))
     }
 
     fn remove(&self, path: &Path) {
