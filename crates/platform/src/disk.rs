@@ -114,7 +114,7 @@ pub trait Disk: Send + Sync {
     fn take_place(&self, from: &Path, to: &Path) -> Result<()>;
     /// Gives a file a second name, under which it stays when another takes its place. Without the file nothing happens.
     fn keep(&self, path: &Path, second: &Path) -> Result<()>;
-    /// Copies a file.
+    /// Copies a file, and syncs the copy.
     fn copy(&self, from: &Path, to: &Path) -> Result<()>;
     /// Removes a file. Whether it was there nobody asks.
     fn remove(&self, path: &Path);
