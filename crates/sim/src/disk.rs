@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use platform::disk::{
-    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
+    Syncer,
 };
 
 use crate::random::Random;
@@ -80,6 +81,7 @@ struct State {
     fuse: Option<u64>,
     is_dark: bool,
     power_failures: u32,
+    delay_micros: u64,
 }
 
 impl State {
@@ -132,6 +134,10 @@ impl State {
     }
 }
 
+/// The files of a disk at one moment.
+#[derive(Debug)]
+pub struct Image(Vec<(PathBuf, Vec<u8>)>);
+
 /// The disk of one machine. It outlives its processes.
 #[derive(Clone, Default, Debug)]
 pub struct SimDisk(Arc<Mutex<State>>);
@@ -165,6 +171,16 @@ impl SimDisk {
     /// It says that it syncs and does not, or does again.
     pub fn lie(&self, lies: bool) {
         self.0.lock().lies = lies;
+    }
+
+    /// Sets how much longer each piece of background work takes.
+    pub fn set_delay(&self, micros: u64) {
+        self.0.lock().delay_micros = micros;
+    }
+
+    /// That delay, in microseconds.
+    pub fn delay(&self) -> u64 {
+        self.0.lock().delay_micros
     }
 
     /// Syncing what was appended fails, or succeeds again.
@@ -232,6 +248,20 @@ impl SimDisk {
         state.pending.clear();
     }
 
+    /// A copy of all files, as a process would read them.
+    pub fn image(&self) -> Image {
+        let state = self.0.lock();
+        Image(state.names.keys().filter_map(|path| Some((path.clone(), state.node(path)?.bytes.clone()))).collect())
+    }
+
+    /// Replaces all files with those of an image, except those named in `keep`.
+    pub fn restore(&self, image: Image, keep: &[&str]) {
+        self.wipe(keep);
+        for (path, bytes) in image.0.into_iter().filter(|(path, _)| !keep.iter().any(|name| path.ends_with(name))) {
+            self.place(&path.to_string_lossy(), bytes);
+        }
+    }
+
     /// All of a file, if there is one, whether there is power or not.
     pub fn look(&self, path: &Path) -> Option<Vec<u8>> {
         self.0.lock().node(path).map(|node| node.bytes.clone())
@@ -266,7 +296,28 @@ impl Use<'_> {
     }
 }
 
+/// A file without a name, which ends with its process.
+struct Scratch(Vec<u8>);
+
+impl ScratchFile for Scratch {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        let end = offset as usize + bytes.len();
+        self.0.resize(self.0.len().max(end), 0);
+        self.0[offset as usize..end].copy_from_slice(bytes);
+        Ok(())
+    }
+
+    fn read_exact_at(&self, offset: u64, into: &mut [u8]) -> Result<()> {
+        into.copy_from_slice(&self.0[offset as usize..][..into.len()]);
+        Ok(())
+    }
+}
+
 impl Disk for SimDisk {
+    fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
+        Ok(Box::new(Scratch(Vec::new())))
+    }
+
     fn make_folder(&self, path: &Path) -> Result<PathBuf> {
         Ok(path.components().filter(|part| *part != Component::CurDir).collect())
     }
@@ -333,7 +384,8 @@ impl Disk for SimDisk {
         what.step(&mut state)?;
         let bytes = state.node(from).map(|node| node.bytes.clone());
         let bytes = bytes.ok_or_else(|| what.failed(ErrorKind::NotFound, NOT_THERE))?;
-        state.make(to, bytes);
+        let node = state.make(to, bytes);
+        state.nodes.entry(node).and_modify(Node::keep);
         Ok(())
     }
 

@@ -11,7 +11,7 @@
 //! faults are healed, and the nodes must agree within a bounded time (*convergence*).
 //!
 //! Invariants
-//! 1. A run is a function of its seed and scenario: no threads, real clocks, files or randomly ordered maps. Every
+//! 1. A run is a function of its seed and scenario: no concurrency, real clocks, files or randomly ordered maps. Every
 //!    reproduction checks that equal seeds give equal traces.
 //! 2. The code under test is the real `node::server::Server` with its `Worker`, `Follower` and `ReplicationCron`. This
 //!    crate replaces only `rubellite` and `runtime`: sockets, timers and threads.
@@ -25,6 +25,7 @@
 //! | fault injection | `fault.rs` |
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
 //! | invariants | `check.rs`, `history.rs` |
+//! | limits on progress | `progress.rs` |
 //! | one run | `run/` |
 //! | the cluster bus with hundreds of nodes | `scale.rs` |
 //! | shrinking a failure | `shrink.rs` |
@@ -38,6 +39,7 @@ pub mod fault;
 pub mod history;
 pub mod net;
 pub mod process;
+pub mod progress;
 pub mod random;
 pub mod run;
 pub mod scale;

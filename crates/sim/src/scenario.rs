@@ -7,6 +7,7 @@
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, migrate, failover, force
 //!   rest-ms    600           how long it rests in between
 //!   site       cluster 2 1   one line for each active-active site: single, sentinel, or a cluster's shards and replicas
+//!   archive    yes           the servers share an archive, and the run draws its own faults
 //!   clients    1..3
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
@@ -16,6 +17,9 @@
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
 //!   heal-ms    20000         how long the survivors may take to agree
+//!   min-writes 100           acknowledged writes per run, on average; 1 by default
+//!   max-excused 10%          of those writes may be lost with an excuse; none by default
+//!   max-stopped 5%           of the runs may stop before the final checks; none by default
 //!   server     repl-timeout 6
 //!   fault      crash 0..4    so many of this kind, at moments that the seed draws
 //! ```
@@ -24,6 +28,7 @@ use std::fmt;
 
 use crate::fault::Name;
 use crate::process::operator::Chores;
+use crate::progress::Limits;
 use crate::random::Random;
 
 /// A number, or a range of numbers.
@@ -88,6 +93,8 @@ pub struct Scenario {
     pub shards: Span,
     /// Active-active sites. With any, they are the whole deployment.
     pub sites: Vec<SiteShape>,
+    /// Whether the run is about an archive.
+    pub archive: bool,
     /// What the operator of a cluster does.
     pub chores: Chores,
     /// How long the operator rests between two chores, on average, in ms.
@@ -120,6 +127,8 @@ pub struct Scenario {
     pub run_ms: u64,
     /// How long the survivors may take to agree.
     pub heal_ms: u64,
+    /// The progress that its runs must make.
+    pub limits: Limits,
     /// Lines of the servers' configuration.
     pub server: String,
     /// Lines of the Sentinels' configuration about the group.
@@ -151,6 +160,7 @@ impl Scenario {
             name: name.to_owned(),
             shards: one(0),
             sites: Vec::new(),
+            archive: false,
             chores: Chores::default(),
             rest_ms: 600,
             tags: 12,
@@ -167,6 +177,7 @@ impl Scenario {
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
+            limits: Limits::default(),
             server: String::new(),
             sentinel: Vec::new(),
             faults: Vec::new(),
@@ -187,6 +198,7 @@ impl Scenario {
         match key {
             "shards" => self.shards = Span::parse(value)?,
             "site" => self.sites.push(SiteShape::parse(value)?),
+            "archive" if value == "yes" => self.archive = true,
             "chore" => {
                 let (name, weight) = value.split_once(char::is_whitespace)?;
                 let weight = weight.trim().parse().ok()?;
@@ -212,6 +224,9 @@ impl Scenario {
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,
             "heal-ms" => self.heal_ms = value.parse().ok()?,
+            "min-writes" => self.limits.min_writes = value.parse().ok()?,
+            "max-excused" => self.limits.max_excused_percent = value.strip_suffix('%')?.parse().ok()?,
+            "max-stopped" => self.limits.max_stopped_percent = value.strip_suffix('%')?.parse().ok()?,
             "server" => {
                 self.server.push_str(value);
                 self.server.push('\n');

@@ -8,6 +8,7 @@ mod support;
 
 mod advisories;
 mod archive;
+mod archive_lineage;
 mod backup;
 mod bad_input;
 mod benchmark;
@@ -35,6 +36,7 @@ mod proxy;
 mod redis_8_8;
 mod replicas;
 mod replicated;
+mod restore;
 mod saved_files;
 mod sentinel_process;
 mod sites;

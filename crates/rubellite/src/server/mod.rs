@@ -12,6 +12,7 @@
 //! (`sentinel.rs`).
 
 mod archive;
+mod archive_restore;
 mod bus;
 mod console;
 mod control;
@@ -30,5 +31,5 @@ pub mod tls;
 mod traces;
 mod watchdog;
 
-pub use offline::offline;
+pub use offline::{offline, offline_with};
 pub use start::{main, sentinel_main};

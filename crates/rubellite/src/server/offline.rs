@@ -18,15 +18,35 @@ use super::host::{ProcessHost, SystemClock};
 use super::settings;
 
 /// An empty server that can hold this base, and saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
-pub fn offline(
+pub fn offline(info: &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
+    offline_with(Registry::new(Mode::Server), info, dump, scratch)
+}
+
+/// As [`offline`], with renamed commands.
+pub fn offline_with(
+    registry: Registry,
+    info: &BaseInfo,
+    dump: &Path,
+    scratch: Option<&Path>,
+) -> Result<Server, String> {
+    static PROCESS: Once = Once::new();
+    PROCESS.call_once(|| {
+        structures::hash::seed(entropy::seed(), entropy::seed());
+        let mut config = Config::default();
+        config.general.loglevel = LogLevel::Nothing;
+        log::set(settings::log_settings(&config));
+    });
+    beside_server(registry, info, dump, scratch)
+}
+
+/// The same in a process that already has its hash seed and its log.
+pub fn beside_server(
+    registry: Registry,
     &BaseInfo { databases, is_site, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
 ) -> Result<Server, String> {
-    static SEED: Once = Once::new();
-    SEED.call_once(|| structures::hash::seed(entropy::seed(), entropy::seed()));
     let mut config = Config::default();
-    config.general.loglevel = LogLevel::Nothing;
     (config.general.databases, config.cluster.databases) = (databases.max(1).into(), databases.max(1).into());
     config.clients.proto_max_bulk_len = i64::MAX as u64;
     // The name is not stored.
@@ -37,11 +57,9 @@ pub fn offline(
         config.cluster.enabled = true;
         config.cluster.config_file = scratch.join("nodes.conf").as_os_str().as_bytes().to_vec();
     }
-    log::set(settings::log_settings(&config));
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
     let host = Arc::new(ProcessHost::new(waker, Arc::default(), None));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
-    let registry = Registry::new(Mode::Server);
     assemble::assemble(
         Parts { config: Arc::new(config), declared: Vec::new(), registry, threads: 1, shards: 1 },
         platform,
