@@ -8,7 +8,7 @@
 //! |---|---|
 //! | claimed by a shard that is not giving it away | that shard, which has all of its keys; of several, the one with the higher epoch |
 //! | claimed only by a shard that is giving it away | that shard, with the keys that `MIGRATE` has moved; its own value of a key counts |
-//! | claimed by none | the shard that imports it |
+//! | claimed by none | the shard that imports it, unless a shard is missing |
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -72,7 +72,12 @@ pub(super) fn align<'a>(
     let owners = owners(&layouts);
     let assigned = layouts.iter().map(|layout| layout.assigned.min(SLOTS)).max().unwrap_or(SLOTS);
     let half_moved = layouts.iter().flat_map(|it| &it.migrating).filter(|(_, target)| !names.contains(&&**target));
-    match assigned.saturating_sub(owners.iter().flatten().count()) + half_moved.count() {
+    // A slot that is only being imported may have most of its keys on a shard that is missing.
+    let complete = match names.len() < shards.len() {
+        true => layouts.iter().flat_map(|it| each(&it.slots)).collect::<BTreeSet<_>>().len(),
+        false => owners.iter().flatten().count(),
+    };
+    match assigned.saturating_sub(complete) + half_moved.count() {
         0 => {}
         missing if scope.requires_all() || plans.is_empty() => return Err(Error::Slots { time, missing }),
         missing if point == Point::Time(time) => flaws.push(Error::Slots { time, missing }),
@@ -86,20 +91,23 @@ pub(super) fn align<'a>(
 fn drop_outdated_claims(plans: &mut [ShardPlan<'_>], point: Point) {
     let mut newest_first: Vec<_> = plans.iter_mut().collect();
     newest_first.sort_by_key(|plan| Reverse(time_of(plan)));
-    let mut is_claimed = vec![false; SLOTS];
+    // For each slot, the least epoch with which an earlier claim still counts.
+    let mut needed = vec![0; SLOTS];
     for plan in newest_first {
         let is_early = plan.ends_before(point).is_some();
         let Some(layout) = &mut plan.layout else { continue };
         if is_early {
-            let kept: Vec<u16> = each(&layout.slots).filter(|slot| !is_claimed[usize::from(*slot)]).collect();
+            let kept: Vec<u16> =
+                each(&layout.slots).filter(|slot| layout.epoch >= needed[usize::from(*slot)]).collect();
             layout.slots = kept.chunk_by(|a, b| a + 1 == *b).map(|run| (run[0], run[run.len() - 1])).collect();
         }
-        // The source of a move may still claim a slot that its target has already taken.
+        // The source of a move may still claim a slot that its target has already taken, with a higher epoch.
         let leaving: BTreeSet<u16> =
             layout.migrating.iter().map(|(slot, _)| *slot).chain(each(&layout.exporting)).collect();
-        each(&layout.slots)
-            .filter(|slot| !leaving.contains(slot))
-            .for_each(|slot| is_claimed[usize::from(slot)] = true);
+        for slot in each(&layout.slots) {
+            let epoch = if leaving.contains(&slot) { layout.epoch } else { u64::MAX };
+            needed[usize::from(slot)] = epoch.max(needed[usize::from(slot)]);
+        }
     }
 }
 

@@ -76,7 +76,14 @@ pub fn plan_for<'a>(
     {
         return Err(Error::AmbiguousOffset(offset));
     }
-    let at = |point| plan_at(store, &shards, point, catalog.format.cluster, scope);
+    let exact = Scope { allows_idle: false, ..scope.clone() };
+    let at = |point| match plan_at(store, &shards, point, catalog.format.cluster, scope) {
+        // An idle shard that lacks an arrival is not needed if the others have all slots by now.
+        Err(error @ Error::Moving { .. }) if scope.allows_idle => {
+            plan_at(store, &shards, point, catalog.format.cluster, &exact).or(Err(error))
+        }
+        result => result,
+    };
     if point != Point::Latest {
         return at(point);
     }
