@@ -64,9 +64,20 @@ pub(super) fn align<'a>(
             flaws.push(error);
         }
     }
+    let names: Vec<&str> = cuts.plans.iter().flatten().map(|plan| plan.name).collect();
+    // The last claims of a missing shard outdate older ones too.
+    if let Some(oldest) = cuts.plans.iter().flatten().filter_map(|plan| plan.ends_before(point)).min() {
+        let any_time = Scope { allows_partial: true, ..Scope::default() };
+        for (index, shard) in shards.iter().enumerate() {
+            if cuts.plans[index].is_none() && scope.requires(shard.name) {
+                cuts.plans[index] = any_time.plan(shard, point).filter(|plan| time_of(plan) > oldest);
+                cuts.read_notes(index)?;
+            }
+        }
+    }
     let mut plans: Vec<ShardPlan<'a>> = cuts.plans.into_iter().flatten().collect();
-    let names: Vec<&str> = plans.iter().map(|plan| plan.name).collect();
     drop_outdated_claims(&mut plans, point);
+    plans.retain(|plan| names.contains(&plan.name));
     plans.retain(|plan| plan.layout.as_ref().is_some_and(|it| !it.slots.is_empty() || !it.importing.is_empty()));
     let layouts: Vec<&Layout> = plans.iter().filter_map(|plan| plan.layout.as_ref()).collect();
     let owners = owners(&layouts);
