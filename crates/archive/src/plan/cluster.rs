@@ -8,7 +8,7 @@
 //! |---|---|
 //! | claimed by a shard that is not giving it away | that shard, which has all of its keys; of several, the one with the higher epoch |
 //! | claimed only by a shard that is giving it away | that shard, with the keys that `MIGRATE` has moved; its own value of a key counts |
-//! | claimed by none | the shard that imports it |
+//! | claimed by none | the shard that imports it, unless a shard is missing |
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -64,15 +64,31 @@ pub(super) fn align<'a>(
             flaws.push(error);
         }
     }
+    let names: Vec<&str> = cuts.plans.iter().flatten().map(|plan| plan.name).collect();
+    // The last claims of a missing shard outdate older ones too.
+    if let Some(oldest) = cuts.plans.iter().flatten().filter_map(|plan| plan.ends_before(point)).min() {
+        let any_time = Scope { allows_partial: true, ..Scope::default() };
+        for (index, shard) in shards.iter().enumerate() {
+            if cuts.plans[index].is_none() && scope.requires(shard.name) {
+                cuts.plans[index] = any_time.plan(shard, point).filter(|plan| time_of(plan) > oldest);
+                cuts.read_notes(index)?;
+            }
+        }
+    }
     let mut plans: Vec<ShardPlan<'a>> = cuts.plans.into_iter().flatten().collect();
-    let names: Vec<&str> = plans.iter().map(|plan| plan.name).collect();
     drop_outdated_claims(&mut plans, point);
+    plans.retain(|plan| names.contains(&plan.name));
     plans.retain(|plan| plan.layout.as_ref().is_some_and(|it| !it.slots.is_empty() || !it.importing.is_empty()));
     let layouts: Vec<&Layout> = plans.iter().filter_map(|plan| plan.layout.as_ref()).collect();
     let owners = owners(&layouts);
     let assigned = layouts.iter().map(|layout| layout.assigned.min(SLOTS)).max().unwrap_or(SLOTS);
     let half_moved = layouts.iter().flat_map(|it| &it.migrating).filter(|(_, target)| !names.contains(&&**target));
-    match assigned.saturating_sub(owners.iter().flatten().count()) + half_moved.count() {
+    // A slot that is only being imported may have most of its keys on a shard that is missing.
+    let complete = match names.len() < shards.len() {
+        true => layouts.iter().flat_map(|it| each(&it.slots)).collect::<BTreeSet<_>>().len(),
+        false => owners.iter().flatten().count(),
+    };
+    match assigned.saturating_sub(complete) + half_moved.count() {
         0 => {}
         missing if scope.requires_all() || plans.is_empty() => return Err(Error::Slots { time, missing }),
         missing if point == Point::Time(time) => flaws.push(Error::Slots { time, missing }),
@@ -86,20 +102,23 @@ pub(super) fn align<'a>(
 fn drop_outdated_claims(plans: &mut [ShardPlan<'_>], point: Point) {
     let mut newest_first: Vec<_> = plans.iter_mut().collect();
     newest_first.sort_by_key(|plan| Reverse(time_of(plan)));
-    let mut is_claimed = vec![false; SLOTS];
+    // For each slot, the least epoch with which an earlier claim still counts.
+    let mut needed = vec![0; SLOTS];
     for plan in newest_first {
         let is_early = plan.ends_before(point).is_some();
         let Some(layout) = &mut plan.layout else { continue };
         if is_early {
-            let kept: Vec<u16> = each(&layout.slots).filter(|slot| !is_claimed[usize::from(*slot)]).collect();
+            let kept: Vec<u16> =
+                each(&layout.slots).filter(|slot| layout.epoch >= needed[usize::from(*slot)]).collect();
             layout.slots = kept.chunk_by(|a, b| a + 1 == *b).map(|run| (run[0], run[run.len() - 1])).collect();
         }
-        // The source of a move may still claim a slot that its target has already taken.
+        // The source of a move may still claim a slot that its target has already taken, with a higher epoch.
         let leaving: BTreeSet<u16> =
             layout.migrating.iter().map(|(slot, _)| *slot).chain(each(&layout.exporting)).collect();
-        each(&layout.slots)
-            .filter(|slot| !leaving.contains(slot))
-            .for_each(|slot| is_claimed[usize::from(slot)] = true);
+        for slot in each(&layout.slots) {
+            let epoch = if leaving.contains(&slot) { layout.epoch } else { u64::MAX };
+            needed[usize::from(slot)] = epoch.max(needed[usize::from(slot)]);
+        }
     }
 }
 
