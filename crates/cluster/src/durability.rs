@@ -61,6 +61,7 @@ pub struct Candidacy {
 #[derive(Default, Debug)]
 pub(crate) struct Durability {
     pub own: Participation,
+    pub former_ports: Vec<u16>,
     inbox: VecDeque<(NodeId, Vec<u8>)>,
     candidacy: Option<Candidacy>,
     /// The epoch of the election that the last candidacy came from.
@@ -75,6 +76,11 @@ impl Durability {
 }
 
 impl Cluster {
+    /// The client ports that `nodes.conf` gave for this node at the start.
+    pub fn former_ports(&self) -> &[u16] {
+        &self.durability.former_ports
+    }
+
     /// Says how this node takes part.
     pub fn participate(&mut self, now: UnixMillis, part: Participation, out: &mut Outbox) {
         let before = std::mem::replace(&mut self.durability.own, part);

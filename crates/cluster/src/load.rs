@@ -51,6 +51,7 @@ impl Cluster {
             if saved.flags.any(Flags::MYSELF) {
                 let me = self.nodes.me;
                 self.nodes.rename(me, saved.id);
+                self.durability.former_ports = vec![saved.address.port, saved.address.tls_port];
                 self.nodes[me] = node;
             } else {
                 self.nodes.add(node);

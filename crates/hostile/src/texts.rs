@@ -68,7 +68,7 @@ pub fn roster(bytes: &[u8]) {
     use roster::{Found, Member, Moment, Settings, Stored, Witnesses};
     let _ = (Stored::from_file(bytes), Witnesses::load(bytes, 1));
     let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
-    let mut member = Member::new(None, &Found { boot: "", aof: false, snapshot: None }, settings, true, 1, 0);
+    let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
     let mut witness = Witnesses::new(1);
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
@@ -78,9 +78,12 @@ pub fn roster(bytes: &[u8]) {
         } else if let Ok(record) = line.parse() {
             member.hear(at, "a", &record);
         } else if let Ok(greeting) = line.parse() {
+            member.greeted(at, &greeting, false);
             let _ = member.judge(at, Some(&greeting), false);
         } else if let Ok(ack) = line.parse() {
-            member.acknowledged(at, ack);
+            member.acknowledged(at, ack, true);
+        } else if let Ok(announcement) = line.parse() {
+            member.announced(at, &announcement);
         } else if line == "force" {
             member.force(at, 1);
         }

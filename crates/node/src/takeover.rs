@@ -7,8 +7,8 @@ use command::registry::RowId;
 use config::directives::replication::Durability;
 use engine::lease::{Attempt, Taken};
 use resp::error::{self, Error};
-use roster::Promotion;
-use session::Flag;
+use roster::{Promotion, Reason};
+use session::{Flag, Letter};
 
 use crate::cluster_bus::carry_out;
 use crate::control::{Gate, Role};
@@ -37,6 +37,9 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let is_recovering = server.cluster.as_ref().is_some_and(|node| node.data_arrived() || node.view().is_recovering());
     let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
     let is_sound = works && aof.trouble(&control.config).is_none();
+    if is_on && !control.is_replica() {
+        excuse_unserved_replicas(server);
+    }
     server.durability.tick(!is_recovering && control.guard.is_none(), is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {
         let is_overdue = server.durability.with(|state, at| state.member.is_overdue(at.now)) == Some(true);
@@ -48,6 +51,19 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         server.clients.acknowledged();
     }
     work(executor, attempt);
+}
+
+/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's AOF.
+fn excuse_unserved_replicas(server: &Server) {
+    let (aof, written) = (&server.persistence.aof, server.journal.written.get());
+    let waits_for_aof = aof.is_on() && !aof.has_failed() && written < server.journal.end();
+    for replica in server.replication.replicas() {
+        if !replica.take_served() || waits_for_aof && replica.acked() >= written.0 {
+            server.durability.with(|state, _| state.excuse(replica.id()));
+        }
+        // An idle thread has to show that it is not busy.
+        server.clients.mailboxes[replica.card().thread].post(Letter::Progress);
+    }
 }
 
 /// Does what is due.
@@ -123,10 +139,15 @@ fn promote(executor: &mut Executor<'_>) {
 pub(crate) fn check_config(server: &Server, old: &config::Config, new: &config::Config) -> Result<(), Error> {
     let turns_off =
         old.replication.durability == Durability::Replicated && new.replication.durability == Durability::Async;
-    match turns_off && server.durability.with(|state, _| state.member.may_turn_off()) == Some(false) {
-        true => Err(error::replication::DURABILITY_STAYS),
-        false => Ok(()),
-    }
+    let refusal = server.durability.with(|state, at| match &state.member {
+        _ if !turns_off => None,
+        member if !member.may_turn_off() => Some(error::replication::DURABILITY_STAYS),
+        member if member.leads() && !member.has_witness_majority(at.now) => {
+            Some(error::replication::cannot_commit(Reason::NoMajority.text()))
+        }
+        _ => None,
+    });
+    refusal.flatten().map_or(Ok(()), Err)
 }
 
 /// `CONFIG SET` is about to publish this configuration. Returns the gate to publish with it.

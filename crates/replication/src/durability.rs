@@ -20,7 +20,7 @@ use config::directives::replication::Durability as Mode;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 use platform::Platform;
-use roster::{Ack, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status, Stored};
+use roster::{Ack, Claim, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status, Stored};
 
 use self::member_file::MemberFile;
 pub use self::witness_file::WitnessFile;
@@ -58,6 +58,8 @@ pub struct Durability {
     /// The journal epoch that began when this server last gave up its held replies.
     fence: AtomicU64,
     closed_clients: AtomicU64,
+    /// What a replica has left to tell its primary after the shutdown.
+    last_notice: Mutex<Option<Ack>>,
 }
 
 /// What the lock protects.
@@ -77,11 +79,22 @@ pub struct State {
     has_diverged: bool,
     /// The snapshot of the shutdown is being written, and the proof that it will be.
     final_snapshot: Option<Proof>,
-    /// The clients that have made the handshake, and their last acknowledgements.
-    replicas: BTreeMap<u64, Option<Ack>>,
+    /// The clients that have made the handshake.
+    replicas: BTreeMap<u64, Connection>,
+    /// The clients that have called as witnesses, and their names.
+    sentinels: BTreeMap<u64, String>,
     deposed_since: Option<u64>,
     /// What the control thread was last woken for.
     due: (Gate, [bool; 3]),
+}
+
+/// A replica's connection.
+#[derive(Default)]
+struct Connection {
+    claim: Option<Claim>,
+    /// The copy ID under which it follows, as far as that is known.
+    copy: Option<CopyId>,
+    ack: Option<Ack>,
 }
 
 fn settings_of(config: &Config, may_found: bool) -> Settings {
@@ -103,6 +116,7 @@ impl Durability {
             lease_until: AtomicU64::new(0),
             fence: AtomicU64::new(0),
             closed_clients: AtomicU64::new(0),
+            last_notice: Mutex::new(None),
         }
     }
 
@@ -114,6 +128,11 @@ impl Durability {
         }
     }
 
+    /// The server last ran on one of these ports, and its file is named accordingly. To be called before the data are loaded.
+    pub fn follow_port_change(&self, config: &Config, former_ports: &[u16]) {
+        MemberFile::follow_port_change(&self.platform, config, former_ports);
+    }
+
     /// The data are loaded. `has_aof`: from an existing AOF, and all of it.
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool) {
         let (file, stored) = MemberFile::open(&self.platform, config);
@@ -121,7 +140,10 @@ impl Durability {
         let (id, offset) = history.second.unwrap_or((history.id, self.journal.end()));
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
-        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot };
+        let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
+        // No replica is sent what the AOF lacks. Only under `always` does a proof outlast a power failure, which takes unsynced bytes.
+        let holds_all_sent = has_aof && config.aof.appendfsync != AppendFsync::Always;
+        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, end, holds_all_sent };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
         let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
@@ -138,6 +160,7 @@ impl Durability {
             has_diverged,
             final_snapshot: None,
             replicas: BTreeMap::new(),
+            sentinels: BTreeMap::new(),
             deposed_since: None,
             due: Default::default(),
         });
@@ -290,6 +313,14 @@ impl Durability {
         ack.filter(|_| !state.file.is_outdated())
     }
 
+    /// What a replica that is shutting down sends in place of acknowledgements.
+    pub fn leaving(&self) -> Option<Ack> {
+        match &*self.state.lock() {
+            Some(state) => state.member.leaving().filter(|_| state.final_snapshot.is_some()),
+            None => *self.last_notice.lock(),
+        }
+    }
+
     /// The snapshot of the shutdown is about to be cut, or has been given up. A replica acknowledges nothing that it would lack.
     pub fn begin_final_snapshot(&self, begins: bool) {
         let history = self.journal.history().id.to_string();
@@ -300,6 +331,7 @@ impl Durability {
     pub fn shut_down(&self, sync_aof: impl FnOnce(u64) -> bool) {
         let Some(mut state) = self.state.lock().take_if(|state| state.member.is_on()) else { return };
         let now = self.now();
+        *self.last_notice.lock() = state.member.leaving();
         // A sole copy stops releasing replies before the end is read for the last time.
         state.member.shut_down(Moment { now, end: self.journal.end().0 }, None);
         self.publish(&mut state, Moment { now, end: self.journal.end().0 });
@@ -330,7 +362,7 @@ impl State {
     pub fn role_changed(&mut self, at: Moment, is_primary: bool) {
         self.is_primary = is_primary;
         self.has_diverged &= !is_primary;
-        self.replicas.values_mut().for_each(|ack| *ack = None);
+        self.replicas.values_mut().for_each(|it| it.ack = None);
         self.member.role_changed(at, is_primary);
         self.check_fitness(at);
     }
@@ -366,9 +398,15 @@ impl State {
 
     /// A client makes the handshake of a replica. Returns the answer.
     pub fn greet(&mut self, at: Moment, client: u64, greeting: &Greeting) -> Greeting {
-        self.replicas.insert(client, None);
-        self.member.greeted(at, greeting);
-        self.member.greeting()
+        let claim = greeting.claim();
+        let is_duplicate = claim.is_some_and(|claim| {
+            let mut holders = self.replicas.values().filter(|other| other.copy == Some(claim.copy));
+            holders.any(|other| other.claim.is_none_or(|other| other.process != claim.process))
+        });
+        let answer = self.member.greeted(at, greeting, is_duplicate);
+        let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
+        self.replicas.insert(client, Connection { claim, copy, ack: None });
+        answer
     }
 
     /// A client begins to sync. Returns false if it can never be a member of this server's roster.
@@ -380,17 +418,38 @@ impl State {
     /// A client has disconnected. Its copy stays a member until it is late.
     pub fn detach(&mut self, client: u64) {
         self.replicas.remove(&client);
+        if let Some(name) = self.sentinels.remove(&client)
+            && self.sentinels.values().all(|other| *other != name)
+        {
+            self.member.sentinel_disconnected(&name);
+        }
+    }
+
+    /// A client calls as a Sentinel that knows `electorate` Sentinels in its group.
+    pub fn add_sentinel(&mut self, now: u64, client: u64, name: &str, electorate: usize) {
+        if self.member.is_on() {
+            self.sentinels.insert(client, name.to_owned());
+        }
+        self.member.add_sentinel(now, name, electorate);
     }
 
     /// A replica has acknowledged.
     pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Ack) {
-        self.replicas.insert(client, Some(ack));
-        self.member.acknowledged(at, ack);
+        let connection = self.replicas.entry(client).or_default();
+        (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));
+        self.member.acknowledged(at, ack, connection.claim.is_some());
+    }
+
+    /// This server has kept a client from acknowledging since the last tick.
+    pub fn excuse(&mut self, client: u64) {
+        if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
+            self.member.excuse(copy);
+        }
     }
 
     /// The last acknowledgement of a client.
     pub fn ack_of(&self, client: u64) -> Option<Ack> {
-        *self.replicas.get(&client)?
+        self.replicas.get(&client)?.ack
     }
 
     /// The copy of a client, if that is a member.

@@ -245,6 +245,11 @@ impl Feeds {
         self.is_watching = false;
     }
 
+    /// The thread ends an event loop iteration. `is_parked`: a request of this client waits for a lock.
+    pub fn note_served(&self, is_parked: impl Fn(u64) -> bool) {
+        self.list.iter().filter(|feed| !is_parked(feed.replica.id())).for_each(|feed| feed.replica.note_served());
+    }
+
     /// Lists the clients for which there is something to send, and asks for a wakeup when the journal grows.
     pub fn due(&mut self, source: &Source<'_>, into: &mut Vec<u64>) {
         let Some(first) = self.list.first() else { return };

@@ -174,7 +174,7 @@ impl<'s, L: Local> Follower<'s, L> {
     pub fn received(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
         self.local.received(bytes.len());
         if self.session()?.link.is_streaming() {
-            self.stream(bytes, line)?;
+            self.stream(bytes, line).inspect_err(|_| self.announce_shutdown(line))?;
         } else {
             let mut actions = Vec::new();
             self.session()?.link.handle(bytes, &mut actions);
@@ -189,6 +189,7 @@ impl<'s, L: Local> Follower<'s, L> {
     /// Checks timers, and whether the link is still wanted.
     pub fn poll(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         if !self.local.is_current() {
+            self.announce_shutdown(line);
             return Err(LinkError::Lost);
         }
         let (now, timeout_ms) = (self.now_ms(), u64::from(self.local.config().replication.repl_timeout) * 1000);
@@ -343,6 +344,13 @@ impl<'s, L: Local> Follower<'s, L> {
         args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
         args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
         send(line, &args)
+    }
+
+    /// The link ends. If that is for a shutdown, a primary that waits for this replica is told. Failing that, it waits a timeout.
+    fn announce_shutdown(&mut self, line: &mut dyn Line) {
+        if self.local.is_over() && self.local.is_awaited() && self.session().is_ok_and(|it| it.link.is_streaming()) {
+            let _ = self.acknowledge(line);
+        }
     }
 
     /// Serves the main connection during a full sync, with a newline once a second. A failure is ignored: a snapshot that has

@@ -98,7 +98,7 @@ impl Replication {
         self.may_throttle(journal)
     }
 
-    /// How many bytes at the end of the applied stream are `PING` and `REPLCONF GETACK`, which change no data.
+    /// How many bytes at the end of the applied stream change no data, such as `PING` and the hellos of Sentinels.
     pub fn keepalive_bytes(&self) -> u64 {
         self.keepalive_bytes.load(Ordering::Relaxed)
     }

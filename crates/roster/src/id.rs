@@ -36,6 +36,8 @@ ids! {
     GroupId,
     /// One uninterrupted period in which one process leads.
     Reign,
+    /// One run of a server. It tells apart two servers that have the same copy ID.
+    ProcessId,
 }
 
 impl GroupId {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   newcomer ── nearly level ──► awaited ── has a byte appended since ──► proposed ── decided ──► member
-//!   member ── owes an acknowledgement for a timeout ──► removal proposed ── decided ──► no longer awaited
+//!   member ── owes an acknowledgement for a timeout, or leaves ──► removal proposed ── decided ──► no longer awaited
 //! ```
 //!
 //! Invariant: the awaited copies include the members of the decided roster and of the open proposal (rules 3 and 4).
@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::str::FromStr;
 
-use crate::id::{CopyId, Reign};
+use crate::greeting::Claim;
+use crate::id::{CopyId, ProcessId, Reign};
 use crate::member::Moment;
 use crate::roster::{MOST_MEMBERS, Roster};
 use crate::text::{Fields, Malformed};
@@ -21,6 +22,8 @@ use crate::weaken::{Rule, is_weak};
 const MOST_COPIES: usize = 4 * MOST_MEMBERS;
 /// How many marks wait for their commit. Later ones are not needed for safety.
 const MOST_MARKS: usize = 64;
+/// How much longer than a timeout an unverified leader waits for the members to connect (rule 9).
+const RECONNECT_MS: u64 = 2_000;
 
 /// A replica's statement that its copy holds the stream of a reign up to an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +31,16 @@ pub struct Ack {
     pub copy: CopyId,
     pub reign: Reign,
     pub offset: u64,
+    pub(crate) notice: Option<Notice>,
+}
+
+/// What a replica adds to an acknowledgement. Earlier releases ignore such an acknowledgement.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Notice {
+    /// It is shutting down. It keeps its copy ID.
+    Leaving,
+    /// It has given up this copy ID for good, without having known a later reign (rule 11).
+    Resigned(CopyId),
 }
 
 /// Until when earlier primaries may answer reads, by what this server has acknowledged to them (rule 8).
@@ -47,6 +60,14 @@ struct Progress {
     owes: Option<Moment>,
     /// It was late, and is not added again before this time.
     barred_until: u64,
+    /// How long it took to acknowledge what it last owed.
+    delay: Option<u64>,
+    /// This primary has kept it from acknowledging since the last tick.
+    is_excused: bool,
+    is_leaving: bool,
+    has_resigned: bool,
+    /// It runs a release that resigns when asked.
+    can_resign: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +89,14 @@ pub(crate) struct Leader {
     pub progress_at: u64,
     /// The stream needs a byte, for the lease or to show that a replica is alive.
     pub wants_heartbeat: bool,
+    /// When lost witnesses are replaced, unless they return.
+    pub reseat_at: Option<u64>,
+    /// The copies whose resignation that still needs.
+    pub asked_to_resign: BTreeSet<CopyId>,
+    /// Until when no member is dropped that has yet to acknowledge in this reign.
+    compares_until: u64,
+    /// The latest processes whose copies were compared with this one.
+    compared: VecDeque<ProcessId>,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
     copies: BTreeMap<CopyId, Progress>,
@@ -105,6 +134,10 @@ impl Leader {
             committed: 0,
             progress_at: at.now,
             wants_heartbeat: true,
+            reseat_at: None,
+            asked_to_resign: BTreeSet::new(),
+            compares_until: 0,
+            compared: VecDeque::new(),
             leases,
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
@@ -114,6 +147,41 @@ impl Leader {
             last_tick: at,
             grew_at: at.now,
         }
+    }
+
+    /// This copy is unverified, so the members get time to show theirs.
+    pub fn await_comparison(&mut self, timeout: u64) {
+        self.compares_until = self.since + timeout + RECONNECT_MS;
+    }
+
+    fn awaits_comparison(&self, now: u64, copy: CopyId) -> bool {
+        now < self.compares_until && self.offset_of(copy).is_none()
+    }
+
+    /// A replica's claim has been accepted.
+    pub fn introduced(&mut self, claim: Claim) {
+        if !self.knows(claim.process) {
+            self.compared.truncate(MOST_COPIES);
+            self.compared.push_front(claim.process);
+        }
+    }
+
+    pub fn knows(&self, process: ProcessId) -> bool {
+        self.compared.contains(&process)
+    }
+
+    pub fn has_resigned(&self, copy: CopyId) -> bool {
+        self.copies.get(&copy).is_some_and(|progress| progress.has_resigned)
+    }
+
+    /// Whether a copy can be expected to answer a request to resign.
+    pub fn can_resign(&self, now: u64, copy: CopyId, terms: Terms<'_>) -> bool {
+        self.copies.get(&copy).is_some_and(|progress| progress.can_resign) && !self.is_late(now, copy, terms.timeout())
+    }
+
+    /// The time until the next tick does not count against this copy.
+    pub fn excuse(&mut self, copy: CopyId) {
+        self.copies.entry(copy).and_modify(|progress| progress.is_excused = true);
     }
 
     /// Whether no earlier primary can answer reads any more.
@@ -146,11 +214,19 @@ impl Leader {
         }
     }
 
-    pub fn acknowledged(&mut self, at: Moment, ack: Ack, terms: Terms<'_>) {
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack, has_claim: bool, terms: Terms<'_>) {
         let is_member = terms.roster.members.contains(&ack.copy);
         let has_room = is_member || self.copies.len() < MOST_COPIES || self.copies.contains_key(&ack.copy);
         if ack.reign != self.reign || ack.offset > at.end || !has_room {
             return;
+        }
+        match ack.notice {
+            Some(Notice::Leaving) => {
+                self.copies.entry(ack.copy).and_modify(|progress| progress.is_leaving = true);
+                return;
+            }
+            Some(Notice::Resigned(former)) => _ = self.copies.entry(former).and_modify(|it| it.has_resigned = true),
+            None => {}
         }
         // A server that acknowledges does not lead, so its lease is over.
         if let Some(leases) = &mut self.leases {
@@ -158,10 +234,16 @@ impl Leader {
         }
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
-        progress.owes.take_if(|owed| owed.end <= progress.offset);
-        let is_level = progress.offset >= self.last_tick.end && at.now >= progress.barred_until || is_weak(Rule::Add);
+        (progress.is_leaving, progress.can_resign) = (false, has_claim);
+        // A distant replica is never level. It is as near as it gets when its delay has stopped falling.
+        let is_steady = progress.owes.take_if(|owed| owed.end <= progress.offset).is_some_and(|owed| {
+            let delay = at.now.saturating_sub(owed.now);
+            progress.delay.replace(delay).is_some_and(|before| before <= delay) && delay <= terms.timeout() / 4 * 3
+        });
+        let is_level = (progress.offset >= self.last_tick.end || is_steady) && at.now >= progress.barred_until
+            || is_weak(Rule::Add);
         let is_free = self.newcomer.is_none() && terms.proposal.is_none() && terms.roster.members.len() < MOST_MEMBERS;
-        if !is_member && is_level && is_free && self.is_established() {
+        if !is_member && is_level && is_free && self.is_established() && self.asked_to_resign.is_empty() {
             self.newcomer = Some(Newcomer { copy: ack.copy, target: None });
             self.wants_heartbeat = true;
         }
@@ -196,7 +278,7 @@ impl Leader {
         if !may_commit {
             return;
         }
-        if least > self.committed || self.committed >= at.end {
+        if least > self.committed || self.committed >= at.end || at.now < self.compares_until {
             self.progress_at = at.now;
         }
         self.committed = self.committed.max(least);
@@ -222,14 +304,20 @@ impl Leader {
         let was_paused = at.now.saturating_sub(last.now) > (timeout / 2).max(300);
         let awaited: BTreeSet<CopyId> = self.awaited(terms).collect();
         for copy in &awaited {
-            let progress = self.copies.entry(*copy).or_default();
+            self.copies.entry(*copy).or_default();
+        }
+        for progress in self.copies.values_mut() {
             progress.owes.take_if(|_| was_paused);
+            if std::mem::take(&mut progress.is_excused)
+                && let Some(owed) = &mut progress.owes
+            {
+                owed.now += at.now.saturating_sub(last.now);
+            }
             if progress.offset < at.end {
                 progress.owes.get_or_insert(at);
             }
         }
         self.copies.retain(|copy, progress| {
-            progress.owes.take_if(|_| !awaited.contains(copy));
             awaited.contains(copy) || progress.heard.is_some_and(|heard| at.now.saturating_sub(heard) < 10 * timeout)
         });
         self.wants_heartbeat |= !awaited.is_empty() && at.now.saturating_sub(self.grew_at) >= timeout / 8;
@@ -242,12 +330,13 @@ impl Leader {
     }
 
     pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {
-        self.copies.get(&copy).and_then(|it| it.owes).is_some_and(|owed| now.saturating_sub(owed.now) >= timeout)
+        let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout && !self.awaits_comparison(now, copy);
+        self.copies.get(&copy).is_some_and(|it| it.is_leaving || it.has_resigned || it.owes.is_some_and(is_overdue))
     }
 
     /// Keeps a slow replica from stalling the writers again at once.
     fn bar(&mut self, now: u64, copy: CopyId, timeout: u64) {
-        if let Some(progress) = self.copies.get_mut(&copy) {
+        if let Some(progress) = self.copies.get_mut(&copy).filter(|progress| !progress.is_leaving) {
             (progress.barred_until, progress.owes) = (now + 2 * timeout, None);
         }
     }
@@ -267,7 +356,9 @@ impl Leader {
 
     /// A version of this reign is decided.
     pub fn decided(&mut self, now: u64, before: &Roster, roster: &Roster) {
-        self.newcomer.take_if(|newcomer| roster.members.contains(&newcomer.copy));
+        self.newcomer
+            .take_if(|newcomer| roster.members.contains(&newcomer.copy) || roster.generation != before.generation);
+        (self.reseat_at, self.asked_to_resign) = (None, BTreeSet::new());
         for copy in before.members.difference(&roster.members) {
             self.bar(now, *copy, roster.timeout_ms.into());
         }
@@ -276,7 +367,12 @@ impl Leader {
 
 impl fmt::Display for Ack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.copy, self.reign, self.offset)
+        write!(f, "{}/{}/{}", self.copy, self.reign, self.offset)?;
+        match self.notice {
+            None => Ok(()),
+            Some(Notice::Leaving) => f.write_str("/leaving"),
+            Some(Notice::Resigned(former)) => write!(f, "/resigned/{former}"),
+        }
     }
 }
 
@@ -285,7 +381,13 @@ impl FromStr for Ack {
 
     fn from_str(text: &str) -> Result<Ack, Malformed> {
         let mut fields = Fields::of(text, '/');
-        let ack = Ack { copy: fields.value()?, reign: fields.value()?, offset: fields.value()? };
-        fields.end(ack)
+        let (copy, reign, offset) = (fields.value()?, fields.value()?, fields.value()?);
+        let notice = match fields.word().ok() {
+            None => None,
+            Some("leaving") => Some(Notice::Leaving),
+            Some("resigned") => Some(Notice::Resigned(fields.value()?)),
+            Some(_) => return Err(Malformed),
+        };
+        fields.end(Ack { copy, reign, offset, notice })
     }
 }

@@ -12,19 +12,23 @@
 //! | Topic | File |
 //! |---|---|
 //! | The roster | `roster.rs` |
-//! | Rule 1: deciding a version | `witness.rs`, `proposer.rs`, `peers.rs` |
+//! | Rule 1: deciding a version | `witness.rs`, `proposer.rs`, `peers.rs`, `placement.rs` |
 //! | Rules 2 to 4 and 8: committing, dropping, adding, the read lease | `leader.rs` |
-//! | Rules 5 and 6: taking over, following | `member.rs`, `member/follow.rs` |
+//! | Rules 5 and 6: taking over, following | `member.rs`, `member/follow.rs`, `greeting.rs` |
 //! | Rule 7: restarts | `stored.rs` |
+//! | Rules 9 and 10: rolled-back and cloned disks | `member/compare.rs` |
+//! | Rule 11: lost witnesses | `member/reseat.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 
 #![forbid(unsafe_code)]
 
+mod greeting;
 mod id;
 mod leader;
 mod member;
 mod peers;
+mod placement;
 mod proposer;
 mod roster;
 mod stored;
@@ -32,12 +36,14 @@ mod text;
 pub mod weaken;
 mod witness;
 
-pub use id::{CopyId, GroupId, Reign, WitnessId};
+pub use greeting::{Claim, Greeting};
+pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::Ack;
-pub use member::follow::{Greeting, Refusal, Upstream};
+pub use member::follow::{Refusal, Upstream};
 pub use member::status::{Reason, Standing, Status};
 pub use member::{Member, Moment, Promotion, Settings};
-pub use roster::{Roster, Seat};
+pub use placement::Place;
+pub use roster::{Announcement, Roster, Seat};
 pub use stored::{Found, Proof, Stored};
 pub use text::{Malformed, is_name};
 pub use witness::{Record, Request, Witnesses};

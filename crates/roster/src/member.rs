@@ -17,19 +17,23 @@
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
 //! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream.
 
+mod compare;
 pub(crate) mod follow;
+mod reseat;
 pub(crate) mod status;
 
 use newtypes::LogLevel;
 
-use crate::id::{CopyId, GroupId, Random, Reign};
+use crate::id::{CopyId, GroupId, ProcessId, Random, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
 use crate::peers::Peers;
+use crate::placement::Place;
 use crate::proposer::{Outcome, Proposer};
-use crate::roster::Roster;
+use crate::roster::{Announcement, Roster};
 use crate::stored::{Found, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::{Record, Request};
+use compare::Unverified;
 use status::Reason;
 
 /// After so many timeouts a replica gives up a takeover. Whoever asked for it has moved on by then.
@@ -91,7 +95,9 @@ enum State {
 pub struct Member {
     settings: Settings,
     random: Random,
+    process: ProcessId,
     stored: Stored,
+    unverified: Option<Unverified>,
     is_unsaved: bool,
     /// A stronger proof, and the offset up to which the disk has to satisfy it first.
     next_proof: Option<(Proof, u64)>,
@@ -134,7 +140,9 @@ impl Member {
         let fresh = Stored { copy: CopyId(random.next()), roster: None, proof: Proof::None };
         let mut member = Member {
             settings,
+            process: ProcessId(random.next()),
             random,
+            unverified: None,
             is_unsaved: false,
             stored: stored.unwrap_or(fresh),
             next_proof: None,
@@ -155,7 +163,11 @@ impl Member {
             drops: 0,
             log: Vec::new(),
         };
-        if member.stored.roster.is_some() && !member.stored.proof.holds(found) {
+        member.unverified = member.roster().map(|roster| {
+            let is_foremost = found.holds_all_sent && roster.primary == member.stored.copy;
+            Unverified { end: found.end, is_foremost, ahead: None }
+        });
+        if member.stored.roster.is_some() && !member.stored.survives(found) {
             if member.is_member() {
                 member.warn("this server may have lost acknowledged writes in its restart, and is no longer a member");
             }
@@ -185,7 +197,7 @@ impl Member {
 
     /// Whether this copy holds every committed write, by the newest roster known.
     pub fn is_member(&self) -> bool {
-        self.roster().is_some_and(|roster| roster.members.contains(&self.stored.copy))
+        self.roster().is_some_and(|roster| roster.members.contains(&self.stored.copy)) && !self.is_behind()
     }
 
     /// Whether this server is the primary of the newest roster known, in a reign of this process.
@@ -278,13 +290,16 @@ impl Member {
         self.wants_announcement || matches!(&self.state, State::Leading(leader) if leader.wants_heartbeat)
     }
 
-    /// The driver appends a heartbeat now. It is to carry the roster that is returned.
-    pub fn heartbeat(&mut self, at: Moment) -> Option<&Roster> {
+    /// The driver appends a heartbeat now. It is to carry what is returned.
+    pub fn heartbeat(&mut self, at: Moment) -> Option<Announcement> {
+        let mut resign = [].into();
         if let State::Leading(leader) = &mut self.state {
+            resign = leader.asked_to_resign.clone();
             leader.observe(at);
             leader.wants_heartbeat = false;
         }
-        self.stored.roster.as_ref().filter(|_| std::mem::take(&mut self.wants_announcement))
+        let roster = self.stored.roster.as_ref().filter(|_| std::mem::take(&mut self.wants_announcement))?;
+        Some(Announcement { roster: roster.clone(), resign })
     }
 
     // --- events
@@ -302,8 +317,16 @@ impl Member {
             self.warn("takeover given up: no majority of the witnesses has answered");
             self.enter(at.now, State::Idle);
         }
+        self.reseat(at);
         self.advance(at);
         self.review(at);
+    }
+
+    /// This primary has not sent to a replica, or not read from it, since the last tick. That time does not make it late (rule 3).
+    pub fn excuse(&mut self, copy: CopyId) {
+        if let State::Leading(leader) = &mut self.state {
+            leader.excuse(copy);
+        }
     }
 
     /// Applies changed directives. Returns true if the server has left the mode without a last version.
@@ -323,9 +346,9 @@ impl Member {
         leaves
     }
 
-    /// The cluster shard of this node, and the ID and host of every node. A node that has changed its shard starts anew.
-    pub fn set_cluster(&mut self, now: u64, shard: GroupId, nodes: Vec<(String, String)>) {
-        self.peers.set_nodes(nodes);
+    /// The cluster shard and ID of this node, and the ID and place of every node. A node that has changed its shard starts anew.
+    pub fn set_cluster(&mut self, now: u64, shard: GroupId, own_name: String, nodes: Vec<(String, Place)>) {
+        self.peers.set_nodes(own_name, nodes);
         let known = self.shard.replace(shard).or(self.stored.roster.as_ref().map(|roster| roster.group));
         if known.is_some_and(|known| known != shard) {
             self.leave(now);
@@ -340,6 +363,11 @@ impl Member {
     /// A Sentinel calls. It knows `electorate` Sentinels in its group, itself included.
     pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
         self.peers.add_sentinel(now, name, electorate);
+    }
+
+    /// A Sentinel has closed its last connection.
+    pub fn sentinel_disconnected(&mut self, name: &str) {
+        self.peers.disconnected(name);
     }
 
     /// A witness has answered.
@@ -367,15 +395,15 @@ impl Member {
         self.review(at);
     }
 
-    /// A replica has acknowledged.
-    pub fn acknowledged(&mut self, at: Moment, ack: Ack) {
+    /// A replica has acknowledged. `has_claim`: its greeting described its copy, which earlier releases do not.
+    pub fn acknowledged(&mut self, at: Moment, ack: Ack, has_claim: bool) {
         if let (State::Leading(leader), Some(terms)) =
             (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
         {
             if leader.wants_observation() {
                 leader.observe(at);
             }
-            leader.acknowledged(at, ack, terms);
+            leader.acknowledged(at, ack, has_claim, terms);
             self.advance(at);
         }
     }
@@ -443,6 +471,7 @@ impl Member {
         self.warn(&format!("this copy is declared complete by DURABILITY FORCE, in generation {generation}"));
         self.enter(at.now, State::Won { reign, is_forced: true, failed: None });
         (self.stored.roster, self.foreign, self.is_unsaved) = (Some(roster), None, true);
+        self.unverified = None;
         self.peers.restart_requests();
         self.advance(at);
     }
@@ -451,7 +480,7 @@ impl Member {
     pub fn discard_copy(&mut self, now: u64) {
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.next()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
-        self.link.acked = None;
+        (self.link.acked, self.unverified) = (None, None);
         self.enter(now, State::Idle);
     }
 
@@ -499,6 +528,8 @@ impl Member {
     // --- transitions
 
     fn set_proof(&mut self, proof: Proof) {
+        // The next process would not remember the comparison.
+        let proof = if self.is_behind() { Proof::None } else { proof };
         self.is_unsaved |= self.stored.proof != proof;
         self.stored.proof = proof;
     }
@@ -553,6 +584,10 @@ impl Member {
             }
             return;
         }
+        if self.is_outdated_by(roster) {
+            self.warn("this server's directory was cloned or rolled back, so it is no longer a member");
+            self.discard_copy(at.now);
+        }
         let before = self.stored.roster.replace(roster.clone());
         (self.is_unsaved, self.proposer, self.unfinished_since) = (true, None, None);
         self.peers.restart_requests();
@@ -589,7 +624,7 @@ impl Member {
             }
         }
         if !roster.is_active {
-            self.last_committed = 0;
+            (self.last_committed, self.unverified) = (0, None);
             self.set_proof(Proof::None);
         }
     }
@@ -632,7 +667,10 @@ impl Member {
         }
         if let (State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
             let has_predecessor = !is_forced && self.roster().is_some_and(|roster| roster.version > 1);
-            let leader = Leader::new(*reign, at, has_predecessor.then_some(self.leases), *failed);
+            let mut leader = Leader::new(*reign, at, has_predecessor.then_some(self.leases), *failed);
+            if self.unverified.is_some() {
+                leader.await_comparison(self.timeout());
+            }
             self.enter(at.now, State::Leading(Box::new(leader)));
             (self.is_deposed, self.wants_announcement) = (false, true);
         }
@@ -646,6 +684,7 @@ impl Member {
             (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
         {
             leader.commit(at, terms);
+            self.unverified.take_if(|_| leader.committed > 0);
         }
         if let Some(proposer) = &mut self.proposer {
             self.peers.ask_for_votes(at.now, proposer);
@@ -656,7 +695,7 @@ impl Member {
         let has_waited = |since: u64, timeouts: u64| now.saturating_sub(since) >= timeouts * self.timeout();
         let stands = match self.roster() {
             None => self.settings.is_replicated && !self.is_deposed,
-            Some(roster) if roster.primary == self.stored.copy => true,
+            Some(roster) if roster.primary == self.stored.copy => !self.is_behind(),
             Some(roster) => {
                 self.is_member() && !roster.witnesses.is_empty() && has_waited(self.state_since, RETURN_TIMEOUTS)
             }
@@ -690,7 +729,9 @@ impl Member {
 
     /// Brings the witnesses, the timeout and the mode of the roster up to date, and keeps in touch with the peers.
     fn review(&mut self, at: Moment) {
-        if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer) {
+        if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer)
+            && self.has_witness_majority(at.now)
+        {
             let mut next = Roster { witnesses: self.peers.choose(at.now, roster, leader.since), ..roster.clone() };
             if leader.is_established() {
                 (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, !self.wants_off);

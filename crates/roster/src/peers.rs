@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use structures::crc64::crc64;
 
 use crate::id::WitnessId;
+use crate::placement::{Place, resilience, spread};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
 use crate::witness::{Record, Request, Step};
@@ -22,20 +23,22 @@ const PROBE_MS: u64 = 1_500;
 const SLOW_PROBE_MS: u64 = 30_000;
 /// How soon an unanswered announcement is repeated.
 const REPEAT_MS: u64 = 500;
-/// A peer that has answered within this time is up.
-const UP_MS: u64 = 3_000;
-/// A witness is replaced after this much silence.
-const SILENCE_MS: u64 = 60_000;
+/// A peer that has answered within this time is up. A witness that is not loses its seat.
+pub(crate) const UP_MS: u64 = 3_000;
+/// A Sentinel is forgotten after this much silence.
+const FORGET_MS: u64 = 120_000;
 
 #[derive(Default, Debug)]
 struct Peer {
-    host: String,
+    place: Place,
     answer: Option<Answer>,
     asked: Option<u64>,
     /// A later request supersedes an earlier one, so one is enough.
     request: Option<Request>,
     /// How many Sentinels it knows, itself included.
     electorate: usize,
+    /// This Sentinel has closed its connection since its last call.
+    is_disconnected: bool,
 }
 
 #[derive(Debug)]
@@ -56,25 +59,34 @@ pub(crate) struct Peers {
     peers: BTreeMap<String, Peer>,
     /// The number of nodes, in a cluster. There the peers are given; Sentinels are known only by their calls.
     cluster_size: Option<usize>,
+    /// The name of this cluster node.
+    own_name: String,
     /// A request has been queued.
     pub has_news: bool,
 }
 
 impl Peers {
-    pub fn set_nodes(&mut self, nodes: Vec<(String, String)>) {
+    pub fn set_nodes(&mut self, own_name: String, nodes: Vec<(String, Place)>) {
+        self.own_name = own_name;
         self.cluster_size = Some(nodes.len());
         let mut before = std::mem::take(&mut self.peers);
-        for (name, host) in nodes {
-            let peer = Peer { host, ..before.remove(&name).unwrap_or_default() };
+        for (name, place) in nodes {
+            let peer = Peer { place, ..before.remove(&name).unwrap_or_default() };
             self.peers.insert(name, peer);
         }
     }
 
     pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
-        self.peers.retain(|_, peer| peer.answer.as_ref().is_some_and(|it| now.saturating_sub(it.at) <= 2 * SILENCE_MS));
+        self.peers.retain(|_, peer| peer.answer.as_ref().is_some_and(|it| now.saturating_sub(it.at) <= FORGET_MS));
         if self.peers.len() < MOST_SENTINELS || self.peers.contains_key(name) {
             let peer = self.peers.entry(name.to_owned()).or_default();
-            (peer.host, peer.electorate) = (name.to_owned(), electorate);
+            (peer.electorate, peer.is_disconnected) = (electorate, false);
+        }
+    }
+
+    pub fn disconnected(&mut self, name: &str) {
+        if let Some(peer) = self.peers.get_mut(name) {
+            peer.is_disconnected = true;
         }
     }
 
@@ -170,47 +182,48 @@ impl Peers {
 
     /// The witnesses for the version after `roster`, in which this server has led since `since`.
     pub fn choose(&self, now: u64, roster: &Roster, since: u64) -> BTreeSet<Seat> {
-        let host = |seat: &Seat| self.peers.get(&seat.name).map(|peer| peer.host.as_str());
-        let is_gone = |seat: &&Seat| match self.peers.get(&seat.name).map(|peer| &peer.answer) {
-            None if self.cluster_size.is_some() => true,
-            Some(Some(answer)) => answer.id != seat.id || now.saturating_sub(answer.at.max(since)) > SILENCE_MS,
-            _ => now.saturating_sub(since) > SILENCE_MS,
-        };
-        let (gone, mut seats): (Vec<&Seat>, Vec<&Seat>) = roster.witnesses.iter().partition(is_gone);
-        let spare = |(name, peer): (&String, &Peer)| {
-            let answer = peer.fresh(now).filter(|_| seats.iter().all(|seat| seat.name != *name))?;
+        let seat_of = |(name, peer): (&String, &Peer)| {
+            let answer = peer.fresh(now).filter(|_| !peer.is_disconnected)?;
             let is_ours = answer.newest.as_ref().is_none_or(|known| known.group == roster.group);
             is_ours.then(|| Seat { name: name.clone(), id: answer.id })
         };
-        let mut spares: Vec<Seat> = self.peers.iter().filter_map(spare).collect();
+        if self.wanted() < LEAST_WITNESSES && !roster.witnesses.is_empty() {
+            // The cluster has shrunk so far that no majority could outlive this primary. It can at least outlive the other node.
+            let own = self.peers.get_key_value(&self.own_name).and_then(seat_of);
+            return own.map_or_else(|| roster.witnesses.clone(), |seat| [seat].into());
+        }
+        let is_gone = |seat: &Seat| match self.peers.get(&seat.name).map(|peer| &peer.answer) {
+            None if self.cluster_size.is_some() => true,
+            Some(Some(answer)) => answer.id != seat.id || now.saturating_sub(answer.at.max(since)) > UP_MS,
+            _ => now.saturating_sub(since) > UP_MS,
+        };
+        let (gone, mut candidates): (Vec<Seat>, Vec<Seat>) = roster.witnesses.iter().cloned().partition(is_gone);
+        let unseated = self.peers.iter().filter(|(name, _)| candidates.iter().all(|seat| seat.name != **name));
+        let mut spares: Vec<Seat> = unseated.filter_map(seat_of).collect();
         // The order differs from shard to shard, which spreads the work.
         spares.sort_by_cached_key(|seat| crc64(0, seat.name.as_bytes()).wrapping_mul(roster.group.0 | 1));
-        for spare in &spares {
-            if seats.iter().any(|seat| host(seat) == host(spare)) {
-                continue;
-            }
-            let shares = |at: &usize| seats[..*at].iter().any(|other| host(other) == host(seats[*at]));
-            if seats.len() < self.wanted() {
-                seats.push(spare);
-            } else if let Some(at) = (0..seats.len()).find(shares) {
-                seats[at] = spare;
-                break;
-            }
-        }
-        for spare in &spares {
-            if seats.len() < self.wanted() && !seats.contains(&spare) {
-                seats.push(spare);
-            }
-        }
+        // A new Sentinel probably replaces one that has disconnected. Beside it, it would only raise the majority.
+        let is_disconnected = |seat: &mut Seat| self.peers.get(&seat.name).is_some_and(|peer| peer.is_disconnected);
+        candidates.extract_if(.., is_disconnected).take(spares.len()).for_each(drop);
+        candidates.append(&mut spares);
+        let mut seats = self.place(&candidates);
         for seat in gone {
             if seats.len() < LEAST_WITNESSES && seats.iter().all(|other| other.name != seat.name) {
-                seats.push(seat);
+                seats.insert(seat);
             }
         }
         let up = seats.iter().filter(|seat| self.is_up(now, seat)).count();
-        match seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 {
-            true => seats.into_iter().cloned().collect(),
-            false => roster.witnesses.clone(),
+        if seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 { seats } else { roster.witnesses.clone() }
+    }
+
+    /// As many of the candidates as are wanted, or only three if that keeps one zone or host from holding half of the seats.
+    fn place(&self, candidates: &[Seat]) -> BTreeSet<Seat> {
+        if self.cluster_size.is_none() {
+            return candidates.iter().take(self.wanted()).cloned().collect();
         }
+        let places: Vec<&Place> = candidates.iter().map(|seat| &self.peers[&seat.name].place).collect();
+        let (all, few) = (spread(&places, self.wanted()), spread(&places, LEAST_WITNESSES));
+        let chosen = if resilience(&places, &few) > resilience(&places, &all) { few } else { all };
+        chosen.into_iter().map(|at| candidates[at].clone()).collect()
     }
 }

@@ -30,7 +30,7 @@ pub struct Seat {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Roster {
     pub group: GroupId,
-    /// Raised by `DURABILITY FORCE`. It outranks the version.
+    /// Raised by `DURABILITY FORCE`, and when the members replace lost witnesses. It outranks the version.
     pub generation: u64,
     pub version: u64,
     pub reign: Reign,
@@ -95,6 +95,30 @@ impl FromStr for Roster {
         };
         let is_sound = roster.members.contains(&roster.primary) && roster.generation.max(roster.version) < LARGEST;
         if is_sound { fields.end(roster) } else { Err(Malformed) }
+    }
+}
+
+/// What a leader tells its replicas in the stream. Earlier releases ignore one that asks for resignations.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Announcement {
+    pub(crate) roster: Roster,
+    /// The copies that are to resign (rule 11).
+    pub(crate) resign: BTreeSet<CopyId>,
+}
+
+impl fmt::Display for Announcement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let copies: Vec<String> = self.resign.iter().map(CopyId::to_string).collect();
+        if copies.is_empty() { self.roster.fmt(f) } else { write!(f, "{} resign {}", self.roster, copies.join(",")) }
+    }
+}
+
+impl FromStr for Announcement {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Announcement, Malformed> {
+        let (roster, copies) = text.split_once(" resign ").unwrap_or((text, ""));
+        Ok(Announcement { roster: roster.parse()?, resign: list(copies, MOST_MEMBERS, str::parse)? })
     }
 }
 

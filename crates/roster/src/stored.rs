@@ -25,7 +25,7 @@ pub enum Proof {
 }
 
 /// What a process has loaded at its start.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Found<'a> {
     /// The kernel's boot ID; empty if unknown.
     pub boot: &'a str,
@@ -33,10 +33,14 @@ pub struct Found<'a> {
     pub aof: bool,
     /// The replication ID and offset of the snapshot that was loaded instead.
     pub snapshot: Option<(&'a str, u64)>,
+    /// The replication offset of the loaded data; 0 if the files give none.
+    pub end: u64,
+    /// Intact files hold all that was sent to replicas, and not only what was acknowledged.
+    pub holds_all_sent: bool,
 }
 
 impl Proof {
-    pub(crate) fn holds(&self, found: &Found<'_>) -> bool {
+    fn holds(&self, found: &Found<'_>) -> bool {
         match self {
             _ if is_weak(Rule::Restart) => true,
             Proof::None => false,
@@ -67,6 +71,13 @@ pub struct Stored {
 }
 
 impl Stored {
+    /// Whether the copy ID survives a start that has found this.
+    pub(crate) fn survives(&self, found: &Found<'_>) -> bool {
+        // An AOF that is replicated records its offset. It matches none of its checkpoints once it is cut or edited.
+        let is_replicated = self.roster.as_ref().is_some_and(|roster| roster.members.len() > 1);
+        self.proof.holds(found) && !(is_replicated && found.aof && found.end == 0)
+    }
+
     pub fn to_file(&self) -> Vec<u8> {
         let proof = match &self.proof {
             Proof::None => "none".to_owned(),

@@ -19,12 +19,18 @@ pub enum Rule {
     Restart,
     /// Rule 8: the read lease never expires.
     Lease,
+    /// Rule 9: a restarted copy leads whatever the others have.
+    Compare,
+    /// Rule 10: any server may acknowledge under a member's copy ID.
+    Unique,
+    /// Rule 11: a leader replaces lost witnesses without asking the members.
+    Reseat,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 7] = [
+    pub const NUMBERED: [(u8, Rule); 10] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -32,6 +38,9 @@ impl Rule {
         (6, Rule::Follow),
         (7, Rule::Restart),
         (8, Rule::Lease),
+        (9, Rule::Compare),
+        (10, Rule::Unique),
+        (11, Rule::Reseat),
     ];
 }
 

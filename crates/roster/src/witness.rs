@@ -53,6 +53,11 @@ impl Record {
         self.newest.as_ref().is_some_and(|roster| roster.is_active)
     }
 
+    /// The names of the witnesses of the roster in force.
+    pub fn seat_names(&self) -> impl Iterator<Item = &str> {
+        self.newest.iter().filter(|it| it.is_active).flat_map(|it| &it.witnesses).map(|seat| seat.name.as_str())
+    }
+
     fn apply(&mut self, request: &Request) {
         if let Some(base) = request.base.as_ref().filter(|base| base.supersedes(self.newest.as_ref())) {
             *self = Record { id: self.id, newest: Some(base.clone()), promised: Ballot::default(), accepted: None };

@@ -47,11 +47,12 @@ fn the_file_of_a_server_has_a_stable_format_and_refuses_damage() {
 fn a_copy_id_survives_a_restart_only_with_proof() {
     let written = |boot: &str| Proof::Written { boot: boot.to_owned() };
     let saved = Proof::Saved { history: "h".to_owned(), offset: 9 };
-    let aof = Found { boot: "now", aof: true, snapshot: None };
+    let aof = Found { boot: "now", aof: true, end: 9, ..Found::default() };
     let snapshot = |id, offset| Found { aof: false, snapshot: Some((id, offset)), ..aof };
     for (proof, found, survives) in [
         (Proof::None, aof, false),
         (Proof::Synced, aof, true),
+        (Proof::Synced, Found { end: 0, ..aof }, false),
         (Proof::Synced, snapshot("h", 9), false),
         (written("now"), aof, true),
         (written("before"), aof, false),

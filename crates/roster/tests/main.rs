@@ -1,4 +1,5 @@
 mod files;
+mod maintenance;
 mod model;
 mod safety;
 mod scenes;

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use roster::{Ack, Found, Member, Moment, Promotion, Proof, Roster, Settings, Standing, Stored, Witnesses};
+use roster::{
+    Ack, Announcement, Found, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing, Stored, Witnesses,
+};
 
 pub const TIMEOUT: u64 = 1000;
 const GROUP: &str = "group";
@@ -11,7 +13,7 @@ const GROUP: &str = "group";
 pub enum Entry {
     Write(u64),
     /// With a number of its own, so that two histories never agree by chance.
-    Heartbeat(u64, Option<Box<Roster>>),
+    Heartbeat(u64, Option<Box<Announcement>>),
 }
 
 pub struct Server {
@@ -20,6 +22,8 @@ pub struct Server {
     pub is_up: bool,
     /// Whether its stream survives a crash.
     pub has_aof: bool,
+    /// It sends only the plain greeting, and does not resign.
+    pub is_earlier_release: bool,
     pub follows: Option<usize>,
     /// Set while its link is up.
     is_linked: bool,
@@ -29,6 +33,9 @@ pub struct Server {
     held: Vec<(u64, u64)>,
     acks: VecDeque<Ack>,
 }
+
+/// A copy of a server's disk.
+pub struct Image(Vec<Entry>, Option<Vec<u8>>);
 
 enum Packet {
     Request { from: usize, to: usize, text: String },
@@ -40,6 +47,9 @@ pub struct Model {
     random: u64,
     pub servers: Vec<Server>,
     pub witnesses: Vec<Witnesses>,
+    places: Vec<Place>,
+    /// How many acknowledgements of each replica [`Model::run`] leaves on their way.
+    pub acks_in_flight: usize,
     packets: Vec<Packet>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
@@ -51,6 +61,18 @@ pub struct Model {
 
 pub type Verdict = Result<(), String>;
 
+impl Server {
+    fn is_member_of(&self, roster: &Roster) -> bool {
+        roster.members.contains(&self.member.stored().copy) && !self.member.is_behind()
+    }
+}
+
+/// Server `n` runs on the node of witness `n`.
+fn join_cluster(member: &mut Member, now: u64, n: usize, places: &[Place]) {
+    let nodes = places.iter().enumerate().map(|(n, place)| (format!("w{n}"), place.clone()));
+    member.set_cluster(now, roster::GroupId::named(GROUP.as_bytes()), format!("w{n}"), nodes.collect());
+}
+
 impl Model {
     /// Server 0 is the primary of the others.
     pub fn new(seed: u64, servers: usize, witnesses: usize, min_copies: usize) -> Model {
@@ -59,6 +81,8 @@ impl Model {
             random: seed,
             servers: Vec::new(),
             witnesses: Vec::new(),
+            places: (0..witnesses).map(|n| Place { host: format!("host{n}"), ..Place::default() }).collect(),
+            acks_in_flight: 0,
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
@@ -69,10 +93,11 @@ impl Model {
         let settings = Settings { is_replicated: true, min_copies, timeout_ms: TIMEOUT as u32, may_found: true };
         for n in 0..servers {
             let server = Server {
-                member: model.start(None, settings, n == 0),
+                member: model.start(n, None, settings, n == 0),
                 settings,
                 is_up: true,
                 has_aof: true,
+                is_earlier_release: false,
                 follows: (n > 0).then_some(0),
                 is_linked: false,
                 stream: Vec::new(),
@@ -94,13 +119,21 @@ impl Model {
         (self.draw() >> 16) as usize % bound
     }
 
-    fn start(&mut self, file: Option<&[u8]>, settings: Settings, is_primary: bool) -> Member {
+    fn start(&mut self, n: usize, file: Option<&[u8]>, settings: Settings, is_primary: bool) -> Member {
         let stored = file.map(|file| Stored::from_file(file).expect("the file is intact"));
-        let found = Found { boot: "boot", aof: true, snapshot: None };
+        let end = self.servers.get(n).map_or(0, |server| server.stream.len() as u64);
+        let found = Found { boot: "boot", aof: true, end, ..Found::default() };
         let mut member = Member::new(stored, &found, settings, is_primary, self.draw(), self.now);
-        let nodes = (0..self.witnesses.len()).map(|n| (format!("w{n}"), format!("host{n}")));
-        member.set_cluster(self.now, roster::GroupId::named(GROUP.as_bytes()), nodes.collect());
+        join_cluster(&mut member, self.now, n, &self.places);
         member
+    }
+
+    /// The cluster consists of these first witnesses from now on.
+    pub fn set_places(&mut self, places: Vec<Place>) {
+        for (n, server) in self.servers.iter_mut().enumerate() {
+            join_cluster(&mut server.member, self.now, n, &places);
+        }
+        self.places = places;
     }
 
     pub fn standing(&self, n: usize) -> Standing {
@@ -133,7 +166,8 @@ impl Model {
             .extend(server.held.extract_if(.., |(_, offset)| *offset <= committed).map(|(write, _)| write));
         if server.member.wants_heartbeat() {
             self.numbers += 1;
-            let roster = server.member.heartbeat(at).cloned().map(Box::new);
+            let roster =
+                server.member.heartbeat(at).map(|it| Box::new(it.to_string().parse().expect("it can be parsed")));
             server.stream.push(Entry::Heartbeat(self.numbers, roster));
         }
         for (name, request) in server.member.take_requests() {
@@ -155,7 +189,7 @@ impl Model {
     pub fn check(&self) -> Verdict {
         let Some(newest) = self.decided.values().next_back().filter(|roster| roster.is_active) else { return Ok(()) };
         for (n, server) in self.servers.iter().enumerate().filter(|(_, server)| server.is_up) {
-            let is_member = newest.members.contains(&server.member.status(self.now).copy);
+            let is_member = server.is_member_of(newest);
             if let Some(write) = self.missing(&server.stream).filter(|_| is_member) {
                 return Err(format!("server {n} is a member of {newest} and lacks write {write}"));
             }
@@ -166,7 +200,7 @@ impl Model {
     /// Whether a member of the newest roster is left.
     pub fn complete_copy(&self) -> Option<usize> {
         let newest = self.decided.values().next_back()?;
-        self.servers.iter().position(|server| newest.members.contains(&server.member.status(self.now).copy))
+        self.servers.iter().position(|server| server.is_member_of(newest))
     }
 
     /// A client writes to any primary: refusing early is a courtesy that safety must not need.
@@ -227,7 +261,9 @@ impl Model {
         let entries: Vec<Entry> = self.servers[primary].stream[from..].iter().take(most).cloned().collect();
         for entry in entries {
             self.servers[n].stream.push(entry.clone());
-            if let Entry::Heartbeat(_, Some(roster)) = entry {
+            if let Entry::Heartbeat(_, Some(roster)) = entry
+                && !(self.servers[n].is_earlier_release && roster.to_string().contains("resign"))
+            {
                 self.call(n, |member, at| member.announced(at, &roster))?;
             }
         }
@@ -237,9 +273,18 @@ impl Model {
     }
 
     fn connect(&mut self, n: usize, primary: usize) -> Verdict {
-        let greeting = self.servers[n].member.greeting();
-        self.call(primary, |member, at| member.greeted(at, &greeting))?;
-        let answer = self.servers[primary].member.greeting().to_string().parse().expect("a greeting can be parsed");
+        let heartbeats =
+            self.servers[n].stream.iter().rev().take_while(|it| matches!(it, Entry::Heartbeat(..))).count();
+        let greeting = self.call(n, |member, at| member.introduction(at, heartbeats as u64, true))?;
+        let greeting = if self.servers[n].is_earlier_release { greeting.plain() } else { greeting };
+        let greeting = greeting.to_string().parse().expect("a greeting can be parsed");
+        let copy = self.servers[n].member.stored().copy;
+        let is_duplicate = self
+            .servers
+            .iter()
+            .any(|it| it.is_linked && it.follows == Some(primary) && it.member.stored().copy == copy);
+        let answer = self.call(primary, |member, at| member.greeted(at, &greeting, is_duplicate))?;
+        let answer = answer.to_string().parse().expect("an answer can be parsed");
         if self.call(n, |member, at| member.judge(at, Some(&answer), false))?.is_err() {
             return Ok(());
         }
@@ -265,7 +310,8 @@ impl Model {
         let Some(primary) = self.servers[n].follows.filter(|primary| self.reaches(n, *primary)) else { return Ok(()) };
         let Some(ack) = self.servers[n].acks.pop_front() else { return Ok(()) };
         let ack = ack.to_string().parse().expect("an acknowledgement can be parsed");
-        self.call(primary, |member, at| member.acknowledged(at, ack))
+        let has_claim = !self.servers[n].is_earlier_release;
+        self.call(primary, |member, at| member.acknowledged(at, ack, has_claim))
     }
 
     fn disconnect_replicas(&mut self, n: usize) {
@@ -307,12 +353,22 @@ impl Model {
         (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
     }
 
+    pub fn image(&self, n: usize) -> Image {
+        Image(self.servers[n].stream.clone(), self.servers[n].file.clone())
+    }
+
+    pub fn start_from(&mut self, n: usize, Image(stream, file): Image) -> Verdict {
+        self.crash(n);
+        (self.servers[n].stream, self.servers[n].file) = (stream, file);
+        self.restart(n)
+    }
+
     pub fn restart(&mut self, n: usize) -> Verdict {
         if self.servers[n].is_up {
             return Ok(());
         }
         let Server { ref file, settings, follows, .. } = self.servers[n];
-        self.servers[n].member = self.start(file.clone().as_deref(), settings, follows.is_none());
+        self.servers[n].member = self.start(n, file.clone().as_deref(), settings, follows.is_none());
         self.servers[n].is_up = true;
         self.call(n, |_, _| ())
     }
@@ -323,6 +379,12 @@ impl Model {
 
     /// Lets time pass with a network that is fast, and cut only between the sides.
     pub fn run(&mut self, ms: u64) -> Verdict {
+        self.pass(ms)?;
+        self.check()
+    }
+
+    /// The same without a check of the claim.
+    pub fn pass(&mut self, ms: u64) -> Verdict {
         for _ in 0..ms / 100 {
             self.now += 100;
             for n in 0..self.servers.len() {
@@ -331,11 +393,11 @@ impl Model {
             while self.deliver()? {}
             for n in 0..self.servers.len() {
                 self.replicate(n, usize::MAX)?;
-                for _ in 0..self.servers[n].acks.len() {
+                for _ in self.acks_in_flight..self.servers[n].acks.len() {
                     self.acknowledge(n)?;
                 }
             }
         }
-        self.check()
+        Ok(())
     }
 }

@@ -74,6 +74,49 @@ fn recovers(model: &mut Model) -> Verdict {
     model.read(primary)
 }
 
+/// Witnesses are cut off or wiped in majorities, for long enough to be replaced. Returns whether that has happened.
+fn history_with_lost_witnesses(seed: u64) -> Result<bool, String> {
+    let (servers, witnesses) = (2 + seed as usize % 2, 9);
+    let mut model = Model::new(seed, servers, witnesses, 1);
+    model.run(TIMEOUT)?;
+    for step in 0..300 {
+        let (n, other) = (model.below(servers), model.below(servers));
+        if step % 100 == 0 {
+            model.sides.fill(0);
+            for (seat, _) in model.servers[n].member.status(model.now).witnesses.iter().take(4) {
+                let witness: usize = seat.name[1..].parse().expect("a witness has a number");
+                match model.below(5) {
+                    0 => model.witnesses[witness] = roster::Witnesses::new(model.draw()),
+                    _ => model.sides[servers + witness] = 1,
+                }
+            }
+        }
+        // Most faults come at about the time of the resignations.
+        match model.below(if (45..70).contains(&(step % 100)) { 30 } else { 300 }) {
+            0..3 => model.sides[n] ^= 1,
+            3..6 if model.servers[n].is_up => drop(model.promote(n, false)?),
+            6 => model.crash(n),
+            7..40 if model.standing(other) == Standing::Leading => model.follow(n, other)?,
+            _ => model.restart(n)?,
+        }
+        model.acks_in_flight = model.below(3);
+        model.write(n)?;
+        model.run(100)?;
+        model.read(other)?;
+    }
+    Ok(model.servers.iter().any(|server| server.member.roster().is_some_and(|roster| roster.generation > 1)))
+}
+
+#[test]
+fn replacing_lost_witnesses_loses_nothing() {
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 50 * number("RUBELLITE_SCALE", 1));
+    let run = |seed: &u64| history_with_lost_witnesses(*seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+    let replaced = (first..first + count).filter(run).count();
+    assert!(replaced as u64 > count / 10, "witnesses were replaced in only {replaced} histories");
+    weaken::set(Some(Rule::Reseat));
+    assert!((0..500).any(|seed| history_with_lost_witnesses(seed).is_err()));
+}
+
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
@@ -88,7 +131,8 @@ fn members_hold_every_acknowledged_write_and_reads_are_never_stale() {
 
 #[test]
 fn each_weakened_rule_is_caught() {
-    for (number, rule) in Rule::NUMBERED {
+    // The scenes of `maintenance.rs` weaken the later rules.
+    for (number, rule) in Rule::NUMBERED.into_iter().filter(|(number, _)| *number <= 8) {
         weaken::set(Some(rule));
         let is_unsafe = |why: &String| !why.starts_with("no recovery");
         let caught = (0..2000).find_map(|seed| Some((seed, history(seed).err().filter(is_unsafe)?)));

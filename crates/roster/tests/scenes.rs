@@ -4,18 +4,18 @@ use roster::{Found, GroupId, Member, Moment, Promotion, Reason, Refusal, Setting
 
 use crate::model::{Model, TIMEOUT, Verdict};
 
-fn settled(servers: usize, witnesses: usize, min_copies: usize) -> Result<Model, String> {
+pub fn settled(servers: usize, witnesses: usize, min_copies: usize) -> Result<Model, String> {
     let mut model = Model::new(1, servers, witnesses, min_copies);
     model.run(2 * TIMEOUT)?;
     Ok(model)
 }
 
-fn copies(model: &Model, n: usize) -> usize {
+pub fn copies(model: &Model, n: usize) -> usize {
     model.servers[n].member.status(model.now).members.len()
 }
 
 /// Whether a write to this server is acknowledged within `ms`.
-fn commits(model: &mut Model, n: usize, ms: u64) -> Result<bool, String> {
+pub fn commits(model: &mut Model, n: usize, ms: u64) -> Result<bool, String> {
     let before = model.acknowledged.len();
     model.write(n)?;
     model.run(ms)?;
@@ -126,11 +126,11 @@ fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverif
     let greeting = model.servers[0].member.greeting();
     let group = model.servers[0].member.shard().expect("the model is a cluster");
     let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
-    let mut replica = Member::new(None, &Found { boot: "boot", aof: false, snapshot: None }, settings, false, 7, 0);
+    let mut replica = Member::new(None, &Found::default(), settings, false, 7, 0);
     let at = Moment { now: 0, end: 0 };
-    replica.set_cluster(0, GroupId::named(b"its own"), Vec::new());
+    replica.set_cluster(0, GroupId::named(b"its own"), String::new(), Vec::new());
     assert!(matches!(replica.judge(at, Some(&greeting), false), Err(Refusal::OtherGroup)));
-    replica.set_cluster(0, group, Vec::new());
+    replica.set_cluster(0, group, String::new(), Vec::new());
     assert!(matches!(replica.judge(at, Some(&greeting), false), Ok(Upstream::Leader)));
     Ok(())
 }

@@ -20,7 +20,7 @@ pub enum Origin {
     /// No keys, or an AOF that began empty and was never replicated.
     #[default]
     Empty,
-    /// Keys from a file. Had they been replicated, the file would have named the history.
+    /// Keys from a file. Had they been replicated, and were the file intact, it would have named the history.
     Loaded,
     /// Keys from an AOF that does not record a replication ID.
     Untracked,

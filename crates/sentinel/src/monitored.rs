@@ -108,10 +108,16 @@ impl Monitored {
         self.origin = Origin::Unverified;
     }
 
+    /// This primary has loaded an AOF that was cut or edited. It has lost its replication ID, but not because it never recorded one.
+    pub fn loaded_altered(&mut self) {
+        self.origin = Origin::Loaded;
+    }
+
     /// The server has loaded its files. `is_empty`: see [`Origin::Empty`]. `is_untracked`: from an AOF without a replication ID.
     pub fn loaded(&mut self, is_empty: bool, is_untracked: bool) {
         self.origin = match self.origin {
             _ if is_empty => Origin::Empty,
+            Origin::Loaded => Origin::Loaded,
             _ if is_untracked => Origin::Untracked,
             Origin::Unverified => Origin::Unverified,
             _ => Origin::Loaded,

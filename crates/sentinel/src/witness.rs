@@ -63,6 +63,16 @@ impl Part {
     }
 }
 
+/// How many witnesses answer a server, if its last INFO says that they are no majority.
+fn reported_shortage(server: &Instance) -> Option<usize> {
+    let number = |wanted: &[u8]| {
+        let (_, value) = fields(server.info.as_deref()?).find(|(name, _)| *name == wanted)?;
+        usize::try_from(resp::integer::parse(value)?).ok()
+    };
+    let seats = number(b"durability_witnesses").filter(|seats| *seats > 0)?;
+    number(b"durability_witnesses_up").filter(|up| *up <= seats / 2)
+}
+
 /// The calls to one server.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
@@ -114,6 +124,20 @@ impl Sentinel {
     pub(crate) fn is_durable(&self, id: GroupId) -> bool {
         self.servers(id).any(|server| server.calls.part.is_on() && server.calls.part.has_roster)
             || self.primary_of(id).info_refresh.is_none() && self.knows_active_roster(id)
+    }
+
+    /// How many witnesses of a group can vote, if that is no majority. `usable` are the other Sentinels that answer.
+    pub(crate) fn witness_shortage(&self, id: GroupId, usable: &[InstanceId]) -> Option<usize> {
+        if !self.is_durable(id) {
+            return None;
+        }
+        let record = self.witness.witnesses.get(&self.record_name(id));
+        let seats: Vec<&str> = record.into_iter().flat_map(Record::seat_names).collect();
+        let ids = || usable.iter().filter_map(|id| self.instance(*id).runid.as_deref()).chain([&self.myid[..]]);
+        let up = seats.iter().filter(|name| ids().any(|id| name.as_bytes().starts_with(id))).count();
+        // Only a server notices a Sentinel that has kept its ID and lost its witness file.
+        let primary = self.primary_of(id);
+        (up <= seats.len() / 2).then_some(up).or_else(|| reported_shortage(primary).filter(|_| !primary.s_down))
     }
 
     /// Whether a primary is known to be unable to lead its group.
@@ -240,7 +264,9 @@ impl Sentinel {
             self.witness.witnesses.answer(&name, Some(&request));
         }
         self.call_server(id, out);
-        if has_changed {
+        let server = self.instance(id);
+        let is_old = server.is_primary() && server.info_refresh.is_some_and(|at| self.now - at >= CALL_MS);
+        if has_changed || is_old && reported_shortage(server).is_some() {
             self.send_info(id, out);
         }
     }

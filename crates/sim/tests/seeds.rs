@@ -61,18 +61,6 @@ scenarios! {
     threads: "threads.txt",
 }
 
-/// Scenarios that a known fault makes fail: the file, the fault, and a part of the violation that it causes. Their tests demand
-/// that violation, so an entry has to go when its fault is fixed.
-const EXPECTED_FAILURES: &[(&str, &str, &str)] = &[
-    (
-        "replicated-cluster-disks.txt",
-        "a rolled-back or cloned disk counts as a complete copy",
-        "lacks acknowledged writes",
-    ),
-    ("replicated-disks.txt", "a rolled-back or cloned disk counts as a complete copy", "lacks acknowledged writes"),
-    ("replicated-members.txt", "a replaced Sentinel keeps its seat as a witness", "still has a seat"),
-];
-
 fn scenario(file: &str) -> Scenario {
     let text = std::fs::read_to_string(Path::new(FOLDER).join(file)).expect("it can be read");
     Scenario::parse(file, &text).unwrap_or_else(|e| panic!("{file}: {e}"))
@@ -88,11 +76,6 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
     println!("SIM_SEED={fresh} SIM_SEEDS={count}");
     let scenario = scenario(file);
     let template = Template::new(&scenario.server);
-    if let Some((_, fault, symptom)) = EXPECTED_FAILURES.iter().find(|(name, ..)| *name == file) {
-        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..500).filter_map(violation).any(|it| it.what.contains(symptom)), "no longer fails: {fault}");
-        return println!("{file}: expected failure: {fault}");
-    }
     let (mut failures, mut progress) = (Vec::new(), Progress::default());
     for seed in fresh..fresh + count {
         let orders = Orders { seed, ..Orders::default() };
@@ -124,11 +107,14 @@ fn a_server_that_refuses_all_writes_fails_every_scenario() {
     }
 }
 
-/// Too few universes depend on the read lease; the model in `roster` covers that rule.
+/// Too few runs depend on the read lease or on consent to reseating; the model in `roster` covers those rules.
 #[test]
 fn a_weakened_durability_rule_is_caught() {
-    for rule in [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart] {
-        let scenario = Scenario { weakened: Some(rule), ..scenario("replicated-sentinel.txt") };
+    let failures = [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart]
+        .map(|rule| (rule, "replicated-sentinel.txt"));
+    let disks = [Rule::Compare, Rule::Unique].map(|rule| (rule, "replicated-disks.txt"));
+    for (rule, file) in failures.into_iter().chain(disks) {
+        let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);
         let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
         assert!((0..500).any(fails), "{rule:?}");

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use e2e::{Connection, Server, wait};
+use e2e::{Connection, Program, Server, wait};
 
 const MODE: &[&str] = &["--durability", "replicated"];
 
@@ -218,6 +218,92 @@ fn a_repaired_aof_is_no_proof() {
     std::fs::write(&aof, "").unwrap();
     primary.boot();
     primary.wait_for_info("durability_reason", "not-a-member");
+}
+
+const AOF: &[&str] = &["--appendonly", "yes"];
+
+/// Copies the AOF and the state file of a stopped server.
+fn copy_data(from: &Server, to: &Server) {
+    std::fs::create_dir_all(to.file("appendonlydir")).unwrap();
+    for file in std::fs::read_dir(from.file("appendonlydir")).unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), to.file("appendonlydir").join(file.file_name())).unwrap();
+    }
+    std::fs::copy(state_file(from), state_file(to)).unwrap();
+}
+
+/// A server that has not started, with a copy of another's data.
+fn clone_of(server: &mut Server) -> Server {
+    let clone = Server::prepare(&Program::ours(), &[MODE, PATIENT, AOF].concat());
+    wait::until("the proof", || std::fs::read_to_string(state_file(server)).unwrap().contains("written"));
+    server.kill();
+    copy_data(server, &clone);
+    server.boot();
+    clone
+}
+
+#[test]
+fn a_shortened_aof_is_neither_a_proof_nor_taken_for_one_of_redis() {
+    let (mut primary, _replica) = pair(&[PATIENT, AOF].concat());
+    primary.connect().expect("SET kept value", "OK");
+    let aof =
+        std::fs::File::options().write(true).open(primary.file("appendonlydir/appendonly.aof.1.incr.aof")).unwrap();
+    let kept = aof.metadata().unwrap().len();
+    // Each write moves the checkpoints on.
+    primary.connect().expect("CONFIG SET appendfsync always", "OK");
+    (0..4).for_each(|_| primary.connect().expect("SET lost value", "OK"));
+    assert!(primary.shut_down("NOSAVE").success());
+    aof.set_len(kept).unwrap();
+    primary.boot();
+    primary.wait_for_info("durability_reason", "not-a-member");
+    assert_eq!(primary.info("master_repl_origin"), "loaded");
+}
+
+#[test]
+fn a_cloned_replica_joins_under_its_own_copy_id() {
+    let (primary, mut replica) = pair(&[PATIENT, AOF].concat());
+    let mut clone = clone_of(&mut replica);
+    replica.wait_for_info("master_link_status", "up");
+    clone.add_arguments(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    clone.boot();
+    clone.wait_for_info("master_link_status", "up");
+    assert_ne!(clone.info("durability_copy"), replica.info("durability_copy"));
+    clone.wait_for_info("durability_member", "1");
+}
+
+#[test]
+fn a_rolled_back_primary_does_not_lead_or_wipe_its_replica() {
+    let (mut primary, replica) = pair(&[PATIENT, AOF].concat());
+    let image = clone_of(&mut primary);
+    replica.wait_for_log("roster version 3");
+    let mut client = primary.connect();
+    // A restarted primary commits nothing for a timeout.
+    client.expect("CLIENT DURABILITY ASYNC", "OK");
+    client.expect("SET key value", "OK");
+    wait::until("the write to arrive", || replica.run("EXISTS key").integer() == 1);
+    primary.kill();
+    copy_data(&image, &primary);
+    primary.boot();
+    primary.wait_for_info("durability_reason", "not-a-member");
+    assert_eq!(replica.run("GET key").text(), "value");
+}
+
+#[test]
+fn a_replica_that_shuts_down_is_not_waited_for() {
+    for words in ["NOSAVE", "SAVE"] {
+        let (primary, mut replica) = pair(&["--durability-timeout", "600000"]);
+        assert!(replica.shut_down(words).success());
+        primary.wait_for_info("durability_copies", "1");
+    }
+}
+
+#[test]
+fn a_cluster_node_keeps_its_copy_id_on_another_port() {
+    let arguments = [AOF, &["--cluster-enabled", "yes"]].concat();
+    let mut node = leader(&arguments);
+    let copy = node.info("durability_copy");
+    assert!(node.shut_down("NOSAVE").success());
+    let moved = Server::start(&[MODE, &arguments, &["--dir", node.folder().to_str().unwrap()]].concat());
+    moved.wait_for_info("durability_copy", &copy);
 }
 
 #[test]

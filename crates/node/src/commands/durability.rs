@@ -112,7 +112,7 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
     let answer = server.durability.with(|state, at| {
-        state.member.add_sentinel(at.now, &name, sentinels.into());
+        state.add_sentinel(at.now, call.client.id(), &name, sentinels.into());
         state.member.hear(at, &name, &record);
         (state.member.standing(at.now).name(), state.member.is_member(), state.member.take_request(&name))
     });

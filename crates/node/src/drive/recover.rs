@@ -15,6 +15,10 @@ use crate::server::{LogLevel, Server};
 pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<u64, LoadError> {
     let sleeper = Sleeper::new();
     let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
+    if let Some(node) = &server.cluster {
+        let former_ports = node.ask(|machine| machine.former_ports().to_vec());
+        server.durability.follow_port_change(&server.control.load().config, &former_ports);
+    }
     let (recovery, has_whole_aof) = {
         let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
         let mut reader = Reader::new(&loading, &mut files);
@@ -36,8 +40,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.persistence.schedule_rewrite();
     }
     let offset = server.journal.end().0;
-    if recovery == Recovery::Unverified {
-        server.watched.with(|monitored| monitored.loaded_unverified());
+    match recovery {
+        Recovery::Clean => {}
+        Recovery::Unverified => server.watched.with(|monitored| monitored.loaded_unverified()),
+        Recovery::Altered => server.watched.with(|monitored| monitored.loaded_altered()),
     }
     if let Some(node) = &server.cluster {
         node.finish_loading_imports(server.engine.now());

@@ -195,8 +195,9 @@ impl Local for Applier<'_> {
 
     fn roster_ack(&self) -> Option<roster::Ack> {
         let aof = &self.server.persistence.aof;
-        (self.has_greeted && self.follows())
-            .then(|| self.server.durability.acknowledge(aof.is_on() && !aof.has_failed()))?
+        let durability = self.has_greeted.then_some(&self.server.durability)?;
+        let ack = self.follows().then(|| durability.acknowledge(aof.is_on() && !aof.has_failed())).flatten();
+        ack.or_else(|| durability.leaving())
     }
 
     fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction {
@@ -209,7 +210,16 @@ impl Local for Applier<'_> {
         (self.generation, self.check) = (generation, Check::of(self.server));
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
         let durability = &self.server.durability;
-        let own = durability.with(|it, _| it.member.is_on().then(|| (it.member.greeting(), it.needs_full_sync())));
+        let (config, keepalive_bytes) =
+            (self.server.control.load().config.clone(), self.server.replication.keepalive_bytes());
+        let is_electable = if config.cluster.enabled {
+            !config.cluster.replica_no_failover
+        } else {
+            config.replication.replica_priority != 0
+        };
+        let own = durability.with(|it, at| {
+            it.member.is_on().then(|| (it.member.introduction(at, keepalive_bytes, is_electable), it.needs_full_sync()))
+        });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
         let probes = self.check.probes(greeting.as_ref());

@@ -123,7 +123,7 @@ impl Applier<'_> {
         }
         let (_, end) = server.journal.append_verbatim(&batch.bytes(ends.len()), &ends);
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
-        let is_keepalive = operation.commands().all(|args| is(&args, 0, b"ping") || is(&args, 0, b"replconf"));
+        let is_keepalive = operation.commands().all(|args| changes_no_data(&args));
         let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
         server.replication.set_keepalive_bytes(keepalive);
         operation.commit(&mut self.executor, &mut self.client);
@@ -147,6 +147,10 @@ impl Applier<'_> {
 
 fn is(args: &Args<'_>, at: usize, word: &[u8]) -> bool {
     args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word))
+}
+
+fn changes_no_data(args: &Args<'_>) -> bool {
+    [&b"ping"[..], b"replconf", b"select", b"publish"].iter().any(|name| is(args, 0, name))
 }
 
 /// Why the link ends before this operation, while the data are still the primary's.

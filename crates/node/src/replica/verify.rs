@@ -46,15 +46,17 @@ impl Check {
             Check::Sentinel => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
-        let handshake = greeting.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it.to_string()]);
+        let forms = greeting.into_iter().flat_map(|it| [it.plain(), it.clone()]);
+        let handshake = forms.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it.to_string()]);
         own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
     }
 
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (answer, others) = replies.split_last().ok_or(LinkError::Lost)?;
-        let greeting: Option<Greeting> = answer.as_ref().and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+        let (others, [plain, full]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let greeting: Option<Greeting> =
+            full.as_ref().or(plain.as_ref()).and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
         let hands_over = server.replication.with(|state| state.is_handing_over());
         let verdict = server.durability.with(|state, at| {
             server.enter_shard(state, at);
@@ -103,6 +105,8 @@ fn own(server: &Server) -> Own {
     Own {
         history: server.journal.history(),
         end: server.journal.end().0,
+        // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
+        ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
         keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
         fresh_until: server.replication.with(|state| state.link().fresh_until),
         is_electable: server.control.load().config.replication.replica_priority != 0,

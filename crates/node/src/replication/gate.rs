@@ -5,7 +5,7 @@
 use journal::Kind;
 use resp::args::Args;
 use resp::encode;
-use roster::Roster;
+use roster::Announcement;
 
 use crate::control::{Gate, Pause, PauseReason};
 use crate::run::Executor;
@@ -79,8 +79,8 @@ pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
     });
 }
 
-/// The roster that a command of the stream announces, if it is such a heartbeat.
-pub(crate) fn announced(args: &Args<'_>) -> Option<Roster> {
+/// What a command of the stream announces, if it is such a heartbeat.
+pub(crate) fn announced(args: &Args<'_>) -> Option<Announcement> {
     let text = args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?;
     std::str::from_utf8(text).ok()?.strip_prefix(ANNOUNCEMENT)?.parse().ok()
 }

@@ -74,9 +74,16 @@ impl Server {
     /// Tells the roster's machine in which shard this cluster node is, and which nodes there are.
     pub(crate) fn enter_shard(&self, state: &mut replication::durability::State, at: roster::Moment) {
         let Some(view) = self.cluster.as_ref().map(|node| node.view()) else { return };
-        let nodes =
-            view.nodes().iter().map(|node| (node.id.to_string(), String::from_utf8_lossy(&node.ip).into_owned()));
-        state.member.set_cluster(at.now, roster::GroupId::named(view.me().shard.as_bytes()), nodes.collect());
+        let mut primaries = std::collections::BTreeMap::<&[u8], usize>::new();
+        for node in view.nodes() {
+            *primaries.entry(&node.availability_zone).or_default() += usize::from(node.is_primary);
+        }
+        let nodes = view.nodes().iter().map(|node| {
+            let [host, zone] = [&node.ip, &node.availability_zone].map(|it| String::from_utf8_lossy(it).into_owned());
+            (node.id.to_string(), roster::Place { host, zone, zone_primaries: primaries[&node.availability_zone[..]] })
+        });
+        let shard = roster::GroupId::named(view.me().shard.as_bytes());
+        state.member.set_cluster(at.now, shard, view.me().id.to_string(), nodes.collect());
     }
 
     /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.

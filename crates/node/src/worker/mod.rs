@@ -459,6 +459,9 @@ impl<'s> Worker<'s> {
 
     /// Names the replicas for which there is something to send; [`Worker::refill`] fetches it when the socket has room.
     fn touch_replicas(&mut self) {
+        let client = |id: u64| self.peek(*self.tokens.get(&id)?);
+        let is_parked = |id| client(id).is_some_and(|client| matches!(client.waiting, Waiting::Parked(_)));
+        self.executor.pending.feeds.note_served(is_parked);
         let mut due = Vec::new();
         let Executor { server, seen, pending, .. } = &mut *self.executor;
         pending.feeds.due(&server.feed_source(&seen.latest().config), &mut due);

@@ -26,6 +26,8 @@ pub enum Recovery {
     Clean,
     /// A replica's AOF has writes beyond its recorded replication offset.
     Unverified,
+    /// A primary's AOF no longer matches its recorded replication offset, as after a repair.
+    Altered,
 }
 
 impl Reader<'_> {
@@ -112,6 +114,9 @@ fn continue_log(reader: &Reader<'_>, manifest: Manifest, found: Found, config: &
         None => {
             if has_file {
                 platform.notice(log_text::aof::POSITION_UNUSABLE);
+                if !reader.server.is_replica() {
+                    recovery = Recovery::Altered;
+                }
             }
             journal.wake(new_id);
         }

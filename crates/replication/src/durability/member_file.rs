@@ -21,7 +21,11 @@ pub(super) struct MemberFile {
 }
 
 fn path_of(config: &Config) -> PathBuf {
-    let name = format!("durability-{}.state", config.main_port());
+    path_for(config, config.main_port())
+}
+
+fn path_for(config: &Config, port: u16) -> PathBuf {
+    let name = format!("durability-{port}.state");
     match disk::path(&config.general.dir) {
         dir if dir.is_absolute() => dir.join(name),
         _ => name.into(),
@@ -41,6 +45,15 @@ impl MemberFile {
         let name = file.path.display();
         platform.warning(format!("Durability: cannot use {name}: {why}. This server is no member until it has synced"));
         (file, None)
+    }
+
+    /// Renames the file of a former port, unless there is one for the current port.
+    pub fn follow_port_change(platform: &Platform, config: &Config, former_ports: &[u16]) {
+        let (path, exists) = (path_of(config), |path: &PathBuf| platform.disk.len(path).is_some());
+        let former = former_ports.iter().map(|port| path_for(config, *port)).find(exists).filter(|_| !exists(&path));
+        if let Some(Err(error)) = former.map(|former| platform.disk.rename(&former, &path)) {
+            platform.warning(format!("Durability: cannot rename the state file of the former port: {error}"));
+        }
     }
 
     /// Whether the disk may hold a proof or roster that is no longer true. Nothing may be acknowledged then.

@@ -1,6 +1,7 @@
 //! The replicas of this server: their sync stages, acknowledgements, timeouts and output limits.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use config::Config;
 use persistence::backlog::SpillStatus;
@@ -50,9 +51,20 @@ pub struct Replica {
     pub(super) lag: Lag,
     over_soft_limit_since: Option<i64>,
     since: i64,
+    was_served: Arc<AtomicBool>,
 }
 
 impl Replica {
+    /// Its thread has completed an event loop iteration, and none of its acknowledgements waits for a lock.
+    pub(crate) fn note_served(&self) {
+        self.was_served.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether that has happened since the last call.
+    pub fn take_served(&self) -> bool {
+        self.was_served.swap(false, Ordering::Relaxed)
+    }
+
     /// Its client.
     pub fn card(&self) -> &Arc<ClientCard> {
         &self.card
@@ -249,6 +261,7 @@ impl State {
             lag: Lag::default(),
             over_soft_limit_since: None,
             since: now,
+            was_served: Arc::default(),
         };
         self.forget_departed(Some(&replica.name()));
         self.replicas.push(replica.clone());

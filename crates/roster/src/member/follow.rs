@@ -8,29 +8,13 @@
 //! | leads another group | follows if it was sent there, as a newcomer | follows, as a newcomer |
 
 use std::fmt;
-use std::str::FromStr;
 
 use super::{Member, Moment, State};
-use crate::id::Reign;
-use crate::leader::Ack;
-use crate::roster::Roster;
-use crate::text::{Fields, Malformed, Optional};
+use crate::greeting::{Detail, Greeting, Role};
+use crate::id::{CopyId, Reign};
+use crate::leader::{Ack, Notice};
+use crate::roster::Announcement;
 use crate::weaken::{Rule, is_weak};
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Role {
-    Leader,
-    /// A primary that does not lead.
-    Primary,
-    Replica,
-}
-
-/// What each end shows in the handshake of a replication link.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Greeting {
-    role: Role,
-    roster: Option<Roster>,
-}
 
 /// What a replica may follow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +38,10 @@ pub(super) struct Link {
     pub reign: Option<Reign>,
     /// The highest acknowledgement of this copy.
     pub acked: Option<(Reign, u64)>,
+    /// The end of the leader's stream at the handshake; 0 if it did not say.
+    pub leader_end: u64,
+    /// The copy ID that this replica has given up at the request of this reign.
+    pub resigned: Option<(Reign, CopyId)>,
     /// A command has named the primary since the last handshake that succeeded.
     is_ordered: bool,
     /// The last handshake was refused.
@@ -73,15 +61,7 @@ impl Member {
             _ if self.is_primary => Role::Primary,
             _ => Role::Replica,
         };
-        Greeting { role, roster: self.stored.roster.clone() }
-    }
-
-    /// A replica has shown its roster. A primary that was replaced or wiped learns so here at the latest.
-    pub fn greeted(&mut self, at: Moment, greeting: &Greeting) {
-        if let Some(roster) = &greeting.roster {
-            self.learn(at, roster);
-            self.advance(at);
-        }
+        Greeting { role, roster: self.stored.roster.clone(), detail: Detail::None }
     }
 
     /// A replica begins to sync. It may have been greeted before the current roster was decided.
@@ -94,6 +74,12 @@ impl Member {
     pub fn judge(&mut self, at: Moment, greeting: Option<&Greeting>, hands_over: bool) -> Result<Upstream, Refusal> {
         let verdict = self.judge_upstream(at, greeting, hands_over);
         self.link.has_refused = verdict.is_err();
+        self.link.leader_end =
+            if let Some(Detail::Answer { end, .. }) = greeting.map(|it| it.detail) { end } else { 0 };
+        if verdict == Ok(Upstream::Leader) && greeting.is_some_and(Greeting::rejects_claim) {
+            self.warn("this server's directory was cloned or rolled back, so it joins under a new copy ID");
+            self.discard_copy(at.now);
+        }
         verdict
     }
 
@@ -150,11 +136,13 @@ impl Member {
     }
 
     /// The stream has brought a roster. Only the leader of its reign appends one, so what follows is that reign's stream.
-    pub fn announced(&mut self, at: Moment, roster: &Roster) {
+    pub fn announced(&mut self, at: Moment, announcement: &Announcement) {
+        let roster = &announcement.roster;
         self.learn(at, roster);
         if self.roster().is_some_and(|own| own.reign == roster.reign) {
             self.link.reign = Some(roster.reign);
         }
+        self.resign_if_asked(at.now, announcement);
     }
 
     /// The acknowledgement for a copy that holds the stream up to `offset`, unless the stream's reign is over. That refusal is the
@@ -171,7 +159,15 @@ impl Member {
                 self.leases.earlier = self.leases.earlier.max(at);
             }
         }
-        Some(Ack { copy: self.stored.copy, reign, offset })
+        self.catch_up(offset);
+        let notice =
+            self.link.resigned.filter(|(asked_in, _)| *asked_in == reign).map(|(_, copy)| Notice::Resigned(copy));
+        Some(Ack { copy: self.stored.copy, reign, offset, notice })
+    }
+
+    /// What a replica that is shutting down sends in place of an acknowledgement, so that writes do not wait a timeout for it.
+    pub fn leaving(&self) -> Option<Ack> {
+        Some(Ack { copy: self.stored.copy, reign: self.link.reign?, offset: 0, notice: Some(Notice::Leaving) })
     }
 }
 
@@ -181,32 +177,5 @@ impl fmt::Display for Refusal {
             Refusal::NotLeader => "it does not lead under the newest roster of this group",
             Refusal::OtherGroup => "it belongs to another group",
         })
-    }
-}
-
-impl fmt::Display for Greeting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let role = match self.role {
-            Role::Leader => "leader",
-            Role::Primary => "primary",
-            Role::Replica => "replica",
-        };
-        write!(f, "{role} {}", Optional(self.roster.as_ref()))
-    }
-}
-
-impl FromStr for Greeting {
-    type Err = Malformed;
-
-    fn from_str(text: &str) -> Result<Greeting, Malformed> {
-        let mut fields = Fields::of(text, ' ');
-        let role = match fields.word()? {
-            "leader" => Role::Leader,
-            "primary" => Role::Primary,
-            "replica" => Role::Replica,
-            _ => return Err(Malformed),
-        };
-        let roster = fields.optional()?;
-        fields.end(Greeting { role, roster })
     }
 }

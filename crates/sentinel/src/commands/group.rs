@@ -44,10 +44,14 @@ pub(super) fn check_quorum(sentinel: &Sentinel, call: &mut Call<'_>) -> Result<(
     let voters = group.sentinels.len() + 1;
     // Who does not know us, or whom we do not, answers nothing that would help.
     let usable = |id: &&_| !sentinel.instance(**id).s_down && sentinel.link(**id).auth_error.is_none();
-    let usable = 1 + group.sentinels.values().filter(usable).count();
+    let others: Vec<_> = group.sentinels.values().filter(usable).copied().collect();
+    let usable = 1 + others.len();
     let (quorum, majority) = (usable < group.quorum as usize, usable < voters / 2 + 1);
     if quorum || majority {
         return Err(error::sentinel::no_quorum(usable, quorum, majority));
+    }
+    if let Some(witnesses) = sentinel.witness_shortage(group.id, &others) {
+        return Err(error::sentinel::no_quorum(witnesses, false, true));
     }
     call.reply.status(&format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached"));
     Ok(())

@@ -45,6 +45,8 @@ pub struct Own {
     pub history: History,
     /// Its offset.
     pub end: u64,
+    /// How many bytes before that offset change no data, and need not be on the primary.
+    pub ignored_bytes: u64,
     /// Its number of keys.
     pub keys: u64,
     /// When its last link received data; 0 if it has had none.
@@ -137,6 +139,7 @@ impl Monitored {
         let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
         let (why, is_restart) = match primary.lacks(&dataset) {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
+            Some(Loss::Behind) if primary.fork >= Some(own.end.saturating_sub(own.ignored_bytes)) => return Ok(()),
             Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
             Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
             // Counting keys is a guess. The Sentinels know whether this server started empty before it wrote its AOF.
@@ -197,7 +200,17 @@ mod tests {
         let mut replica = Monitored::default();
         assert!(!replica.verifies_primary(|| false));
         hello(&mut replica, 0);
-        (replica, Own { history: History::new(id("a")), end: 900, keys: 1, fresh_until: 0, is_electable: true })
+        (
+            replica,
+            Own {
+                history: History::new(id("a")),
+                end: 900,
+                ignored_bytes: 0,
+                keys: 1,
+                fresh_until: 0,
+                is_electable: true,
+            },
+        )
     }
 
     fn empty_primary(runid: &str) -> Dataset {
@@ -214,6 +227,15 @@ mod tests {
         assert!(replica.verifies_primary(|| false), "the clock has jumped");
         (0..FAILOVER_MS).step_by(2_000).for_each(|at| hello(&mut replica, 10 * FAILOVER_MS + at));
         assert!(!replica.verifies_primary(|| true));
+    }
+
+    #[test]
+    fn a_primary_that_lacks_only_hellos_is_accepted() {
+        let (mut replica, own) = replica();
+        let history = ["b", "a"].map(|it| id(it).as_bytes().to_vec()).into();
+        let primary = Dataset { history, fork: Some(400), end: 400, ..empty_primary("x") };
+        assert!(replica.judge(0, Own { ignored_bytes: 499, ..own }, &primary).is_err());
+        assert!(replica.judge(0, Own { ignored_bytes: 500, ..own }, &primary).is_ok());
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | at every reply | the [history](crate::history) is linearizable |
 //! | when a roster is decided or a server starts | each member has every acknowledged write |
-//! | at the end | each primary leads, all its replicas are members, and its lists complete the history |
+//! | at the end | each primary leads, all its replicas are members under copy IDs of their own, and its lists complete the history |
 //!
 //! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
 //! must still have every write, and the operator runs `DURABILITY FORCE` on it.
@@ -154,7 +154,9 @@ impl World<'_> {
         };
         let members =
             watch.copies.iter().filter(|(pid, (life, copy, _))| runs(**pid, *life) && roster.members.contains(copy));
-        members.map(|(pid, _)| *pid).collect()
+        let is_behind =
+            |pid: &Pid| self.processes[pid.index()].server()?.server.durability.with(|it, _| it.member.is_behind());
+        members.map(|(pid, _)| *pid).filter(|pid| is_behind(pid) != Some(true)).collect()
     }
 
     /// A list of its shard that is shorter on this server than clients have seen it.
@@ -203,6 +205,9 @@ impl World<'_> {
     /// Reads every list and queue from its primary.
     pub(super) fn complete_history(&mut self) -> Result<(), String> {
         let Some(watch) = &self.durable else { return Ok(()) };
+        if watch.copies.values().map(|(_, copy, _)| copy).collect::<BTreeSet<_>>().len() < watch.copies.len() {
+            return Err("two servers share a copy ID".to_owned());
+        }
         let history = &mut watch.record.borrow_mut().history;
         for (list, tag) in watch.tags.iter().enumerate() {
             let slot = Slot::of(tag.as_bytes());

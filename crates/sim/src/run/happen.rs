@@ -117,7 +117,7 @@ impl World<'_> {
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }
-        if begins && matches!(fault.name, Name::Crash | Name::CrashPrimary | Name::Shutdown | Name::ReplaceReplica) {
+        if begins && matches!(fault.name, Name::Crash | Name::CrashPrimary | Name::ReplaceReplica) {
             self.check_assumptions();
         }
         Ok(())

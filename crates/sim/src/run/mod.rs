@@ -440,6 +440,7 @@ impl<'s> World<'s> {
             let dark = self.processes[pid.index()].disk.is_dark();
             self.u.trace.say(self.u.now, || format!("process {} has ended itself", pid.0));
             self.processes[pid.index()].stop(!dark, &mut self.u);
+            self.check_assumptions();
             self.u.later(RESTART, Event::Start { pid });
         }
         let Some(client) = self.processes[pid.index()].client_mut() else { return Ok(()) };

@@ -1,5 +1,7 @@
 //! `durability replicated` with witnesses: automatic failovers under Sentinel and in a cluster.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::Duration;
 
 use e2e::cluster::{self, Client, Cluster};
@@ -75,6 +77,40 @@ fn witnesses_with_a_damaged_or_missing_file_are_replaced() {
     sentinels[2].kill();
     replica.signal("STOP");
     primary.connect().expect("SET key value", "OK");
+}
+
+#[test]
+fn lost_witnesses_are_reported_until_the_members_have_replaced_them() {
+    let (primary, replica, sentinels) = group();
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    drop(sentinels);
+    replica.signal("STOP");
+    let sentinels = [(); 3].map(|()| Server::sentinel(&Program::ours(), &sentinel_conf(primary.port(), 2, QUICK)));
+    wait::until("the Sentinels to meet", || sentinels.iter().all(|one| field(one, "num-other-sentinels") == "2"));
+    primary.wait_for_info("durability_witnesses_up", "0");
+    let check = || sentinels[0].run(&format!("SENTINEL CKQUORUM {}", field(&sentinels[0], "name")));
+    assert!(check().to_string().contains("NOQUORUM"));
+    assert!(primary.run("CONFIG SET durability async").to_string().contains("no majority"));
+
+    replica.signal("CONT");
+    primary.wait_for_info("durability_witnesses_up", "3");
+    primary.wait_for_info("durability_copies", "2");
+    wait::until("a quorum", || !check().is_error());
+}
+
+#[test]
+fn a_replica_is_not_dropped_while_a_script_blocks_its_primary() {
+    let mode = ["--durability", "replicated", "--durability-timeout", "3000", "--threads", "1"];
+    let primary = Server::start(&mode);
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    let replica = Server::start(&[&mode[..], &["--replicaof", "127.0.0.1", &primary.port().to_string()]].concat());
+    replica.wait_for_info("durability_member", "1");
+    // One pipeline, so that the script begins before the write is acknowledged.
+    let mut client = TcpStream::connect(primary.address()).unwrap();
+    client.write_all(b"SET key value\r\nEVAL \"redis.call('DBSIZE') while true do end\" 0\r\n").unwrap();
+    wait::until("the busy threshold", || !primary.run("SCRIPT KILL").is_error());
+    wait::until("the script to end", || !primary.run("PING").is_error());
+    assert_eq!(primary.info("durability_drops"), "0");
 }
 
 #[test]

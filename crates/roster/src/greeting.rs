@@ -1,0 +1,118 @@
+//! The handshake of a replication link.
+//!
+//! ```text
+//!   <role> <roster>                                                           both ends, all releases
+//!   <role> <roster> copy <copy> <process> <end> <data end> <is electable>     a replica describes its copy
+//!   <role> <roster> answer <end> <is rejected>                                the reply to that
+//! ```
+//!
+//! Earlier releases answer the second form with an error, so a replica sends both.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::id::{CopyId, ProcessId};
+use crate::roster::Roster;
+use crate::text::{Fields, Malformed, Optional};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Role {
+    Leader,
+    /// A primary that does not lead.
+    Primary,
+    Replica,
+}
+
+/// What a replica says about its copy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Claim {
+    pub copy: CopyId,
+    pub process: ProcessId,
+    /// The end of its stream.
+    pub(crate) end: u64,
+    /// No committed write comes after this offset.
+    pub(crate) data_end: u64,
+    /// Its configuration lets it be promoted automatically.
+    pub(crate) is_electable: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Detail {
+    None,
+    Claim(Claim),
+    /// The end of the sender's stream, and whether the replica has to give up its copy ID.
+    Answer {
+        end: u64,
+        is_rejected: bool,
+    },
+}
+
+/// What each end shows.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Greeting {
+    pub(crate) role: Role,
+    pub(crate) roster: Option<Roster>,
+    pub(crate) detail: Detail,
+}
+
+impl Greeting {
+    pub fn claim(&self) -> Option<Claim> {
+        if let Detail::Claim(claim) = self.detail { Some(claim) } else { None }
+    }
+
+    /// Whether this answer tells the replica to give up its copy ID.
+    pub fn rejects_claim(&self) -> bool {
+        matches!(self.detail, Detail::Answer { is_rejected: true, .. })
+    }
+
+    /// The form that all releases understand.
+    pub fn plain(&self) -> Greeting {
+        Greeting { detail: Detail::None, ..self.clone() }
+    }
+}
+
+impl fmt::Display for Greeting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = match self.role {
+            Role::Leader => "leader",
+            Role::Primary => "primary",
+            Role::Replica => "replica",
+        };
+        write!(f, "{role} {}", Optional(self.roster.as_ref()))?;
+        match self.detail {
+            Detail::None => Ok(()),
+            Detail::Claim(Claim { copy, process, end, data_end, is_electable }) => {
+                write!(f, " copy {copy} {process} {end} {data_end} {is_electable}")
+            }
+            Detail::Answer { end, is_rejected } => write!(f, " answer {end} {is_rejected}"),
+        }
+    }
+}
+
+impl FromStr for Greeting {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Greeting, Malformed> {
+        let mut fields = Fields::of(text, ' ');
+        let role = match fields.word()? {
+            "leader" => Role::Leader,
+            "primary" => Role::Primary,
+            "replica" => Role::Replica,
+            _ => return Err(Malformed),
+        };
+        let roster = fields.optional()?;
+        let detail = match fields.word().ok() {
+            None => Detail::None,
+            Some("copy") => Detail::Claim(Claim {
+                copy: fields.value()?,
+                process: fields.value()?,
+                end: fields.value()?,
+                data_end: fields.value()?,
+                is_electable: fields.value()?,
+            }),
+            Some("answer") => Detail::Answer { end: fields.value()?, is_rejected: fields.value()? },
+            Some(_) => return Err(Malformed),
+        };
+        fields.end(Greeting { role, roster, detail })
+    }
+}

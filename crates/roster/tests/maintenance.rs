@@ -1,0 +1,240 @@
+//! Disks that are rolled back or cloned, and witnesses that are replaced.
+
+use roster::weaken::{self, Rule};
+use roster::{Found, Member, Moment, Place, Reason, Settings, Standing, Witnesses};
+
+use crate::model::{Model, TIMEOUT, Verdict};
+use crate::scenes::{commits, copies, settled};
+
+/// The scene must pass, and must lose a write without the rule.
+fn depends_on(rule: Rule, scene: impl Fn() -> Verdict) {
+    assert_eq!(scene(), Ok(()));
+    weaken::set(Some(rule));
+    let why = scene().expect_err("the rule is weakened");
+    weaken::set(None);
+    assert!(why.contains("lacks write") || why.contains("without write"), "{why}");
+}
+
+/// The numbers of the witnesses that have a seat.
+fn seats(model: &Model) -> Vec<usize> {
+    let witnesses = model.servers[0].member.status(model.now).witnesses;
+    witnesses.iter().map(|(seat, _)| seat.name[1..].parse().unwrap()).collect()
+}
+
+fn fails_over(model: &mut Model) -> Result<bool, String> {
+    model.crash(0);
+    model.promote(1, false)?;
+    model.run(200)?;
+    commits(model, 1, 2 * TIMEOUT)
+}
+
+fn wipe_witnesses(model: &mut Model) {
+    model.witnesses = (0..model.witnesses.len()).map(|_| Witnesses::new(model.draw())).collect();
+}
+
+#[test]
+fn a_rolled_back_primary_leaves_the_lead_to_its_replica() {
+    depends_on(Rule::Compare, || {
+        let mut model = settled(2, 3, 1)?;
+        let image = model.image(0);
+        assert!(commits(&mut model, 0, 200)?);
+        model.start_from(0, image)?;
+        // The replica needs more than a timeout to reconnect.
+        model.sides[1] = 1;
+        model.pass(2 * TIMEOUT)?;
+        model.sides[1] = 0;
+        model.run(TIMEOUT)?;
+        assert_eq!(model.standing(0), Standing::Outside(Reason::NotMember));
+        model.promote(1, false)?;
+        model.follow(0, 1)?;
+        model.run(4 * TIMEOUT)?;
+        assert!(commits(&mut model, 1, 200)? && model.servers[0].member.is_member());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_rolled_back_replica_that_is_promoted_leaves_the_lead_to_another() {
+    depends_on(Rule::Compare, || {
+        let mut model = settled(3, 3, 1)?;
+        let image = model.image(1);
+        assert!(commits(&mut model, 0, 200)?);
+        model.crash(0);
+        model.start_from(1, image)?;
+        model.promote(1, false)?;
+        model.follow(2, 1)?;
+        model.run(5 * TIMEOUT)
+    });
+}
+
+#[test]
+fn the_witnesses_expose_a_disk_from_two_versions_ago() {
+    depends_on(Rule::Compare, || {
+        let mut model = settled(3, 3, 1)?;
+        let image = model.image(0);
+        for replica in [1, 2] {
+            model.crash(replica);
+            assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+        }
+        model.start_from(0, image)?;
+        model.run(TIMEOUT)
+    });
+}
+
+#[test]
+fn a_clone_does_not_acknowledge_for_its_original() {
+    for is_level in [false, true] {
+        depends_on(Rule::Unique, || {
+            let mut model = settled(3, 3, 1)?;
+            let image = model.image(1);
+            if !is_level {
+                assert!(commits(&mut model, 0, 200)?);
+                model.crash(1);
+            }
+            model.start_from(2, image)?;
+            model.replicate(2, 0)?;
+            model.sides[1] = 1;
+            model.restart(1)?;
+            assert!(commits(&mut model, 0, 3 * TIMEOUT)?);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn the_members_replace_witnesses_that_are_all_lost() -> Verdict {
+    for min_copies in [1, 2] {
+        let mut model = settled(3, 3, min_copies)?;
+        assert!(commits(&mut model, 0, 200)?);
+        wipe_witnesses(&mut model);
+        model.run(2 * TIMEOUT)?;
+        assert!(!model.servers[0].member.has_witness_majority(model.now));
+        model.run(6 * TIMEOUT)?;
+        assert_eq!(copies(&model, 0), 3);
+        model.follow(2, 1)?;
+        assert!(fails_over(&mut model)?);
+    }
+    Ok(())
+}
+
+#[test]
+fn witnesses_are_not_replaced_without_a_member_that_may_be_with_them() {
+    depends_on(Rule::Reseat, || {
+        let mut model = settled(2, 11, 1)?;
+        seats(&model).into_iter().for_each(|seat| model.sides[2 + seat] = 1);
+        model.sides[1] = 1;
+        model.promote(1, false)?;
+        model.run(200)?;
+        assert!(commits(&mut model, 1, 10 * TIMEOUT)?);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_of_an_earlier_release_keeps_the_others_from_resigning() -> Verdict {
+    let mut model = Model::new(1, 3, 3, 1);
+    model.servers[2].is_earlier_release = true;
+    model.run(2 * TIMEOUT)?;
+    wipe_witnesses(&mut model);
+    model.run(10 * TIMEOUT)?;
+    assert!(commits(&mut model, 0, 200)? && model.servers[1].member.is_member());
+    Ok(())
+}
+
+#[test]
+fn witnesses_that_fail_one_after_the_other_lose_their_seats() -> Verdict {
+    let mut model = settled(2, 6, 1)?;
+    for _ in 0..4 {
+        let seat = seats(&model)[0];
+        model.sides[2 + seat] = 1;
+        model.run(4 * TIMEOUT)?;
+    }
+    assert!(fails_over(&mut model)?);
+    Ok(())
+}
+
+#[test]
+fn a_new_sentinel_takes_the_seat_of_one_that_has_disconnected() {
+    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
+    // One record for each Sentinel.
+    let mut records = Witnesses::new(1);
+    let mut seats_after_calls = |member: &mut Member, names: [&str; 3]| -> String {
+        for name in names.repeat(10) {
+            member.add_sentinel(0, name, 3);
+            let request = member.take_request(name);
+            member.hear(Moment { now: 0, end: 0 }, name, records.answer(name, request.as_ref()));
+        }
+        member.status(0).witnesses.into_iter().map(|(seat, _)| seat.name).collect()
+    };
+    assert_eq!(seats_after_calls(&mut member, ["a", "b", "c"]), "abc");
+    member.sentinel_disconnected("a");
+    assert_eq!(seats_after_calls(&mut member, ["b", "c", "d"]), "bcd");
+    assert_eq!(seats_after_calls(&mut member, ["c", "d", "e"]), "bcde");
+}
+
+#[test]
+fn a_failover_survives_the_loss_of_any_zone() -> Verdict {
+    for (zones, lost) in
+        ["aaaaabbbbbccccc", "aaaaaaabc", "aabc"].into_iter().flat_map(|it| ['a', 'b', 'c'].map(|lost| (it, lost)))
+    {
+        let mut model = Model::new(1, 2, zones.len(), 1);
+        model.set_places(zones.chars().map(|zone| Place { zone: zone.into(), ..Place::default() }).collect());
+        model.run(2 * TIMEOUT)?;
+        let settled = model.servers[0].member.roster().cloned();
+        model.run(40 * TIMEOUT)?;
+        assert_eq!(model.servers[0].member.roster(), settled.as_ref(), "the seats stay where they are");
+        zones.match_indices(lost).for_each(|(node, _)| model.sides[2 + node] = 1);
+        assert!(fails_over(&mut model)?, "{zones} without {lost}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_primary_of_a_cluster_that_shrinks_to_one_node_continues() -> Verdict {
+    let mut model = settled(3, 3, 1)?;
+    for removed in [2, 1] {
+        model.crash(removed);
+        model.set_places(vec![Place::default(); removed]);
+        assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_shuts_down_is_dropped_at_once_unless_it_is_needed() -> Verdict {
+    for min_copies in [1, 2] {
+        let mut model = settled(2, 3, min_copies)?;
+        let notice = model.servers[1].member.leaving().unwrap().to_string().parse().unwrap();
+        model.crash(1);
+        model.call(0, |member, at| member.acknowledged(at, notice, true))?;
+        assert_eq!((commits(&mut model, 0, 100)?, copies(&model, 0)), (min_copies == 1, min_copies));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_is_not_late_while_its_primary_does_not_serve_it() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    let copy = model.servers[1].member.stored().copy;
+    model.sides[1] = 1;
+    for _ in 0..30 {
+        model.call(0, |member, _| member.excuse(copy))?;
+        assert!(!commits(&mut model, 0, 100)?);
+    }
+    assert!(commits(&mut model, 0, TIMEOUT + 200)?);
+    Ok(())
+}
+
+#[test]
+fn a_distant_replica_joins_under_writes_if_it_keeps_the_timeout() -> Verdict {
+    for (ticks, expected) in [(4, 2), (12, 1)] {
+        let mut model = Model::new(1, 2, 3, 1);
+        model.acks_in_flight = ticks;
+        for _ in 0..50 {
+            commits(&mut model, 0, 100)?;
+        }
+        assert_eq!(copies(&model, 0), expected);
+    }
+    Ok(())
+}
