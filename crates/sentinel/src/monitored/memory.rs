@@ -141,6 +141,8 @@ pub(super) struct Memory {
     has_written_groups: bool,
     /// When writing the file last failed.
     failed: Option<i64>,
+    /// The first and the last check for silent Sentinels since the clock last jumped ahead.
+    checks: Option<(i64, i64)>,
 }
 
 impl Memory {
@@ -338,7 +340,10 @@ impl Memory {
     /// The file and what is to be in it, if it is out of date.
     pub fn unwritten(&mut self, now: i64, file: Name) -> Option<(Name, Vec<u8>)> {
         let newest = self.last_heard().unwrap_or(now);
-        let is_there = |heard: i64| now - heard < GONE_MS && newest - heard < LEFT_MS;
+        // A jump is no silence. A server that forgot its Sentinels over it could be taken for another group's.
+        let since = self.checks.filter(|(_, last)| now - last < LEFT_MS).map_or(now, |(first, _)| first.min(now));
+        self.checks = Some((since, now));
+        let is_there = |heard: i64| now - heard.max(since) < GONE_MS && newest - heard < LEFT_MS;
         self.watchers.retain(|_, watcher| is_there(watcher.heard));
         for group in self.groups.values_mut() {
             group.sentinels.retain(|_, heard| is_there(*heard));
@@ -435,6 +440,16 @@ mod tests {
         (7..=9).for_each(|n| says(&mut it, 1100, n, "10.0.0.1", 0, 0));
         assert_eq!(it.outcome(1100), None);
         assert_eq!(it.outcome(1100 + ELECTION_MS), Some(Outcome::Confirmed));
+    }
+
+    #[test]
+    fn sentinels_are_forgotten_after_silence_but_not_after_a_jump_of_the_clock() {
+        let mut it = Memory::default();
+        it.note_watcher(b"sentinel", Watcher { heard: 0, route: None });
+        for now in [0].into_iter().chain((GONE_MS..=2 * GONE_MS).step_by(1000)) {
+            it.unwritten(now, Vec::new());
+            assert_eq!(it.watchers.is_empty(), now == 2 * GONE_MS);
+        }
     }
 
     #[test]
