@@ -47,7 +47,11 @@ impl Maintenance {
 impl World<'_> {
     /// Whether all servers are running and in sync.
     pub(super) fn is_healthy(&self) -> bool {
-        let is_linked = |n: usize| self.processes[n].server().is_some_and(|it| it.leads() || it.is_in_sync());
+        let is_linked = |n: usize| {
+            self.processes[n]
+                .server()
+                .is_some_and(|it| (it.leads() || it.is_in_sync()) && !node::shutdown::is_under_way(it.server))
+        };
         (0..self.servers).all(|n| self.processes[n].is_up() && is_linked(n)) && self.roster_disagreement().is_none()
     }
 
