@@ -55,6 +55,11 @@ impl Watch {
             is_unprotected: false,
         }
     }
+
+    /// A cluster node may found a roster of its own before it becomes a replica, and then abandons it.
+    fn rosters_in_use(&self) -> impl Iterator<Item = &Roster> {
+        self.rosters.values().filter(|roster| self.copies.values().any(|(.., group)| *group == roster.group))
+    }
 }
 
 impl World<'_> {
@@ -127,7 +132,7 @@ impl World<'_> {
     /// A fault has stopped a process. Notes whether a group depended on it.
     pub(super) fn check_assumptions(&mut self) {
         let Some(watch) = self.durable.as_ref().filter(|_| !self.is_healthy()) else { return };
-        let is_unprotected = watch.rosters.values().any(|roster| {
+        let is_unprotected = watch.rosters_in_use().any(|roster| {
             let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
             let is_listed = |pid: &Pid| watch.copies.get(pid).is_some_and(|(_, copy, _)| roster.members.contains(copy));
             let is_unchecked = watch.outdated.iter().any(is_listed)
@@ -139,7 +144,7 @@ impl World<'_> {
 
     /// Why a roster could not survive the failure of a witness that is running.
     pub(super) fn lost_witness(&self) -> Option<String> {
-        let mut seats = self.durable.as_ref()?.rosters.values().flat_map(|roster| &roster.witnesses);
+        let mut seats = self.durable.as_ref()?.rosters_in_use().flat_map(|roster| &roster.witnesses);
         let seat = seats.find(|seat| self.maintenance.is_retired(&seat.name))?;
         Some(format!("the replaced witness {} still has a seat", seat.name))
     }
