@@ -4,7 +4,7 @@
 //! |---|---|
 //! | at every reply | the [history](crate::history) is linearizable |
 //! | when a roster is decided or a server starts | each member has every acknowledged write |
-//! | at the end | each primary leads, all its replicas are members, and its lists complete the history |
+//! | at the end | each primary leads, all its replicas are members under copy IDs of their own, and its lists complete the history |
 //!
 //! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
 //! must still have every write, and the operator runs `DURABILITY FORCE` on it.
@@ -54,6 +54,11 @@ impl Watch {
             outdated: BTreeSet::new(),
             is_unprotected: false,
         }
+    }
+
+    /// A cluster node may found a roster of its own before it becomes a replica, and then abandons it.
+    fn rosters_in_use(&self) -> impl Iterator<Item = &Roster> {
+        self.rosters.values().filter(|roster| self.copies.values().any(|(.., group)| *group == roster.group))
     }
 }
 
@@ -127,7 +132,7 @@ impl World<'_> {
     /// A fault has stopped a process. Notes whether a group depended on it.
     pub(super) fn check_assumptions(&mut self) {
         let Some(watch) = self.durable.as_ref().filter(|_| !self.is_healthy()) else { return };
-        let is_unprotected = watch.rosters.values().any(|roster| {
+        let is_unprotected = watch.rosters_in_use().any(|roster| {
             let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
             let is_listed = |pid: &Pid| watch.copies.get(pid).is_some_and(|(_, copy, _)| roster.members.contains(copy));
             let is_unchecked = watch.outdated.iter().any(is_listed)
@@ -139,7 +144,7 @@ impl World<'_> {
 
     /// Why a roster could not survive the failure of a witness that is running.
     pub(super) fn lost_witness(&self) -> Option<String> {
-        let mut seats = self.durable.as_ref()?.rosters.values().flat_map(|roster| &roster.witnesses);
+        let mut seats = self.durable.as_ref()?.rosters_in_use().flat_map(|roster| &roster.witnesses);
         let seat = seats.find(|seat| self.maintenance.is_retired(&seat.name))?;
         Some(format!("the replaced witness {} still has a seat", seat.name))
     }
@@ -154,7 +159,9 @@ impl World<'_> {
         };
         let members =
             watch.copies.iter().filter(|(pid, (life, copy, _))| runs(**pid, *life) && roster.members.contains(copy));
-        members.map(|(pid, _)| *pid).collect()
+        let is_behind =
+            |pid: &Pid| self.processes[pid.index()].server()?.server.durability.with(|it, _| it.member.is_behind());
+        members.map(|(pid, _)| *pid).filter(|pid| is_behind(pid) != Some(true)).collect()
     }
 
     /// A list of its shard that is shorter on this server than clients have seen it.
@@ -203,6 +210,9 @@ impl World<'_> {
     /// Reads every list and queue from its primary.
     pub(super) fn complete_history(&mut self) -> Result<(), String> {
         let Some(watch) = &self.durable else { return Ok(()) };
+        if watch.copies.values().map(|(_, copy, _)| copy).collect::<BTreeSet<_>>().len() < watch.copies.len() {
+            return Err("two servers share a copy ID".to_owned());
+        }
         let history = &mut watch.record.borrow_mut().history;
         for (list, tag) in watch.tags.iter().enumerate() {
             let slot = Slot::of(tag.as_bytes());
