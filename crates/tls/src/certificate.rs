@@ -1,6 +1,6 @@
 //! X.509 certificates of versions 1 to 3, parsed. [`crate::chain`] decides whether one is trusted.
 //!
-//! `der` decodes the structure and `x509-cert` the names, times and extensions. The outer structures are declared here because
+//! `der` decodes the structure and `x509-cert` the names and extensions. The outer structures are declared here because
 //! `x509_cert::Certificate` does not keep the signed bytes and rejects a certificate whose private extension has a UUID for its
 //! identifier, which OpenSSL ignores.
 
@@ -13,13 +13,16 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{AuthorityKeyIdentifier, KeyUsage, NameConstraints, SubjectKeyIdentifier};
 use x509_cert::name::Name;
 
+use crate::asn1::{Boolean, unix_seconds};
 use crate::name::CanonicalName;
 
+const OCSP_NO_CHECK: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.48.1.5");
 const NETSCAPE_TYPE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.16.840.1.113730.1.1");
 
 /// Extensions that may be critical although nothing evaluates them. OpenSSL does not either, unless it is asked to check policies
 /// or revocation, which Redis and Valkey never do.
-const IGNORED: [ObjectIdentifier; 5] = [
+const IGNORED: [ObjectIdentifier; 6] = [
+    OCSP_NO_CHECK,
     rfc5280::ID_CE_CERTIFICATE_POLICIES,
     rfc5280::ID_CE_CRL_DISTRIBUTION_POINTS,
     rfc5280::ID_CE_INHIBIT_ANY_POLICY,
@@ -71,7 +74,7 @@ pub struct Certificate {
     pub subject: Name,
     pub canonical_subject: CanonicalName,
     canonical_issuer: CanonicalName,
-    /// In seconds since 1970.
+    /// In seconds since 1970, and 0 for an earlier time. Both are inclusive.
     pub not_before: u64,
     pub not_after: u64,
     pub key: PublicKey,
@@ -102,7 +105,7 @@ pub struct Extensions {
 #[derive(Debug, Sequence)]
 pub struct BasicConstraints {
     #[asn1(default = "Default::default")]
-    pub ca: bool,
+    pub ca: Boolean,
     pub path_length: Option<u32>,
 }
 
@@ -120,7 +123,7 @@ struct BodyDer<'a> {
     serial: AnyRef<'a>,
     algorithm: AnyRef<'a>,
     issuer: Name,
-    validity: x509_cert::time::Validity,
+    validity: ValidityDer<'a>,
     subject: Name,
     key: PublicKeyDer<'a>,
     #[asn1(context_specific = "1", tag_mode = "IMPLICIT", optional = "true")]
@@ -129,6 +132,12 @@ struct BodyDer<'a> {
     subject_id: Option<BitStringRef<'a>>,
     #[asn1(context_specific = "3", tag_mode = "EXPLICIT", optional = "true")]
     extensions: Option<Vec<ExtensionDer<'a>>>,
+}
+
+#[derive(Sequence)]
+struct ValidityDer<'a> {
+    not_before: AnyRef<'a>,
+    not_after: AnyRef<'a>,
 }
 
 #[derive(Sequence)]
@@ -141,7 +150,7 @@ struct PublicKeyDer<'a> {
 struct ExtensionDer<'a> {
     id: AnyRef<'a>,
     #[asn1(default = "Default::default")]
-    is_critical: bool,
+    is_critical: Boolean,
     value: AnyRef<'a>,
 }
 
@@ -191,8 +200,8 @@ impl Certificate {
             canonical_subject: CanonicalName::of(&body.subject),
             canonical_issuer: CanonicalName::of(&body.issuer),
             subject: body.subject,
-            not_before: body.validity.not_before.to_unix_duration().as_secs(),
-            not_after: body.validity.not_after.to_unix_duration().as_secs(),
+            not_before: unix_seconds(body.validity.not_before)?,
+            not_after: unix_seconds(body.validity.not_after)?,
             key: body.key.into(),
             extensions: Extensions::parse(&body.extensions.unwrap_or_default()),
             signature: Signature { algorithm: signed.algorithm.value().to_vec(), bytes, message },
@@ -245,7 +254,7 @@ impl Extensions {
         for extension in all {
             let id = extension.id.decode_as::<ObjectIdentifier>().ok();
             match id.map_or(Ok(false), |id| extensions.add(id, extension.value.value())) {
-                Ok(false) => extensions.has_unknown_critical |= extension.is_critical,
+                Ok(false) => extensions.has_unknown_critical |= extension.is_critical.0,
                 Ok(true) if !seen.contains(&id) => seen.push(id),
                 _ => extensions.is_malformed = true,
             }

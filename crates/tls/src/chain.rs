@@ -111,7 +111,7 @@ impl<'a> Search<'a> {
 
     fn check_leaf(&self, leaf: &Certificate) -> Result<(), CertificateError> {
         require(self.now >= leaf.not_before, CertificateError::NotValidYet)?;
-        require(self.now < leaf.not_after, CertificateError::Expired)?;
+        require(self.now <= leaf.not_after, CertificateError::Expired)?;
         let is_server = self.purpose == Purpose::Server;
         let usage = leaf.extensions.key_usage.as_ref();
         let may_sign = usage
@@ -128,14 +128,19 @@ impl<'a> Search<'a> {
         is_anchor: bool,
     ) -> Result<(), CertificateError> {
         let extensions = &issuer.extensions;
+        let is_netscape_ca = extensions.netscape_type.is_some_and(|bits| bits & 0x04 != 0);
         let is_ca = match &extensions.basic_constraints {
-            Some(constraints) => constraints.ca,
+            Some(constraints) => constraints.ca.0,
             // Roots from before that extension.
-            None => is_anchor && issuer.is_root() && (issuer.is_version_1 || extensions.key_usage.is_some()),
+            None => {
+                is_anchor
+                    && issuer.is_root()
+                    && (issuer.is_version_1 || extensions.key_usage.is_some() || is_netscape_ca)
+            }
         };
         require(is_ca && extensions.key_usage.as_ref().is_none_or(|usage| usage.key_cert_sign()), Defect::IssuerNotCa)?;
         require(self.now >= issuer.not_before, Defect::IssuerNotYetValid)?;
-        require(self.now < issuer.not_after, Defect::IssuerExpired)?;
+        require(self.now <= issuer.not_after, Defect::IssuerExpired)?;
         let intermediates = || below[1..].iter().filter(|certificate| !certificate.is_self_issued());
         let max_length = extensions.basic_constraints.as_ref().and_then(|constraints| constraints.path_length);
         require(max_length.is_none_or(|max| intermediates().count() <= max as usize), Defect::PathTooLong)?;

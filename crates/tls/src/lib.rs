@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod accept;
+mod asn1;
 mod caller;
 mod certificate;
 mod chain;
