@@ -93,6 +93,8 @@ pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
         return Ok(());
     };
     let times = Times::of(hash);
+    // A replica would find such a field alive.
+    let has_expired = named.iter().any(|field| hash.contains(field) && !hash.alive(moment).contains(field));
     let mut changed = Names::new();
     ctx.reply.array(named.len());
     for field in named {
@@ -112,6 +114,9 @@ pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
         times.tell(ctx, &key, left);
         ctx.changed(&key, class::HASH, "hpersist", changed.len() as u64);
         ctx.name_fields(&changed);
+        if has_expired {
+            fields::journal(ctx, &[b"HPERSIST", key.bytes, b"FIELDS", &number::int(changed.len() as i64)], &changed);
+        }
     }
     Ok(())
 }

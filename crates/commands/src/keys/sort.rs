@@ -174,7 +174,7 @@ fn run(ctx: &mut Context<'_, '_>, may_store: bool) -> Done {
         (elements, order)
     };
     match options.store {
-        Some(name) => store(ctx, &ctx.space.key(name), &elements, &order, &options.get),
+        Some(name) => store(ctx, &ctx.space.key(name), &elements, &order, &options),
         None => answer(ctx, &elements, &order, &options.get),
     }
     Ok(())
@@ -276,8 +276,8 @@ fn answer(ctx: &mut Context<'_, '_>, elements: &Elements, order: &[usize], get: 
 }
 
 /// Stores the result as a list; an empty one deletes the destination. What GET finds nothing for is an empty string.
-fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &[usize], get: &[Pattern<'_>]) {
-    let mut result = Elements::default();
+fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &[usize], options: &Options<'_>) {
+    let (get, mut result) = (&options.get, Elements::default());
     for &at in order {
         let element = elements.get(at);
         if get.is_empty() {
@@ -292,6 +292,12 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &
     if len == 0 {
         ctx.delete(key);
     } else {
+        let mut patterns = options.by.iter().chain(get);
+        if patterns.any(|pattern| (0..elements.len()).any(|at| pattern.names_expired_field(ctx, elements.get(at)))) {
+            let push: Vec<&[u8]> = [b"RPUSH", key.bytes].into_iter().chain((0..len).map(|at| result.get(at))).collect();
+            ctx.effects.rewrite(ctx.space.db, &[b"DEL", key.bytes]);
+            ctx.effects.rewrite(ctx.space.db, &push);
+        }
         let mut list = List::new();
         list.push(End::Back, (0..len).map(|at| result.get(at)), &ctx.env.limits);
         ctx.overwrite(key, |ctx| ctx.space.insert_value(key, Value::List(list), Expiry::None));

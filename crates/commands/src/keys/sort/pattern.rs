@@ -42,6 +42,16 @@ impl<'a> Pattern<'a> {
         matches!(self, Pattern::Key { .. })
     }
 
+    /// Whether it names a hash field that has expired and is not removed yet. A replica would find that field alive.
+    pub(super) fn names_expired_field(&self, ctx: &mut Context<'_, '_>, element: &[u8]) -> bool {
+        let Pattern::Key { before, after, field: Some(field) } = self else { return false };
+        let (name, moment) = ([before, element, after].concat(), ctx.space.moment());
+        match ctx.space.glance(&ctx.space.key(&name)).map(|view| view.payload()) {
+            Some(Payload::Value(Value::Hash(hash))) => hash.contains(field) && !hash.alive(moment).contains(field),
+            _ => false,
+        }
+    }
+
     /// Shows what it names for an element to `f`; `None` when there is no such value, or one of another type.
     pub(super) fn look_up<R>(
         &self,
