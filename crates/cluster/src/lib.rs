@@ -26,6 +26,7 @@ mod durability;
 mod election;
 mod epoch;
 mod health;
+mod heartbeat;
 mod id;
 mod links;
 mod load;
@@ -59,6 +60,7 @@ pub use cluster::{Cluster, Debug, Saved};
 pub use config::{BUS_PORT_STEP, Config, Endpoint};
 pub use describe::{Asker, Link, Shard, ShardNode};
 pub use durability::{Candidacy, Participation};
+pub use heartbeat::AnnouncedClaim;
 pub use id::{Epoch, LinkId, NAME_LEN, NodeId, ShardId};
 pub use migration::{
     Barrier, CAPABILITY, Handover, Hold, JobInfo, JobName, JobState, MigrationConfig, OpenImport, OpenImports, Record,

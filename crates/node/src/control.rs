@@ -10,7 +10,6 @@ use std::sync::Arc;
 use acl::Users;
 use command::context::{Env, Interceptor};
 use config::Config;
-use config::directives::aof::AppendFsync;
 use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
 use keyspace::UnixMillis;
@@ -116,6 +115,8 @@ pub struct Control {
     pub role: Role,
     /// Who owns which slot; `None` outside of a cluster.
     pub cluster: Option<Arc<::cluster::View>>,
+    /// The slots that this node has gained last.
+    pub unsaved_slots: Option<Arc<UnsavedSlots>>,
     /// Whether a subcommand of DEBUG may be used where the configuration restricts that; none before a server has its commands.
     pub is_harmless: fn(&[u8]) -> bool,
     /// Whether a data set is being loaded, so that there are none to be served.
@@ -142,6 +143,21 @@ pub struct Control {
     pub monitors: Arc<[Subscriber]>,
 }
 
+/// Slots whose replies wait until `nodes.conf` shows them as this node's.
+pub struct UnsavedSlots {
+    pub(crate) slots: ::cluster::SlotSet,
+    pub(crate) pass: u64,
+    pub(crate) disk: Arc<platform::DiskThread>,
+}
+
+impl UnsavedSlots {
+    /// `None` once the file is durable.
+    #[inline]
+    pub(crate) fn get(&self) -> Option<&::cluster::SlotSet> {
+        (self.disk.done() < self.pass).then_some(&self.slots)
+    }
+}
+
 impl Control {
     /// The value of a server that has just started with this configuration.
     pub fn new(config: Arc<Config>, users: Arc<Users>) -> Self {
@@ -157,6 +173,7 @@ impl Control {
             users,
             role: Role::Primary,
             cluster: None,
+            unsaved_slots: None,
             is_harmless: |_| false,
             loading: false,
             recovering: false,
@@ -322,8 +339,7 @@ fn env_of(config: &Config) -> Env {
             false => config.general.databases as u16,
         },
         cluster: config.cluster.enabled,
-        offsets_by_key: config.aof.appendonly && config.aof.appendfsync == AppendFsync::Always
-            || config.replication.durability == Durability::Replicated,
+        offsets_by_key: config.aof.appendonly || config.replication.durability == Durability::Replicated,
         lfu: config.memory.maxmemory_policy.is_lfu(),
         lazy_user_del: config.lazyfree.lazy_user_del,
         lazy_server_del: config.lazyfree.lazy_server_del,

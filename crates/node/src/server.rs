@@ -1,6 +1,7 @@
 //! What a server consists of.
 
 mod clients;
+pub mod files;
 pub mod memory;
 mod replicas;
 
@@ -21,11 +22,12 @@ use script::{Product, Scripts};
 use session::Letter;
 use site::Site;
 
+use self::files::{AofSync, Files};
 use self::replicas::NoLog;
 use crate::archive::Archive;
 use crate::busy::Busy;
 use crate::clients::Clients;
-use crate::cluster::{ClusterNode, Payer, SaveContext};
+use crate::cluster::ClusterNode;
 use crate::control::Control;
 use crate::frozen::Frozen;
 use crate::functions::Functions;
@@ -51,6 +53,8 @@ pub struct Complaints {
     pub aof_sync: Complaint,
     /// The file of keys that were set aside cannot be written.
     pub aside: Complaint,
+    /// A disk call is slow.
+    pub slow_disk: Complaint,
     /// A module command was called and logged.
     pub module_command: OnceLock<()>,
 }
@@ -105,6 +109,10 @@ pub struct Server {
     pub complaints: Complaints,
     /// The files.
     pub disk: Arc<dyn Disk>,
+    /// The thread that writes state files.
+    pub files: Files,
+    /// The thread that fsyncs the AOF.
+    pub aof_sync: AofSync,
     /// The process, its threads and sockets.
     pub host: Arc<dyn Host>,
     /// The machine, in a server that is a Sentinel: put in before there are clients.
@@ -160,11 +168,12 @@ impl Server {
         let journal = Arc::new(journal.with_renames(registry.renames().collect()));
         let config = control.config.clone();
         let is_archived = config.archive.url.is_some() && registry.mode() == Mode::Server;
+        let files = Files::default();
         let server = Server {
             archive: is_archived.then(|| Archive::new(journal.clone(), platform.clone())),
-            durability: Durability::new(platform.clone(), journal.clone()),
+            durability: Durability::new(platform.clone(), journal.clone(), files.thread.clone()),
             quiet: NoLog(journal.clone()),
-            persistence: Persistence::new(platform.clone(), journal.clone(), started),
+            persistence: Persistence::new(platform.clone(), journal.clone(), files.thread.clone(), started),
             journal,
             handlers: Handlers::new(&registry, commands),
             registry,
@@ -185,6 +194,8 @@ impl Server {
             complaints: Complaints::default(),
             engine,
             disk,
+            files,
+            aof_sync: AofSync::default(),
             host,
             sentinel: OnceLock::new(),
             cluster: None,
@@ -214,24 +225,21 @@ impl Server {
         }
     }
 
-    /// Writes `nodes.conf`, if that is due.
-    pub fn pay_nodes(&self, payer: Payer) {
-        if let Some(node) = &self.cluster {
-            self.with_nodes_file(|cx| node.pay(cx, payer));
-        }
-    }
-
-    /// Calls `f` with the parts that writing `nodes.conf` uses.
-    pub(crate) fn with_nodes_file<R>(&self, f: impl FnOnce(&SaveContext<'_>) -> R) -> R {
-        f(&SaveContext { engine: &self.engine, control: &self.control, host: &*self.host, stop: &|| self.stop(1) })
-    }
-
     /// The parts that a Sentinel uses.
     pub fn for_sentinel(&self) -> sentinel::Context<'_> {
         let Server { engine, control, registry, pubsub, host, disk, .. } = self;
         // The last executor has no event loop, so its messages are delivered at once.
         let owed = self.clients.owed(self.stats.counters.last().expect("a server has executors"));
-        sentinel::Context { engine, control, registry, pubsub, owed, host: &**host, disk: &**disk }
+        sentinel::Context {
+            engine,
+            control,
+            registry,
+            pubsub,
+            owed,
+            host: &**host,
+            disk: &**disk,
+            disk_thread: &self.files.thread,
+        }
     }
 
     /// Reports to the atomic slot migrations. The control thread carries out what follows.
@@ -279,6 +287,8 @@ impl Server {
     pub fn reset_stats(&self) {
         self.stats.reset(self.scripts.evicted());
         self.pressure.reset_stats();
+        self.files.monitor.reset_stats();
+        self.aof_sync.delayed.store(0, std::sync::atomic::Ordering::Relaxed);
         if let Some(node) = &self.cluster {
             node.stats.reset();
             node.with(|machine, _| machine.reset_stats());

@@ -249,8 +249,11 @@ fn leave(server: &Server) {
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
         crate::run::hooks::publish(server, by, sentinel::HELLO_CHANNEL, sentinel::GOODBYE, 0);
     }
+    let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Exit);
+    server.write_files();
     server.durability.shut_down(|end| {
         let (aof, control) = (&server.persistence.aof, server.control.load());
+        aof.check_files();
         let is_sound = aof.is_on() && aof.trouble(&control.config).is_none();
         is_sound && aof.flush(end, &control.config).is_ok() && aof.sync().is_ok() && aof.durable_offset() >= Some(end)
     });

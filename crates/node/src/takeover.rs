@@ -108,7 +108,7 @@ fn promote(executor: &mut Executor<'_>) {
     server.host.log(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
     if server.durability.with(|state, _| std::mem::take(&mut state.rewrites_config)) == Some(true) {
         // The failure is logged.
-        let _ = config_file::rewrite(server, &executor.control(), false);
+        server.files.submit(|server| _ = config_file::rewrite(server, &server.control.load(), false));
     }
     // A primary that hands over has been waiting in PSYNC FAILOVER.
     let psync = server.registry.by_fullname(b"psync");

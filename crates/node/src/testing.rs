@@ -220,6 +220,7 @@ pub struct Node<'s> {
     attempts: Option<cron::Attempts>,
     tokens: usize,
     is_flush_stalled: bool,
+    are_files_stalled: bool,
 }
 
 impl Node<'static> {
@@ -259,7 +260,8 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let with_file = ProcessFacts { config_file: Some(CONFIG_FILE.into()), ..ProcessFacts::default() };
     let facts = [ProcessFacts::default(), with_file];
     let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });
-    let platform = Platform { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
+    let mut platform = Platform { disk: Arc::new(disk.clone()), clock: clock.clone(), host };
+    let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
     let config = Arc::new(self::config(config));
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform).expect("a new node"));
@@ -275,6 +277,7 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
         &crate::commands::ALL,
     );
     server.cluster = member;
+    server.files.monitor = monitor;
     (server, Machine { notes, disk, clock })
 }
 
@@ -294,6 +297,7 @@ impl<'s> Node<'s> {
             attempts: None,
             tokens: 0,
             is_flush_stalled: false,
+            are_files_stalled: false,
         }
     }
 
@@ -311,6 +315,13 @@ impl<'s> Node<'s> {
     /// Stops the flush thread, as a stalled fsync would, or lets it go on.
     pub fn stall_flush(&mut self, stalled: bool) {
         self.is_flush_stalled = stalled;
+        self.settle();
+    }
+
+    /// The same for the thread that writes state files.
+    #[cfg(test)]
+    pub(crate) fn stall_files(&mut self, stalled: bool) {
+        self.are_files_stalled = stalled;
         self.settle();
     }
 
@@ -377,6 +388,7 @@ impl<'s> Node<'s> {
         if let Some(client) = self.client(who) {
             client.input.extend_from_slice(bytes);
             let mut worker = self.workers[who.thread].take().expect("a worker is not at work yet");
+            let _event_loop = platform::event_loop::enter();
             worker.received(who.token, &mut TestTurn { node: self, thread: who.thread });
             self.workers[who.thread] = Some(worker);
         }
@@ -438,6 +450,7 @@ impl<'s> Node<'s> {
     pub fn streamed(&mut self, who: Peer) -> String {
         let mut all = Vec::new();
         let worker = self.worker(who.thread);
+        let _event_loop = platform::event_loop::enter();
         while worker.refill(who.token) {
             if let Some(client) = worker.client(who.token) {
                 all.extend(client.out.bytes.copy_from(0));
@@ -452,12 +465,17 @@ impl<'s> Node<'s> {
         for _ in 0..100 {
             for thread in 0..self.workers.len() {
                 let Some(mut worker) = self.workers[thread].take() else { continue };
+                let _event_loop = platform::event_loop::enter();
                 worker.read_letters(&mut TestTurn { node: self, thread });
                 worker.end_of_turn();
                 self.workers[thread] = Some(worker);
             }
+            if !self.are_files_stalled {
+                self.server.write_files();
+            }
             if !self.is_flush_stalled {
                 crate::drive::flush::step(self.server);
+                self.server.sync_aof();
             }
             if self.server.clients.mailboxes.iter().all(|mailbox| mailbox.is_empty()) {
                 return;

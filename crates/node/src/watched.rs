@@ -1,7 +1,7 @@
 //! Shares [`Monitored`], what this server knows of its Sentinels, between threads.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use platform::{Host, LogLevel};
@@ -17,6 +17,8 @@ pub struct Watched {
     state: Mutex<Monitored>,
     /// When the process was last seen running; 0 unless this is a monitored primary. The wall clock also counts a suspended VM.
     heartbeat: AtomicI64,
+    /// The pass of the disk thread that writes the file.
+    pub(crate) save_pass: AtomicU64,
 }
 
 impl Watched {

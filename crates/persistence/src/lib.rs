@@ -32,7 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use journal::Journal;
 use parking_lot::Mutex;
-use platform::Platform;
+use platform::{DiskThread, Platform};
 
 use self::aof::Aof;
 pub use self::dataset::{Dataset, SlotImports};
@@ -64,9 +64,9 @@ pub struct Persistence {
 
 impl Persistence {
     /// For a server that started at this Unix time, in ms.
-    pub fn new(platform: Platform, journal: Arc<Journal>, started_ms: i64) -> Self {
+    pub fn new(platform: Platform, journal: Arc<Journal>, state_files: Arc<DiskThread>, started_ms: i64) -> Self {
         Persistence {
-            aof: Aof::new(journal.clone(), platform.clone()),
+            aof: Aof::new(journal.clone(), platform.clone(), state_files),
             spill: backlog::Spill::new(journal.clone(), platform.clone()),
             exports: Exports::new(platform.clone(), journal.clone()),
             transfers: Transfers::default(),

@@ -77,12 +77,31 @@ struct Reader {
 pub enum Part {
     /// The next bytes.
     Piece(Bytes),
+    /// The next bytes are in the file.
+    OnDisk(FilePiece),
     /// Nothing yet.
     Nothing,
     /// It has everything.
     End,
     /// The snapshot has failed or cannot be read.
     Broken,
+}
+
+/// A part of a complete snapshot file.
+pub struct FilePiece {
+    file: Arc<dyn ReadFile>,
+    at: u64,
+    len: usize,
+}
+
+impl FilePiece {
+    /// Waits for the disk. `None` if the file cannot be read.
+    pub fn read(self) -> Option<Bytes> {
+        let mut piece = vec![0; self.len];
+        let len = self.file.read_at(self.at, &mut piece).ok().filter(|len| *len > 0)?;
+        piece.truncate(len);
+        Some(piece.into())
+    }
 }
 
 impl Transfer {
@@ -180,15 +199,7 @@ impl Transfer {
         }
         let Some(file) = progress.file.clone() else { return Part::Broken };
         let left = usize::try_from(progress.len - at).unwrap_or(PIECE);
-        drop(progress);
-        let mut piece = vec![0; PIECE.min(left)];
-        match file.read_at(at, &mut piece) {
-            Ok(n @ 1..) => {
-                piece.truncate(n);
-                Part::Piece(piece.into())
-            }
-            _ => Part::Broken,
-        }
+        Part::OnDisk(FilePiece { file, at, len: PIECE.min(left) })
     }
 
     /// Whether another replica can still join.

@@ -17,8 +17,9 @@ pub trait Background: Send + Sync {
     fn elsewhere(&self, job: Box<dyn FnOnce() + Send>) {
         job();
     }
-    /// Runs disk I/O of the replication backlog, in order, on a thread that does nothing else.
+    /// Runs disk I/O of the replication backlog and of other temporary files, in order, on a thread that does nothing else.
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
+        let _blocking = crate::event_loop::exempt(crate::event_loop::Exemption::Simulated);
         job();
     }
     /// Makes the control thread look at what is due.

@@ -16,12 +16,16 @@ use journal::ReplId;
 
 pub mod background;
 pub mod disk;
+pub mod disk_monitor;
+pub mod disk_thread;
+pub mod event_loop;
 pub mod process;
 pub mod product;
 pub mod sockets;
 
 pub use background::Background;
 pub use disk::{Disk, DiskError};
+pub use disk_thread::DiskThread;
 pub use newtypes::LogLevel;
 pub use process::Process;
 pub use sockets::Sockets;

@@ -1,7 +1,8 @@
 //! Shares a server's [`Member`] between threads, and keeps the contract that the machine sets for its driver.
 //!
 //! ```text
-//!   event ─► lock ─► Member ─► its file ─► the committed watermark and the lease ─► unlock ─► wake the control thread
+//!   event ─► lock ─► Member ─► the committed watermark and the lease ─► unlock ─► wake the control thread
+//!                      └─► its file, on the disk thread: meanwhile nothing is committed, acknowledged, written or replicated
 //! ```
 //!
 //! Safety rests on the watermark and the lease alone, which change before the lock is released. The [`Gate`] follows later, under the
@@ -19,7 +20,7 @@ use config::directives::aof::AppendFsync;
 use config::directives::replication::Durability as Mode;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
-use platform::Platform;
+use platform::{DiskThread, Platform};
 use roster::{Ack, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status, Stored};
 
 use self::member_file::MemberFile;
@@ -51,6 +52,9 @@ pub struct Durability {
     started: u64,
     /// `None` until the data are loaded, and after the shutdown.
     state: Mutex<Option<State>>,
+    /// Held during disk I/O. Taken before `state`.
+    file: Mutex<Option<MemberFile>>,
+    disk_thread: Arc<DiskThread>,
     /// Copies of values of the member, updated before its lock is released.
     is_on: AtomicBool,
     has_proof: AtomicBool,
@@ -67,7 +71,7 @@ pub struct State {
     /// The configuration was rewritten during a takeover, and so has the old role.
     pub rewrites_config: bool,
     settings: Settings,
-    file: MemberFile,
+    file: FileState,
     is_primary: bool,
     /// The proof that the configuration aims at.
     aim: Proof,
@@ -84,6 +88,33 @@ pub struct State {
     due: (Gate, [bool; 3]),
 }
 
+/// How the file relates to the member.
+#[derive(Default)]
+struct FileState {
+    /// The `dir` and `port` that its name is made of, and the configuration that has changed them.
+    place: (Vec<u8>, u16),
+    moves_to: Option<Box<Config>>,
+    is_dirty: bool,
+    is_being_written: bool,
+    /// It could be neither written nor removed.
+    is_outdated: bool,
+}
+
+impl FileState {
+    fn is_saving(&self) -> bool {
+        self.is_dirty || self.is_being_written || self.moves_to.is_some()
+    }
+
+    /// Whether the disk may hold a proof or roster that is no longer true.
+    fn is_outdated(&self) -> bool {
+        self.is_outdated || self.is_saving()
+    }
+}
+
+fn place_of(config: &Config) -> (Vec<u8>, u16) {
+    (config.general.dir.clone(), config.main_port())
+}
+
 fn settings_of(config: &Config, may_found: bool) -> Settings {
     let it = &config.replication;
     let (min_copies, timeout_ms) = (it.durability_min_copies as usize, it.durability_timeout);
@@ -92,12 +123,14 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
 
 impl Durability {
     /// Inert until [`Durability::start`].
-    pub fn new(platform: Platform, journal: Arc<Journal>) -> Self {
+    pub fn new(platform: Platform, journal: Arc<Journal>, disk_thread: Arc<DiskThread>) -> Self {
         Durability {
             started: platform.micros() / 1000,
             platform,
             journal,
             state: Mutex::new(None),
+            file: Mutex::new(None),
+            disk_thread,
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
             lease_until: AtomicU64::new(0),
@@ -127,11 +160,12 @@ impl Durability {
         let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
         // Only a copy that follows its stream exactly has a proof. Nothing is known about any other.
         let has_diverged = before != Some(member.stored().copy);
+        *self.file.lock() = Some(file);
         *self.state.lock() = Some(State {
             member,
             rewrites_config: false,
             settings,
-            file,
+            file: FileState { place: place_of(config), ..FileState::default() },
             is_primary,
             aim: Proof::None,
             may_diverge: false,
@@ -161,8 +195,9 @@ impl Durability {
     fn publish(&self, state: &mut State, at: Moment) {
         state.has_diverged &= !state.member.leads();
         let State { member, file, .. } = state;
-        if member.unsaved().is_some() || file.wants_retry(at.now) {
-            file.save(&self.platform, member.stored(), at.now);
+        if member.unsaved().is_some() {
+            file.is_dirty = true;
+            self.disk_thread.add_fence(self.disk_thread.request(), at.end);
             member.saved();
         }
         member.take_log().iter().for_each(|(level, text)| self.platform.host.log(*level, text));
@@ -185,6 +220,24 @@ impl Durability {
         if gate != old_gate || tasks.iter().zip(old_tasks).any(|(is_due, was_due)| *is_due && !was_due) {
             self.platform.host.wake_control();
         }
+    }
+
+    /// Brings the file up to date. It waits for the disk.
+    pub fn save(&self) {
+        let mut file = self.file.lock();
+        let work =
+            self.state.lock().as_mut().filter(|state| state.is_saving()).map(|State { file, member, .. }| {
+                file.is_being_written = true;
+                (member.stored().clone(), file.moves_to.take(), std::mem::take(&mut file.is_dirty))
+            });
+        let (Some(file), Some((stored, moves_to, is_dirty))) = (file.as_mut(), work) else { return };
+        if let Some(config) = moves_to {
+            file.relocate(&self.platform, &config, &stored, self.now());
+        }
+        if is_dirty {
+            file.save(&self.platform, &stored, self.now());
+        }
+        self.with(|state, _| (state.file.is_being_written, state.file.is_outdated) = (false, file.is_outdated()));
     }
 
     /// Whether the server takes part.
@@ -229,7 +282,10 @@ impl Durability {
     pub fn configure(&self, config: &Config, abandon: impl FnOnce()) {
         self.with(|state, at| {
             self.apply_storage(state, at, config);
-            state.file.relocate(&self.platform, config, state.member.stored(), at.now);
+            if std::mem::replace(&mut state.file.place, place_of(config)) != state.file.place {
+                state.file.moves_to = Some(Box::new(config.clone()));
+                self.disk_thread.request();
+            }
             state.settings = settings_of(config, state.settings.may_found);
             if state.member.configure(at, state.settings) {
                 abandon();
@@ -268,6 +324,10 @@ impl Durability {
                 state.member.configure(at, state.settings);
             }
             state.member.tick(at);
+            if self.file.try_lock().is_some_and(|file| file.as_ref().is_some_and(|file| file.wants_retry(at.now))) {
+                state.file.is_dirty = true;
+                self.disk_thread.request();
+            }
             if !aof_is_sound || state.has_diverged {
                 state.member.limit_proof(&Proof::None);
             } else if state.member.stored().proof != state.aim && state.member.roster().is_some() && aof_is_complete() {
@@ -277,9 +337,10 @@ impl Durability {
     }
 
     /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on, and its last write succeeded.
+    /// It waits for the disk if the file is behind.
     pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
-        let mut state = self.state.lock();
-        let state = state.as_mut().filter(|state| state.is_fit() && state.final_snapshot.is_none())?;
+        let mut guard = self.state.lock();
+        let state = guard.as_mut().filter(|state| state.is_fit() && state.final_snapshot.is_none())?;
         let at = Moment { now: self.now(), end: self.journal.end().0 };
         if !aof_works {
             state.member.limit_proof(&Proof::None);
@@ -287,7 +348,10 @@ impl Durability {
         let level = if aof_works { self.level(&state.aim) } else { u64::MAX };
         let ack = state.member.acknowledge(at.now, at.end.min(level));
         self.publish(state, at);
-        ack.filter(|_| !state.file.is_outdated())
+        if state.is_saving() {
+            parking_lot::MutexGuard::unlocked(&mut guard, || self.save());
+        }
+        ack.filter(|_| guard.as_ref().is_some_and(|state| !state.file.is_outdated))
     }
 
     /// The snapshot of the shutdown is about to be cut, or has been given up. A replica acknowledges nothing that it would lack.
@@ -298,6 +362,8 @@ impl Durability {
 
     /// The process ends, after its final snapshot if one was begun. `sync_aof` returns whether the AOF now holds everything up to an offset, durably.
     pub fn shut_down(&self, sync_aof: impl FnOnce(u64) -> bool) {
+        self.save();
+        let mut file = self.file.lock();
         let Some(mut state) = self.state.lock().take_if(|state| state.member.is_on()) else { return };
         let now = self.now();
         // A sole copy stops releasing replies before the end is read for the last time.
@@ -307,10 +373,18 @@ impl Durability {
         let proof = if sync_aof(at.end) { Some(Proof::Synced) } else { state.final_snapshot.take() };
         state.member.shut_down(at, proof.filter(|_| !state.has_diverged));
         self.publish(&mut state, at);
+        if let Some(file) = file.as_mut().filter(|_| state.file.is_dirty) {
+            file.save(&self.platform, state.member.stored(), now);
+        }
     }
 }
 
 impl State {
+    /// Whether the member has changes that are on their way to its file. Its requests to witnesses must wait for them.
+    pub fn is_saving(&self) -> bool {
+        self.member.unsaved().is_some() || self.file.is_saving()
+    }
+
     /// What the server is to do with commands on data.
     pub fn gate(&mut self, now: u64) -> Gate {
         let standing = if self.is_primary { self.member.standing(now) } else { Standing::Off };

@@ -15,14 +15,15 @@
 //! A replica that [is ending](Replica::is_ending) is still sent the rest of its stream, from disk or after the AOF has it. Then the
 //! feed closes the connection, without waiting for an acknowledgement.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use config::Config;
 use engine::Clock;
 use journal::{Journal, Reached, ReplOffset};
 use persistence::Persistence;
 use persistence::export::Tail;
-use persistence::transfer::{Part, Transfer};
+use persistence::transfer::{FilePiece, Part, Transfer};
 use platform::{Host, LogLevel};
 use session::{Client, Flag, Letter, Mailbox};
 
@@ -74,6 +75,8 @@ struct Feed {
     wakeup: Arc<dyn Reached>,
     /// The offset at which the AOF writer will wake the thread.
     awaits_written: ReplOffset,
+    /// The read from the snapshot file that another thread is making.
+    reading: Option<Arc<OnceLock<Option<Bytes>>>>,
 }
 
 enum At {
@@ -82,6 +85,25 @@ enum At {
     Snapshot(Arc<Transfer>, u64),
     Acks,
     Stream,
+}
+
+/// Starts reading a piece, or returns it if it has been read. `wakeup` is called in between.
+fn read_in_background(
+    reading: &mut Option<Arc<OnceLock<Option<Bytes>>>>,
+    piece: FilePiece,
+    host: &dyn Host,
+    wakeup: &Arc<dyn Reached>,
+) -> Part {
+    if reading.is_none() {
+        let (result, wakeup) = (reading.insert(Arc::default()).clone(), wakeup.clone());
+        host.for_backlog(Box::new(move || {
+            let _ = result.set(piece.read());
+            wakeup.reached(0);
+        }));
+    }
+    let Some(read) = reading.as_ref().and_then(|result| result.get().cloned()) else { return Part::Nothing };
+    *reading = None;
+    read.map_or(Part::Broken, Part::Piece)
 }
 
 impl Feed {
@@ -132,14 +154,17 @@ impl Feed {
                 self.at = At::Snapshot(transfer.clone(), 0);
             }
             At::Snapshot(transfer, at) => {
-                let part = transfer.part(id, *at);
+                let part = match transfer.part(id, *at) {
+                    Part::OnDisk(piece) => read_in_background(&mut self.reading, piece, source.host, &self.wakeup),
+                    part => part,
+                };
                 progressed(matches!(part, Part::Nothing));
                 match part {
                     Part::Piece(piece) => {
                         *at += piece.len() as u64;
                         client.out.bytes.link(piece);
                     }
-                    Part::Nothing => return Some(false),
+                    Part::Nothing | Part::OnDisk(_) => return Some(false),
                     Part::Broken => return None,
                     Part::End => {
                         let (transfer, bytes) = (transfer.clone(), *at);
@@ -176,10 +201,10 @@ impl Feed {
 
     /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF. If not all, a wakeup follows.
     fn written(&mut self, source: &Source<'_>, to: ReplOffset) -> ReplOffset {
-        if source.persistence.aof.write_ahead(to, || source.config.clone()) {
-            return to;
+        let written = source.persistence.aof.sendable(to);
+        if written == to || !source.persistence.aof.is_on() {
+            return written;
         }
-        let written = source.journal.written.get().min(to);
         let next = ReplOffset(written.0 + 1);
         if std::mem::replace(&mut self.awaits_written, next) != next
             && source.journal.written.wait(next, self.wakeup.clone(), 0).is_none()
@@ -226,7 +251,14 @@ impl Feeds {
     /// Feeds a replica of the thread with this mailbox: from `tail` on, or without one from a snapshot on.
     pub fn add(&mut self, replica: Replica, tail: Option<Tail>, mailbox: Arc<Mailbox>) {
         let at = if tail.is_some() { At::Stream } else { At::Waits };
-        self.list.push(Feed { replica, at, tail, wakeup: Arc::new(Wakeup(mailbox)), awaits_written: ReplOffset(0) });
+        self.list.push(Feed {
+            replica,
+            at,
+            tail,
+            wakeup: Arc::new(Wakeup(mailbox)),
+            reading: None,
+            awaits_written: ReplOffset(0),
+        });
     }
 
     /// A client of the thread has disconnected, and may have been a replica.

@@ -21,6 +21,7 @@ pub fn remember() {
 
 /// Begins anew after this time.
 pub fn begin(delay: Duration) -> ! {
+    log::finish();
     std::thread::sleep(delay);
     let mut words = std::env::args_os();
     let mut command = Command::new(crate::stand_in::binary());

@@ -161,6 +161,7 @@ extern "C" fn on_crash(signal: libc::c_int, info: *mut libc::siginfo_t, _context
 }
 
 fn on_panic(info: &std::panic::PanicHookInfo<'_>) {
+    log::finish();
     if !begin(libc::SIGABRT) {
         raw(process::REPORT_RECURSIVE);
         finish(libc::SIGABRT);

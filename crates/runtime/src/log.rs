@@ -10,7 +10,10 @@
 //! that a full disk has cut short the next one begins at the beginning of a line.
 //!
 //! Lines may be logged from any thread at any time. Settings and role are the process's: one server is one process.
+//! A running server writes them on a thread of their own (`log/queue.rs`).
 //! The signal handler's way to the log is [`from_handler`], which neither allocates nor takes a lock.
+
+mod queue;
 
 use std::cell::Cell;
 use std::ffi::CString;
@@ -19,12 +22,14 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU8, Ordering};
 
 use newtypes::LogLevel;
 use parking_lot::RwLock;
 
 use crate::{clock, daemon};
+use queue::Queue;
 
 /// Who speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -112,6 +117,21 @@ static HIDES: AtomicBool = AtomicBool::new(true);
 /// The file's path for the signal handler; null is standard output. Never freed: settings change a few times in a life.
 static HANDLER_PATH: AtomicPtr<libc::c_char> = AtomicPtr::new(std::ptr::null_mut());
 
+static QUEUE: LazyLock<Queue> = LazyLock::new(Queue::new);
+static IS_QUEUED: AtomicBool = AtomicBool::new(false);
+
+/// From now on a slow log delays no thread that logs. The process must not fork afterwards, and calls [`finish`] before it ends.
+pub fn write_in_background() {
+    IS_QUEUED.store(true, Ordering::Relaxed);
+}
+
+/// Waits a few seconds at most for queued lines. Later lines are written directly.
+pub fn finish() {
+    if IS_QUEUED.swap(false, Ordering::Relaxed) {
+        QUEUE.drain();
+    }
+}
+
 /// Changes where lines go, from the next one on.
 pub fn set(settings: Settings) {
     let path = match &settings.file {
@@ -182,16 +202,23 @@ pub fn raw(level: LogLevel, text: &str) {
 }
 
 fn write(level: LogLevel, text: &str, raw: bool) {
-    let settings = SETTINGS.read();
-    let fallback;
-    let settings = match &*settings {
-        Some(settings) => settings,
-        None => {
-            fallback = Settings::default();
-            &fallback
+    let settings = SETTINGS.read().clone().unwrap_or_default();
+    let bytes = if raw { text.to_owned() } else { encode(&settings, level, text, clock::unix_us()) };
+    if !IS_QUEUED.load(Ordering::Relaxed) {
+        return output(&settings, level, text, bytes);
+    }
+    let text = text.to_owned();
+    QUEUE.push(bytes.len() + text.len(), move |dropped| {
+        if dropped > 0 {
+            let (level, text) =
+                (LogLevel::Warning, format!("{dropped} log lines were dropped because the log is too slow"));
+            output(&settings, level, &text, encode(&settings, level, &text, clock::unix_us()));
         }
-    };
-    let bytes = if raw { text.to_owned() } else { encode(settings, level, text, clock::unix_us()) };
+        output(&settings, level, &text, bytes);
+    });
+}
+
+fn output(settings: &Settings, level: LogLevel, text: &str, bytes: String) {
     match &settings.file {
         None => {
             let mut out = std::io::stdout().lock();

@@ -21,11 +21,10 @@
 //!
 //! 1. Call [`Sentinel::handle`] with [`Event::Started`] once, with [`Event::Timer`] whenever [`Sentinel::deadline`] has
 //!    passed, and with the other events as they happen. `now.mono_ms` never goes backwards.
-//! 2. Execute the actions of an [`Outbox`] in their order. [`Action::Save`] is a barrier: it is done, durable, and
-//!    reported by [`Event::Saved`] before any later action is executed and before the reply of the command that
-//!    caused it is sent. If it fails, that reply is replaced by [`resp::error::sentinel::SAVE_FAILED`]. Votes rest on
-//!    this: no other Sentinel hears of a vote that a crash could make us forget.
-//!    [`Action::SaveWitness`] is reported by [`Event::WitnessSaved`] before any other event.
+//! 2. Execute the actions of an [`Outbox`] in their order. The reply of a command that causes an [`Action::Save`] is sent only
+//!    when that save or a later one is durable. If it fails, the reply is replaced by [`resp::error::sentinel::SAVE_FAILED`].
+//!    Votes rest on this: no other Sentinel hears of a vote that a crash could make us forget. Other actions and events need not
+//!    wait for [`Event::Saved`] or [`Event::WitnessSaved`].
 //! 3. Every [`Action::Connect`] brings a [`ConnId`] never used before. It ends with one [`Event::Broken`], or with our
 //!    [`Action::Close`], after which nothing is reported about it any more.
 //! 4. Every reply and every pushed message of a connection is one [`Event::Reply`], in order. Decode with bounded

@@ -81,13 +81,14 @@ pub(crate) struct Calls {
 #[derive(Debug)]
 pub(crate) struct Memory {
     witnesses: Witnesses,
-    is_saving: bool,
+    /// The content that is being written.
+    saving: Option<Vec<u8>>,
     failed_at: Option<Ms>,
 }
 
 impl Memory {
     pub fn new(witnesses: Witnesses) -> Memory {
-        Memory { witnesses, is_saving: false, failed_at: None }
+        Memory { witnesses, saving: None, failed_at: None }
     }
 }
 
@@ -194,19 +195,19 @@ impl Sentinel {
     /// Asks for the file to be written if it has to be. True while a record is not durable, and so must not be shown.
     fn save_witness(&mut self, out: &mut Outbox) -> bool {
         let memory = &mut self.witness;
-        if memory.is_saving {
+        if memory.saving.is_some() {
             return true;
         }
         let Some(bytes) = memory.witnesses.unsaved() else { return false };
         if memory.failed_at.is_none_or(|at| self.now - at >= CALL_MS) {
-            memory.is_saving = true;
+            memory.saving = Some(bytes.clone());
             out.push(Action::SaveWitness { bytes });
         }
         true
     }
 
     pub(crate) fn witness_saved(&mut self, result: Result<(), String>, out: &mut Outbox) {
-        self.witness.is_saving = false;
+        let written = self.witness.saving.take();
         if let Err(why) = result {
             if self.witness.failed_at.replace(self.now).is_none() {
                 let what = "Cannot write the witness file, so this Sentinel takes no part in durability decisions: ";
@@ -214,7 +215,10 @@ impl Sentinel {
             }
             return;
         }
-        self.witness.witnesses.saved();
+        // Records that have changed meanwhile need another save.
+        if written == self.witness.witnesses.unsaved() {
+            self.witness.witnesses.saved();
+        }
         self.witness.failed_at = None;
         let waiting = self.instances.values().filter(|server| server.calls.is_wanted).map(|server| server.id);
         for id in waiting.collect::<Vec<_>>() {

@@ -102,6 +102,9 @@ pub struct Rerun {
     pub waits_for: u64,
 }
 
+/// The content of a file, or the text of an error.
+pub type FileInput = Result<Vec<u8>, Vec<u8>>;
+
 /// One client of one thread.
 pub struct Client {
     /// What others may know of it.
@@ -175,6 +178,8 @@ pub struct Client {
     pub rerun: Option<Box<Rerun>>,
     /// What another thread makes for its command in progress.
     pub unpacked: Option<Unpacked>,
+    /// What the disk thread has read for its parked command, or why it could not.
+    pub file_input: Option<Arc<std::sync::OnceLock<FileInput>>>,
     /// End offset of its own newest write, for WAIT.
     pub write_offset: u64,
     /// When its output first exceeded the soft limit.
@@ -243,6 +248,7 @@ impl Client {
             debugs: false,
             rerun: None,
             unpacked: None,
+            file_input: None,
             write_offset: 0,
             soft_limit_since: None,
             fieldsets: None,

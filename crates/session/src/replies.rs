@@ -7,10 +7,28 @@
 //!
 //! Replies stay in the output buffer, where they count against its limits. A hold marks a position that sending must not pass
 //! until its levels have reached its offset. Replies from one event loop iteration share a hold, as they share an AOF write.
+//!
+//! A reply can also wait for a state file, such as `nodes.conf`. If that cannot be written, an error takes its place.
 
 use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
 
 use journal::{Level, Levels, Progress};
+use resp::error::Error;
+use resp::reply::Reply;
+
+/// Set by the disk thread if the file that a reply waits for cannot be written.
+pub type SaveFailure = Arc<OnceLock<Error>>;
+
+/// A reply that waits for a pass of the disk thread.
+#[derive(Debug)]
+struct FileHold {
+    /// Counted like [`ReplyQueue::sent`].
+    reply: Range<u64>,
+    pass: u64,
+    failure: Option<SaveFailure>,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Hold {
@@ -24,6 +42,8 @@ struct Hold {
 #[derive(Default, Debug)]
 pub struct ReplyQueue {
     holds: VecDeque<Hold>,
+    /// Ordered by position.
+    files: VecDeque<FileHold>,
     /// Bytes sent from the output buffer so far.
     sent: u64,
     /// The last hold is from the current event loop iteration, and later replies join it.
@@ -40,7 +60,40 @@ impl ReplyQueue {
     /// Whether nothing is held.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.holds.is_empty()
+        self.holds.is_empty() && self.files.is_empty()
+    }
+
+    /// Whether a reply waits for the journal.
+    pub fn awaits_journal(&self) -> bool {
+        !self.holds.is_empty()
+    }
+
+    /// Holds the reply at these buffer positions, and all later output, until the disk thread has finished `pass`.
+    pub fn hold_for_file(&mut self, reply: Range<usize>, pass: u64, failure: Option<SaveFailure>) {
+        let reply = self.sent + reply.start as u64..self.sent + reply.end as u64;
+        let index = self.files.partition_point(|hold| hold.reply.start <= reply.start);
+        self.files.insert(index, FileHold { reply, pass, failure });
+    }
+
+    /// Removes the holds on passes up to `done`. Replies whose file has failed are replaced in `out`, and reported to `failed`.
+    pub fn release_files(&mut self, done: u64, out: &mut Reply, mut failed: impl FnMut(&Error)) {
+        while let Some(FileHold { reply, failure, .. }) = self.files.pop_front_if(|hold| hold.pass <= done) {
+            let Some(error) = failure.as_deref().and_then(OnceLock::get) else { continue };
+            failed(error);
+            let [start, end] = [reply.start, reply.end].map(|at| (at - self.sent) as usize);
+            if end > out.len() {
+                // The output was cut at its limit, and the connection is closing.
+                continue;
+            }
+            let later = out.bytes.copy_from(end);
+            out.bytes.cut(start);
+            out.error(error);
+            let new_end = self.sent + out.len() as u64;
+            out.raw(&later);
+            let files = self.files.iter_mut().flat_map(|hold| [&mut hold.reply.start, &mut hold.reply.end]);
+            let positions = files.chain(self.holds.iter_mut().map(|hold| &mut hold.start));
+            positions.filter(|at| **at >= reply.end).for_each(|at| *at = *at - reply.end + new_end);
+        }
     }
 
     /// Holds the output from buffer position `start` on until `levels` have reached `offset`.
@@ -63,6 +116,9 @@ impl ReplyQueue {
     pub fn rewind(&mut self, start: usize) {
         let start = self.sent + start as u64;
         self.holds.iter_mut().rev().take_while(|hold| hold.start > start).for_each(|hold| hold.start = start);
+        for hold in self.files.iter_mut().rev().take_while(|hold| hold.reply.start >= start) {
+            (hold.reply, hold.failure) = (start..start, None);
+        }
     }
 
     /// Removes the holds that `progress` satisfies. Returns the level and offset that the first remaining one waits for.
@@ -82,6 +138,7 @@ impl ReplyQueue {
     /// How many bytes may be sent from an output buffer of `len` bytes.
     #[inline]
     pub fn sendable(&self, len: usize) -> usize {
+        let len = self.files.front().map_or(len, |hold| len.min(hold.reply.start.saturating_sub(self.sent) as usize));
         self.holds.front().map_or(len, |hold| len.min(hold.start.saturating_sub(self.sent) as usize))
     }
 

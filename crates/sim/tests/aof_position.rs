@@ -57,15 +57,23 @@ struct Primary {
 
 impl Primary {
     fn start() -> Primary {
+        let primary = Primary::alone();
+        primary.aof.record_position();
+        primary.aof.catch_up();
+        primary
+    }
+
+    /// Before its first replica.
+    fn alone() -> Primary {
         let (disk, journal, mut config) = (SimDisk::default(), journal(), Config::default());
         config.aof.aof_timestamp_enabled = true;
         journal.wake(id(1));
         let aof = Aof::new(
             journal.clone(),
             platform(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock()),
+            Arc::default(),
         );
         aof.resume(&config, Manifest::default(), found(&disk).digest, false).expect("it opens");
-        aof.record_position();
         Primary { disk, journal, aof, config }
     }
 
@@ -75,12 +83,20 @@ impl Primary {
         self.aof.flush(self.journal.append(&unit).1.0, &self.config)
     }
 
+    fn publish(&self, message: &str) -> ReplOffset {
+        let mut unit = Unit::new();
+        unit.command(DbIndex(0), Kind::StreamOnly, &[b"PUBLISH", b"chat", message.as_bytes()], None);
+        let end = self.journal.append(&unit).1;
+        self.aof.flush(end.0, &self.config).expect("the disk works");
+        end
+    }
+
     /// Writes, syncs and a rewrite, until the disk stops.
     fn work(&self) -> Result<(), AofError> {
         self.set(0, "a")?;
         self.aof.sync()?;
         self.set(3, "b")?;
-        let base = self.aof.begin_rewrite(self.journal.end().0, &self.config)?;
+        let base = self.aof.begin_rewrite(&self.config);
         self.set(3, "c")?;
         self.disk.replace(&base, b"a base, and its checksum")?;
         self.aof.finish_rewrite(&base, true, &self.config)?;
@@ -170,4 +186,43 @@ fn another_base_has_no_offset() {
     primary.work().expect("the disk works");
     primary.disk.replace(&primary.aof.base().expect("a base"), b"a base, and its Checksum").expect("it fits");
     assert!(restarted(&primary.disk).is_none());
+}
+
+#[test]
+fn messages_stay_out_of_the_files_and_replicas_continue_from_any_of_them() {
+    for sync_fails in [false, true] {
+        let primary = Primary::alone();
+        primary.set(0, "a").expect("the disk works");
+        let size = primary.aof.sizes();
+        let first = primary.publish("secret");
+        assert_eq!(primary.aof.sizes(), size);
+        primary.aof.record_position();
+        let offsets = [first, primary.publish("secret"), primary.publish(&"secret".repeat(10_000))];
+        primary.set(0, "b").expect("the disk works");
+        let end = primary.publish("secret");
+        primary.disk.sicken(sync_fails);
+        assert_eq!(primary.aof.sync().is_err(), sync_fails);
+        primary.disk.sicken(false);
+        primary.aof.sync().expect("the disk works");
+        primary.disk.lose(&mut Random::new(1));
+        primary.disk.restart();
+        let file = primary.disk.look(&primary.increment()).expect("it exists");
+        assert!(!String::from_utf8_lossy(&file).contains("secret"));
+        let again = restarted(&primary.disk).expect("an offset");
+        assert!(again.end() == end && again.can_continue(&id(1), end));
+        for offset in offsets {
+            let rest = String::from_utf8(bytes(&again, offset, end)).expect("text");
+            assert!(rest.starts_with('*') && rest.contains("SET\r\n$1\r\nb\r\n"), "{offset}");
+        }
+    }
+}
+
+#[test]
+fn a_message_that_exceeds_the_backlog_keeps_the_offsets_after_it() {
+    let primary = Primary::start();
+    let after = primary.publish(&"x".repeat(2 << 20));
+    primary.set(0, "a").expect("the disk works");
+    let (again, end) = (restarted(&primary.disk).expect("an offset"), primary.journal.end());
+    assert_eq!(again.backlog().expect("it is awake").start, after);
+    assert_eq!(bytes(&again, after, end), bytes(&primary.journal, after, end));
 }

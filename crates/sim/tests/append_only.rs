@@ -23,7 +23,7 @@ fn with_journal(disk: &SimDisk) -> (Arc<Journal>, Aof) {
     let journal = Arc::new(Journal::new(History::new(ReplId::NONE), ReplOffset(0), 1 << 20));
     journal.wake(ReplId::NONE);
     let platform = platform(Desk::new(Random::new(1), false), disk, Universe::new(1, false).new_clock());
-    (journal.clone(), Aof::new(journal, platform))
+    (journal.clone(), Aof::new(journal, platform, Arc::default()))
 }
 
 /// An append-only file that is written, with one key in it.
@@ -44,8 +44,8 @@ fn write(journal: &Journal, aof: &Aof, key: &str) -> Result<(), AofError> {
 }
 
 /// A rewrite begins here.
-fn cut(journal: &Journal, aof: &Aof) -> PathBuf {
-    aof.begin_rewrite(journal.end().0, &Config::default()).expect("it begins")
+fn cut(aof: &Aof) -> PathBuf {
+    aof.begin_rewrite(&Config::default())
 }
 
 /// Its base is complete.
@@ -91,7 +91,7 @@ fn what_a_former_life_has_left_is_no_part_of_a_new_increment() {
 fn what_is_written_goes_to_a_file_that_the_manifest_names() {
     let disk = SimDisk::default();
     let (journal, aof) = begun(&disk);
-    let base = cut(&journal, &aof);
+    let base = cut(&aof);
     disk.fill(true);
     assert!(write(&journal, &aof, "second").is_err(), "the manifest does not fit");
     disk.fill(false);
@@ -107,13 +107,13 @@ fn what_is_written_goes_to_a_file_that_the_manifest_names() {
 fn the_manifest_names_no_increment_that_could_not_be_opened() {
     let disk = SimDisk::default();
     let (journal, aof) = begun(&disk);
-    cut(&journal, &aof);
+    cut(&aof);
     disk.crowd(true);
     assert!(write(&journal, &aof, "second").is_err());
     assert!(!aof.fail_rewrite());
     write(&journal, &aof, "third").expect("without a rewrite nothing new is needed");
     disk.crowd(false);
-    cut(&journal, &aof);
+    cut(&aof);
     write(&journal, &aof, "fourth").expect("it fits");
     assert!(["first", "second", "third", "fourth"].iter().all(|key| named(&disk).contains(key)));
 }
@@ -123,14 +123,14 @@ fn a_first_base_that_could_not_be_named_is_written_again() {
     let disk = SimDisk::default();
     let (journal, aof) = with_journal(&disk);
     aof.open(&Config::default(), Manifest::default(), true).expect("it opens");
-    let base = cut(&journal, &aof);
+    let base = cut(&aof);
     write(&journal, &aof, "first").expect("it fits");
     disk.append(&base).expect("it opens").append(b"base").expect("it fits");
     disk.fill(true);
     assert!(aof.finish_rewrite(&base, true, &Config::default()).is_err());
     assert!(aof.is_incomplete() && aof.fail_rewrite(), "another rewrite is needed");
     disk.fill(false);
-    let base = cut(&journal, &aof);
+    let base = cut(&aof);
     write(&journal, &aof, "second").expect("it fits");
     finish(&disk, &aof, &base).expect("it fits");
     let left = named(&disk);
@@ -144,8 +144,8 @@ fn a_new_history_is_not_written_behind_the_old_one() {
     let (journal, aof) = begun(&disk);
     disk.crowd(true);
     journal.restart(History::new(ReplId::NONE), ReplOffset(5), Some(DbIndex(0)));
-    assert!(aof.restart().is_err());
-    let base = cut(&journal, &aof);
+    aof.restart();
+    let base = cut(&aof);
     assert!(write(&journal, &aof, "second").is_err());
     disk.crowd(false);
     write(&journal, &aof, "third").expect("it fits");
@@ -186,6 +186,7 @@ fn what_a_failed_sync_has_lost_is_written_again() {
         }
         disk.sicken(false);
         aof.sync().expect("it syncs");
+        aof.check_files();
         assert_eq!(aof.trouble(&Config::default()), None);
         disk.lose(&mut Random::new(1));
         let left = named(&disk);
@@ -228,11 +229,13 @@ fn what_is_lost_and_not_in_memory_any_more_needs_a_new_base() {
     assert!(aof.sync().is_err());
     disk.sicken(false);
     assert!(aof.sync().is_err() && aof.sync().is_err(), "nobody knows what the disk has");
+    aof.check_files();
     assert_eq!(aof.trouble(&Config::default()), Some(Trouble::Lost));
-    let base = cut(&journal, &aof);
+    let base = cut(&aof);
     write(&journal, &aof, "second").expect("it fits");
     assert!(aof.sync().is_err());
     finish(&disk, &aof, &base).expect("it fits");
+    aof.check_files();
     assert_eq!(aof.trouble(&Config::default()), None);
     aof.sync().expect("it syncs");
     disk.lose(&mut Random::new(1));
@@ -262,15 +265,18 @@ fn a_folder_that_was_deleted_is_made_anew() {
     let disk = SimDisk::default();
     let config = Config::default();
     let (journal, aof) = begun(&disk);
+    aof.check_files();
     assert_eq!(aof.trouble(&config), None);
     for name in ["appendonly.aof.manifest", "appendonly.aof.1.incr.aof"] {
         disk.remove(&Path::new("appendonlydir").join(name));
     }
+    aof.check_files();
     assert_eq!(aof.trouble(&config), Some(Trouble::Gone));
     write(&journal, &aof, "second").expect("it goes where nobody finds it");
-    let base = cut(&journal, &aof);
+    let base = cut(&aof);
     write(&journal, &aof, "third").expect("it fits");
     finish(&disk, &aof, &base).expect("it fits");
+    aof.check_files();
     assert_eq!(aof.trouble(&config), None);
     write(&journal, &aof, "fourth").expect("it fits");
     let left = named(&disk);
@@ -293,7 +299,7 @@ fn a_copy_becomes_the_base_in_one_step_wherever_the_power_fails() {
             base.write(b"copy")?;
             let base = base.finish()?;
             journal.restart(History::new(ReplId::NONE), ReplOffset(500), None);
-            aof.restart()?;
+            aof.restart();
             aof.take_as_base(&base, &config)
         })()
         .is_ok();
@@ -327,7 +333,7 @@ fn a_log_that_moves_is_whole_in_one_folder_wherever_the_power_fails() {
             let mut safe = vec!["first"];
             disk.light(fuse);
             let done = (|| {
-                let base = aof.begin_rewrite(journal.end().0, &new)?;
+                let base = aof.begin_rewrite(&new);
                 set(&journal, &aof, "second")?;
                 safe.push("second");
                 let mut file = disk.append(&base)?;

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `command`, `fast-command` | a command; one of those that never should |
 //! | `aof-write`, `aof-fsync-always` | the append-only file, while somebody waited for his reply |
+//! | `aof-fsync` | the periodic fsync of the AOF |
+//! | `disk-stall` | any disk call of two seconds or more, sampled while it runs |
 //! | `expire-cycle` | deleting keys whose time had come |
 //! | `eviction-cycle` | making room for a command |
 //! | `fork` | the cut of a snapshot, where the peers fork |

@@ -24,12 +24,12 @@
 //! Outside of a cluster there is none of this; a command looks at one word.
 
 pub mod aside;
-mod debt;
 mod imports;
 mod nodes_file;
 pub(crate) mod notes;
 mod open;
 pub(crate) mod route;
+mod saving;
 mod settings;
 
 use std::collections::VecDeque;
@@ -42,7 +42,6 @@ use keyspace::UnixMillis;
 use parking_lot::Mutex;
 use persistence::SlotImports;
 
-pub use debt::{Payer, SaveContext};
 pub use imports::encode_imports;
 pub use nodes_file::NodesFile;
 pub use open::{open_slots_aux, parse_open_slots};
@@ -59,8 +58,8 @@ pub struct ClusterNode {
     state: Mutex<State>,
     /// Held by who carries actions out.
     hand: Mutex<()>,
-    /// Links and packets on their way to the bus.
-    wire: Mutex<VecDeque<Action>>,
+    /// Links and packets on their way to the bus, each with the pass of the disk thread that it waits for.
+    wire: Mutex<VecDeque<(u64, Action)>>,
     /// When the machine was last told anything, in ms; the time comes ten times a second.
     heard: AtomicI64,
     /// For how long that may be ago.
@@ -75,7 +74,7 @@ pub struct ClusterNode {
     pub stats: SlotStats,
     /// Keys of slots that went to another node by gossip alone.
     pub aside: aside::Aside,
-    debt: debt::Debt,
+    pending_save: Mutex<saving::PendingSave>,
     /// Where it keeps what it knows.
     pub file: NodesFile,
     /// Whether the newest copy of the file is on the disk for good; `None` before this life has written one.
@@ -151,7 +150,7 @@ impl ClusterNode {
             loaded_imports: Mutex::default(),
             stats: SlotStats::default(),
             aside: aside::Aside::default(),
-            debt: debt::Debt::default(),
+            pending_save: Mutex::default(),
             file,
             newest_is_safe: Mutex::default(),
             complained: AtomicI64::new(0),
@@ -192,14 +191,12 @@ impl ClusterNode {
         self.publish_lease(&self.state.lock());
     }
 
-    /// Performs the queued actions in order, up to the first that `stops` selects or that needs a global lock which the caller
-    /// lacks. Links and packets are queued for the bus, and `wake_bus` is called. `perform` returns false if nothing may follow
-    /// its action. Returns whether the queue is empty.
+    /// Performs the queued actions in order, up to the first that needs a global lock which the caller lacks. Links and packets are
+    /// queued for the bus, and `wake_bus` is called. Returns whether the queue is empty.
     pub(crate) fn drain(
         &self,
         has_global_lock: bool,
-        stops: impl Fn(&Action) -> bool,
-        mut perform: impl FnMut(Action) -> bool,
+        mut perform: impl FnMut(Action),
         wake_bus: impl FnOnce(),
     ) -> bool {
         let hand = self.hand.lock();
@@ -207,21 +204,18 @@ impl ClusterNode {
         let done = loop {
             let next = {
                 let mut state = self.state.lock();
-                if state
-                    .pending
-                    .front()
-                    .is_some_and(|action| stops(action) || needs(action) == Needs::World && !has_global_lock)
-                {
+                if state.pending.front().is_some_and(|action| needs(action) == Needs::World && !has_global_lock) {
                     break false;
                 }
                 state.pending.pop_front()
             };
             let Some(action) = next else { break true };
             if needs(&action) == Needs::Wire {
-                self.wire.lock().push_back(action);
+                let pass = self.promise_pass();
+                self.wire.lock().push_back((pass, action));
                 for_bus = true;
-            } else if !perform(action) {
-                break false;
+            } else {
+                perform(action);
             }
         };
         drop(hand);
@@ -308,7 +302,7 @@ impl ClusterNode {
     }
 
     /// Takes what is for the bus.
-    pub fn take_wire(&self, into: &mut VecDeque<Action>) {
+    pub fn take_wire(&self, into: &mut VecDeque<(u64, Action)>) {
         into.append(&mut self.wire.lock());
     }
 }
@@ -330,7 +324,6 @@ fn needs(action: &Action) -> Needs {
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
         Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
-        Action::Migration(Task::Reply { .. } | Task::Disconnect { .. }) => Needs::Nothing,
         Action::Migration(Task::Propagate(_)) => Needs::World,
         Action::Migration(_) => Needs::Wire,
         Action::ViewChanged(_)

@@ -180,7 +180,7 @@ fn moves_between_databases(client: &Client, row: &Row, args: &Args<'_>) -> bool 
 }
 
 /// The last question to a command whose slot is on its way: are its keys here? The lease holds their shards. `rests` becomes true
-/// when there is such a slot: what leaves now rests on that being known after a crash.
+/// if the reply must wait until `nodes.conf` has the state of the slot.
 pub fn open_slot(
     lease: &mut Lease<'_>,
     control: &Control,
@@ -188,11 +188,14 @@ pub fn open_slot(
     commands: &[(&Row, Args<'_>)],
     rests: &mut bool,
 ) -> Result<(), Error> {
-    let Some(view) = control.cluster.as_ref().filter(|view| view.has_open_slots()) else { return Ok(()) };
+    let unsaved = control.unsaved_slots.as_ref().and_then(|slots| slots.get());
+    let Some(view) = control.cluster.as_ref().filter(|view| view.has_open_slots() || unsaved.is_some()) else {
+        return Ok(());
+    };
     let slots = commands.iter().filter_map(|(row, args)| slot_of(row, args).ok().flatten());
     let Some(slot) = slots.into_iter().next().and_then(Slot::new) else { return Ok(()) };
     let open = open(view, client, slot);
-    *rests |= open != Open::No;
+    *rests |= open != Open::No || unsaved.is_some_and(|slots| slots.contains(slot));
     let any = |flag: Flags| commands.iter().any(|(row, _)| row.has(flag));
     if open == Open::No || any(Flags::PUBSUB) || commands.iter().any(|(row, _)| row.name() == "migrate") {
         return Ok(());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ::cluster::{Action, Cluster, Event, Hold, Loaded, Report, SlotSet, Task, View};
+use ::cluster::{Action, Due, Event, Hold, Loaded, Report, SlotSet, Task, View};
 use command::registry::Lookup;
 use command::row::Flags;
 use journal::History;
@@ -11,7 +11,7 @@ use session::{Flag, Letter};
 
 use crate::cluster::notes::Note;
 use crate::cluster::{ClusterNode, route};
-use crate::control::{Pause, PauseReason, Role};
+use crate::control::{Control, Pause, PauseReason, Role, UnsavedSlots};
 use crate::replication::role::change_role;
 use crate::run::Executor;
 use crate::run::subscriptions::deliver_shard;
@@ -21,33 +21,22 @@ use platform::replication_id;
 /// Carries out what the cluster's machine has asked for, up to the first action for which the lease would need the
 /// world and has not got it. True when nothing is left; else the control thread is to be woken, which gets it.
 pub fn carry_out(executor: &mut Executor<'_>) -> bool {
-    carry_out_until(executor, |_| false)
-}
-
-/// [`carry_out`] that also stops before an action that `stops` selects.
-pub(super) fn carry_out_until(executor: &mut Executor<'_>, stops: impl Fn(&Action) -> bool) -> bool {
     let server = executor.server;
     let Some(node) = &server.cluster else { return true };
-    node.drain(
-        executor.lease.world().is_some(),
-        stops,
-        |action| carry(executor, node, action),
-        || server.host.wake_control(),
-    )
+    node.drain(executor.lease.world().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
 }
 
-/// False when nothing may be done after it.
-fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> bool {
+fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
     let server = executor.server;
     let now = server.engine.now();
+    let disk = &*server.files.thread;
+    if changes_data(&action) {
+        disk.add_fence(node.promise_pass(), server.journal.end().0);
+    }
     match action {
-        Action::SaveConfig { bytes } => return server.with_nodes_file(|cx| node.save_surely(cx, &bytes)),
-        Action::ConfigChanged { by } => node.config_changed(now, by),
-        Action::RefreshConfig => {
-            if let Err(why) = node.save(&node.ask(Cluster::saved_config), false) {
-                server.host.log(LogLevel::Verbose, &why);
-            }
-        }
+        Action::SaveConfig { .. } => executor.await_files(node.config_changed(disk, now, Due::Promise)),
+        Action::ConfigChanged { by } => executor.await_files(node.config_changed(disk, now, by)),
+        Action::RefreshConfig => node.refresh_config(disk),
         Action::Log { level, text } => {
             server.host.log(level, &text);
         }
@@ -86,16 +75,6 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
         Action::Unpause => executor.publish_control(|control| control.end_pause(PauseReason::Failover)),
         Action::DropSlotKeys { slots } => executor.discard_slots(&slots, true),
         Action::Migration(Task::Propagate(record)) => executor.propagate_note(&Note::Migration(Box::new(record))),
-        Action::Migration(Task::Reply { client, bytes }) => {
-            if let Some(card) = server.clients.cards.get(client) {
-                server.clients.mailboxes[card.thread].post(Letter::Output { client, bytes: bytes.into() });
-            }
-        }
-        Action::Migration(Task::Disconnect { client }) => {
-            if let Some(card) = server.clients.cards.get(client) {
-                server.kill(&card);
-            }
-        }
         Action::SetAside { slots, owner } => {
             for slot in slots.iter() {
                 let keys = executor.set_aside(slot, owner, true);
@@ -119,7 +98,26 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) -> boo
         | Action::Send { .. }
         | Action::Migration(_) => {}
     }
-    true
+}
+
+/// Whether the AOF and replicas must not see the action's effects before `nodes.conf` has its cause.
+fn changes_data(action: &Action) -> bool {
+    use Action::{DropSlotKeys, FlushAll, Follow, Lead, Migration, SetAside};
+    matches!(action, Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | FlushAll | Migration(_))
+}
+
+/// The slots of `view` that `nodes.conf` may not show as this node's yet.
+fn unsaved_slots(server: &Server, node: &ClusterNode, control: &Control, view: &View) -> Option<Arc<UnsavedSlots>> {
+    let (disk, pass) = (&server.files.thread, node.promise_pass());
+    let before = control.cluster.as_ref().filter(|_| pass > disk.done())?;
+    let mut slots = view.slots_of(view.my_index()).difference(&before.slots_of(before.my_index()));
+    if slots.is_empty() {
+        return control.unsaved_slots.clone();
+    }
+    if let Some(earlier) = control.unsaved_slots.as_deref().and_then(UnsavedSlots::get) {
+        slots.unite(earlier);
+    }
+    Some(Arc::new(UnsavedSlots { slots, pass, disk: disk.clone() }))
 }
 
 /// A replica leaves its shard, by `CLUSTER RESET` or `CLUSTER REPLICATE NO ONE`, and becomes an empty primary.
@@ -143,7 +141,8 @@ fn flush_all(executor: &mut Executor<'_>) {
 fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
     let server = executor.server;
     let before = executor.control().cluster.clone();
-    executor.publish_control(|control| control.cluster = Some(view.clone()));
+    let unsaved = unsaved_slots(server, node, &executor.control(), &view);
+    executor.publish_control(|control| (control.cluster, control.unsaved_slots) = (Some(view.clone()), unsaved));
     if before.is_none_or(|before| before.jobs() != view.jobs()) {
         follow_migrations(executor, &view);
     }
@@ -191,7 +190,6 @@ fn follow_migrations(executor: &mut Executor<'_>, view: &View) {
 pub(super) fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     let server = executor.server;
     let Some(node) = &server.cluster else { return };
-    node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
     let is_primary = !executor.control().is_replica();
     // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.
     let offset = match server.journal.history().second {

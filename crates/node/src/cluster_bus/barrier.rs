@@ -30,7 +30,7 @@ impl Wait {
         let wait = Wait { barrier, offset, commit, fsync, began: server.engine.now().0 };
         executor.pending.wants_acks = true;
         if !wait.is_on_disk(server) {
-            server.persistence.aof.request_sync();
+            server.aof_sync.force();
         }
         wait
     }

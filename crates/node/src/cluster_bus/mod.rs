@@ -12,6 +12,7 @@ mod actions;
 mod barrier;
 mod export;
 mod migrations;
+mod outgoing;
 pub(crate) mod sync_checks;
 mod witness;
 
@@ -23,12 +24,12 @@ use ::cluster::{Action, Event, LinkId, Report, Task};
 use bytes::Bytes;
 use engine::lease::{Attempt, Taken};
 use keyspace::UnixMillis;
-use session::ClientCard;
+use session::{ClientCard, Letter};
 
 pub use self::actions::{carry_out, standing};
 use self::barrier::Wait;
 use self::migrations::{Migrations, Requested};
-use crate::cluster::{ClusterNode, Payer};
+use crate::cluster::ClusterNode;
 use crate::run::Executor;
 use crate::server::Server;
 
@@ -64,7 +65,7 @@ pub struct Bus {
     tokens: BTreeMap<LinkId, usize>,
     accepted: u64,
     witness: witness::Witness,
-    wire: VecDeque<Action>,
+    outgoing: outgoing::Outgoing,
     /// Links whose last address could not be reached, with the addresses that are left.
     redials: Vec<(LinkId, VecDeque<SocketAddr>)>,
     migrations: Migrations,
@@ -201,26 +202,35 @@ impl Bus {
                 self.migrations.exports.get_mut(&link).into_iter().for_each(export::Outgoing::drain)
             }
             Task::AwaitReplicas { barrier, fsync } => self.migrations.waits.push(Wait::begin(executor, barrier, fsync)),
-            Task::Reply { .. } | Task::Disconnect { .. } | Task::Propagate(_) => {}
+            Task::Reply { client, bytes } => {
+                if let Some(card) = server.clients.cards.get(client) {
+                    server.clients.mailboxes[card.thread].post(Letter::Output { client, bytes: bytes.into() });
+                }
+            }
+            Task::Disconnect { client } => {
+                if let Some(card) = server.clients.cards.get(client) {
+                    server.kill(&card);
+                }
+            }
+            Task::Propagate(_) => {}
         }
     }
 
     /// Does what the machine wants done with links. True when there was anything.
     fn drive(&mut self, executor: &mut Executor<'_>, node: &ClusterNode, wire: &mut dyn Wire) -> bool {
         let server = executor.server;
-        node.take_wire(&mut self.wire);
-        let any = !self.wire.is_empty() || !self.redials.is_empty();
+        node.take_wire(&mut self.outgoing.queue);
+        let mut any = !self.redials.is_empty();
         for (link, addresses) in std::mem::take(&mut self.redials) {
             self.connect(server, link, addresses, wire);
         }
-        if any {
-            executor.server.pay_nodes(Payer::Bus);
-        }
+        let (done, now) = (server.files.thread.done(), server.engine.clock().nanos());
         // It may be ending because its file could not be written, and nothing may leave that rests on the file.
         if server.life.exit_code() != 0 {
-            self.wire.clear();
+            return any;
         }
-        while let Some(action) = self.wire.pop_front() {
+        while let Some(action) = self.outgoing.next(done, now) {
+            any = true;
             match action {
                 Action::Connect { link, ip, port } => {
                     self.connect(server, link, [SocketAddr::new(ip, port)].into(), wire)
@@ -239,11 +249,12 @@ impl Bus {
     pub fn turn(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt, wire: &mut dyn Wire) {
         let server = executor.server;
         let Some(node) = &server.cluster else { return };
+        let _event_loop = platform::event_loop::enter();
         self.settle(executor, node, attempt, wire);
         // One batch per turn, so that packets and timers are served between two.
         let batches = self.migrations.work(executor, node);
         batches.into_iter().for_each(|(link, bytes)| self.send(link, bytes, wire));
-        executor.flush_turn();
+        executor.start_flush(0);
     }
 
     fn settle(&mut self, executor: &mut Executor<'_>, node: &ClusterNode, attempt: &mut Attempt, wire: &mut dyn Wire) {
@@ -261,14 +272,9 @@ impl Bus {
                             actions::data_loaded(executor, offset);
                         }
                         self.migrations.begin_exports(executor);
-                        // Clients do not wait for an fsync.
-                        let is_done =
-                            actions::carry_out_until(executor, |action| matches!(action, Action::SaveConfig { .. }));
+                        carry_out(executor);
                         executor.lease.release();
                         attempt.reset();
-                        if !is_done && !executor.server.is_over() {
-                            continue;
-                        }
                     }
                     Taken::Again => continue,
                     // Its wake brings us back.

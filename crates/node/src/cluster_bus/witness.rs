@@ -7,19 +7,34 @@
 use std::sync::Arc;
 
 use ::cluster::{NodeId, Participation, View};
+use parking_lot::Mutex;
 use replication::durability::{Gate, WitnessFile};
 use roster::{GroupId, Promotion, Record, Request, Witnesses};
 
 use crate::cluster::ClusterNode;
 use crate::server::{LogLevel, Server};
 
+/// The protocol repeats requests that are dropped.
+const MOST_WAITING: usize = 4096;
+
 /// See the head of this file.
 #[derive(Default)]
 pub(super) struct Witness {
-    /// Read when the first request comes.
-    memory: Option<(WitnessFile, Witnesses)>,
+    /// Shared with the disk thread, which has it while `is_busy`.
+    memory: Arc<Mutex<Memory>>,
+    /// Requests that wait for the disk thread to finish.
+    waiting: Vec<(NodeId, GroupId, Request)>,
     /// The view that the roster's machine was last told of.
     view: Option<Arc<View>>,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// Read when the first request comes.
+    loaded: Option<(WitnessFile, Witnesses)>,
+    is_busy: bool,
+    /// Answers that have become durable.
+    answers: Vec<(NodeId, GroupId, Record)>,
     has_failed: bool,
 }
 
@@ -39,7 +54,7 @@ impl Witness {
         }
         let mut outgoing = Vec::new();
         loop {
-            for (asker, of, record) in self.answer(server, node, &view, std::mem::take(&mut requests)) {
+            for (asker, of, record) in self.answer(server, &view, std::mem::take(&mut requests)) {
                 match asker == me {
                     true => records.push((me, record)),
                     false => outgoing.push((asker, format!("{of} record {record}"))),
@@ -53,7 +68,11 @@ impl Witness {
                 }
                 records.drain(..).for_each(|(witness, record)| state.member.hear(at, witness.as_str(), &record));
                 // Another thread may have moved the machine to another shard since `view` was read.
-                if state.member.shard() == Some(group) { state.member.take_requests() } else { Vec::new() }
+                if state.member.shard() == Some(group) && !state.is_saving() {
+                    state.member.take_requests()
+                } else {
+                    Vec::new()
+                }
             });
             for (name, request) in asked.into_iter().flatten() {
                 match NodeId::parse(name.as_bytes()) {
@@ -86,39 +105,59 @@ impl Witness {
         });
     }
 
-    /// Applies requests, and returns the answers once they are durable.
+    /// Applies requests. Returns the answers, to these or earlier ones, that are durable.
     fn answer(
         &mut self,
         server: &Server,
-        node: &ClusterNode,
         view: &View,
         requests: Vec<(NodeId, GroupId, Request)>,
     ) -> Vec<(NodeId, GroupId, Record)> {
-        if requests.is_empty() {
-            return Vec::new();
+        self.waiting.extend(requests);
+        self.waiting.drain(..self.waiting.len().saturating_sub(MOST_WAITING));
+        let mut memory = self.memory.lock();
+        let mut durable = std::mem::take(&mut memory.answers);
+        if self.waiting.is_empty() || memory.is_busy {
+            return durable;
         }
-        let (file, witnesses) = self.memory.get_or_insert_with(|| {
-            let file = WitnessFile::beside(&node.file.path());
-            let witnesses = file.load(&*server.disk, &*server.host);
-            (file, witnesses)
-        });
+        let shared = self.memory.clone();
+        let Some((file, mut witnesses)) = memory.loaded.take() else {
+            memory.is_busy = true;
+            server.files.submit(move |server| {
+                let Some(node) = &server.cluster else { return };
+                let file = WitnessFile::beside(&node.file.path());
+                let witnesses = file.load(&*server.disk, &*server.host);
+                *shared.lock() = Memory { loaded: Some((file, witnesses)), ..Memory::default() };
+            });
+            return durable;
+        };
         let is_shard =
             |group: &str| view.nodes().iter().any(|it| GroupId::named(it.shard.as_bytes()).to_string() == group);
         witnesses.prune(2 * view.nodes().len() + 16, is_shard);
         let apply = |(asker, of, request): (NodeId, GroupId, Request)| {
             (asker, of, witnesses.answer(&of.to_string(), Some(&request)).clone())
         };
-        let answers = requests.into_iter().map(apply).collect();
-        if let Some(Err(error)) = witnesses.unsaved().map(|bytes| file.save(&*server.disk, &bytes)) {
-            if !std::mem::replace(&mut self.has_failed, true) {
+        let mut answers: Vec<_> = self.waiting.drain(..).map(apply).collect();
+        let Some(bytes) = witnesses.unsaved() else {
+            memory.loaded = Some((file, witnesses));
+            durable.append(&mut answers);
+            return durable;
+        };
+        memory.is_busy = true;
+        let had_failed = memory.has_failed;
+        server.files.submit(move |server| {
+            let result = file.save(&*server.disk, &bytes);
+            match &result {
+                Ok(()) => witnesses.saved(),
+                Err(_) => answers.clear(),
+            }
+            if let (Err(error), false) = (&result, had_failed) {
                 let text = format!("Durability: cannot write the witness file, so this node has no vote: {error}");
                 server.host.log(LogLevel::Warning, &text);
             }
-            return Vec::new();
-        }
-        witnesses.saved();
-        self.has_failed = false;
-        answers
+            *shared.lock() =
+                Memory { loaded: Some((file, witnesses)), is_busy: false, answers, has_failed: result.is_err() };
+        });
+        durable
     }
 }
 

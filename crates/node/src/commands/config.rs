@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use config::{Config, Effect, Origin, Refusal, SetError};
+use config::{Config, Effect, Origin, Reason, Refusal, SetError};
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, world};
@@ -48,9 +48,11 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     })?;
     let server = call.executor.server;
     crate::takeover::check_config(server, &control.config, &update.config)?;
+    let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy(&why).into_owned()));
+    let _blocking = update.touches("dir").then(|| moves::leave_directory(server));
     let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
     if changed.is_ok()
-        && let Err((name, reason)) = moves::follow(server, &control.config, &update.config)
+        && let Err((name, reason)) = moves::follow(server, &control.config, &update.config, checked)
     {
         // It was in effect a moment ago.
         let _ = server.host.config_changed(&update.config, &mut Config::clone(&control.config), &update.changed);
@@ -77,6 +79,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     crate::takeover::apply(call.executor);
     for directive in update.changed {
         take(call.executor, directive.effect, &config);
+    }
+    if moves::changes_aof(&control.config, &config) {
+        call.executor.await_files(server.files.submit(|server| server.persistence.aof.catch_up()));
     }
     if let Some(node) = &server.cluster {
         let now = server.engine.now();
@@ -107,6 +112,7 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
                 return server.persistence.stop_rewrites();
             }
             // What had happened to the former append-only file says nothing of the new one.
+            server.aof_sync.set_failure(None);
             executor.publish_control(|control| (control.aof_failed, control.aof_unsynced) = (None, None));
             // An append-only file is worth nothing before it has a base.
             if executor.in_exec() || saving::begin_rewrite(executor).is_err() {
@@ -148,16 +154,13 @@ fn rewrite(call: &mut Call<'_, '_>) -> Done {
 
 /// Writes the configuration into its file; what has its default only where the file names it already, or `every` directive.
 pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
-    write_file(call, every)?;
-    call.client.out.ok();
-    Ok(())
-}
-
-/// The same without a reply.
-pub(super) fn write_file(call: &mut Call<'_, '_>, every: bool) -> Done {
-    let server = call.executor.server;
+    let (server, control) = (call.executor.server, Control::clone(&call.executor.control()));
+    if server.host.process().config_file.is_none() {
+        return Err(error::config::NO_FILE);
+    }
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
-    config_file::rewrite(server, &call.executor.control(), every)
+    call.reply_after(move |server| config_file::rewrite(server, &control, every));
+    Ok(())
 }
 
 fn resetstat(call: &mut Call<'_, '_>) -> Done {

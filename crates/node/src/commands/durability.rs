@@ -117,6 +117,9 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         (state.member.standing(at.now).name(), state.member.is_member(), state.member.take_request(&name))
     });
     let (state, is_member, request) = answer.unwrap_or(("loading", false, None));
+    if request.is_some() && server.durability.with(|state, _| state.is_saving()) == Some(true) {
+        call.executor.await_files(server.files.thread.request());
+    }
     let out = &mut call.client.out;
     out.array(3);
     out.bulk(state.as_bytes());

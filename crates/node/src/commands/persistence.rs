@@ -82,6 +82,10 @@ fn bgrewriteaof(call: &mut Call<'_, '_>) -> Done {
         return Err(error::persistence::REWRITE_IN_PROGRESS);
     } else if persistence.running().is_some() || call.executor.in_exec() {
         persistence.schedule_rewrite()
+    } else if let Err(why) = call.file_input() {
+        call.executor.server.host.log(LogLevel::Warning, &String::from_utf8_lossy(&why));
+        persistence.refuse_rewrite();
+        return Err(error::persistence::REWRITE_FAILED);
     } else {
         saving::begin_rewrite(call.executor)?;
         true

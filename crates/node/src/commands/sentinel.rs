@@ -33,7 +33,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
 fn ask(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     match server.sentinel.get() {
-        Some(watch) => watch.command(server.for_sentinel(), call.args, &mut call.client.out),
+        Some(watch) => watch.command(server.for_sentinel(), call.args, call.client),
         // Its names are known to a Sentinel's table only.
         None => unreachable!("SENTINEL reached a server that is none"),
     }

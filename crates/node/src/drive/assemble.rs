@@ -47,8 +47,9 @@ pub fn shards_for(threads: usize) -> usize {
 }
 
 /// Puts a server together. It has no data yet. The error is for the log.
-pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
+pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
     let Parts { config, declared, registry, threads, shards } = parts;
+    let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
     let has_data = registry.mode() == Mode::Server;
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
@@ -62,6 +63,7 @@ pub fn assemble(parts: Parts, platform: Platform) -> Result<Server, String> {
     let executors = threads + EXECUTORS + usize::from(config.site.name.is_some());
     let mut server = Server::new(control, threads, executors, shards, platform, registry, &commands::ALL);
     server.cluster = member;
+    server.files.monitor = monitor;
     Ok(server)
 }
 

@@ -15,7 +15,7 @@ use config::ShutdownFlags;
 use engine::lease::Attempt;
 use engine::ticket::Wake;
 
-use super::cron;
+use super::{cron, disk};
 use crate::defrag::Defragmenter;
 use crate::expiry::{Expirer, Sweep};
 use crate::life::shutdown::Wish;
@@ -28,9 +28,6 @@ use crate::shutdown;
 
 /// Ten times a second.
 const TICK_MS: u64 = 100;
-
-/// `appendfsync everysec`.
-const SYNC_MS: u64 = 1000;
 
 /// Of each tick at most this much is spent on expired keys; more for each step of `active-expire-effort` above the first.
 const EXPIRY_NANOS: u64 = 25_000_000;
@@ -51,7 +48,7 @@ pub struct ServerCron<'s> {
     missed: (Sweep, Attempt),
     replicas: ReplicationCron,
     next_tick: u64,
-    next_sync: u64,
+    disk: disk::DiskCron,
 }
 
 impl<'s> ServerCron<'s> {
@@ -68,7 +65,7 @@ impl<'s> ServerCron<'s> {
             defragmenter: Defragmenter::new(server, first + 1),
             replicas: ReplicationCron::default(),
             next_tick: 0,
-            next_sync: 0,
+            disk: disk::DiskCron::default(),
         };
         cron.next_tick = cron.millis() + TICK_MS;
         cron
@@ -90,6 +87,7 @@ impl<'s> ServerCron<'s> {
 
     /// What is done ten times a second.
     pub fn tick(&mut self) {
+        let _event_loop = platform::event_loop::enter();
         let _working = self.server.life.activity[self.executor.me].begin(0);
         self.next_tick = self.millis() + TICK_MS;
         let clock = self.server.engine.clock();
@@ -104,12 +102,11 @@ impl<'s> ServerCron<'s> {
             self.expire_missed();
         }
         let expired = clock.nanos();
+        disk::follow_faults(&mut self.executor);
         saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
-        if self.server.persistence.aof.is_on() {
-            self.write_aof();
-        }
+        self.disk.tick(&mut self.executor);
         self.defragmenter.tick();
         let expiry = expired - expiring;
         self.executor.account_tick(clock.nanos() - began, expiry, expiry > budget);
@@ -133,23 +130,9 @@ impl<'s> ServerCron<'s> {
         self.missed.0.catch_up(&mut self.executor, &mut self.missed.1);
     }
 
-    /// Writes what no client's turn has written (expiry), and syncs once a second.
-    fn write_aof(&mut self) {
-        self.executor.pending.turn_hold = self.server.journal.end().0;
-        self.executor.flush_turn();
-        let now = self.millis();
-        if now >= self.next_sync {
-            self.next_sync = now + SYNC_MS;
-            // A place at the barrier becomes a pass, and the barrier stays closed to all clients until that is used.
-            self.missed.1.reset();
-            self.executor.sync_aof();
-            // Clients in WAITAOF wait for that, or for the first base.
-            self.server.clients.acknowledged();
-        }
-    }
-
     /// Somebody has woken the thread: something may be due at once.
     pub fn woken(&mut self) {
+        let _event_loop = platform::event_loop::enter();
         let _working = self.server.life.activity[self.executor.me].begin(0);
         if self.missed.1.is_queued() {
             self.expire_missed();
@@ -158,6 +141,7 @@ impl<'s> ServerCron<'s> {
         crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
+        disk::follow_faults(&mut self.executor);
         saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();

@@ -3,7 +3,6 @@
 use engine::lease::Attempt;
 use keyspace::UnixMillis;
 
-use crate::cluster::Payer;
 use crate::run::{Executor, OwnTask};
 
 /// What lasts from one tick to the next: the tasks' places in the queue for the global lock, and the time.
@@ -48,7 +47,9 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     }
     crate::cluster_bus::tick_aside(executor);
     crate::expiry::ttl_sampling::look(executor);
-    executor.server.pay_nodes(Payer::Clock);
+    if let Some(node) = &server.cluster {
+        node.sync_config_if_due(&server.files.thread, now);
+    }
     server.stats.sample(server.engine.clock().nanos());
     // Looking is what keeps the peak.
     server.host.note_memory();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use config::directives::aof::AppendFsync;
 
-use crate::run::durability::report_flush;
+use crate::run::durability::flush_aof;
 use crate::server::Server;
 
 /// Serves flush requests until [`stop`] is called.
@@ -29,13 +29,14 @@ pub fn step(server: &Server) -> usize {
     let aof = &server.persistence.aof;
     let Some(clients) = aof.requests.take().filter(|_| !server.is_mute()) else { return 0 };
     let config = server.control.load().config.clone();
-    let wants_sync = aof.requests.take_sync();
-    let flush =
-        || aof.flush(server.journal.end().0, &config).and_then(|()| if wants_sync { aof.sync() } else { Ok(()) });
-    match report_flush(server, &config, || Some(flush())) {
+    aof.catch_up();
+    if !aof.is_on() {
+        return clients;
+    }
+    match flush_aof(server, server.journal.end().0, &config) {
         // No watermark has moved, so nothing else wakes the threads that hold replies.
-        Some(Err(_)) => server.recheck(),
-        _ => server.clients.acknowledged(),
+        Err(_) => server.recheck(),
+        Ok(()) => server.clients.acknowledged(),
     }
     clients
 }

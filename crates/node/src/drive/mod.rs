@@ -5,6 +5,7 @@ pub mod archive;
 pub mod assemble;
 pub mod control;
 pub mod cron;
+pub mod disk;
 pub mod flush;
 mod pause;
 mod recover;

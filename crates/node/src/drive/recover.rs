@@ -42,11 +42,13 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     if let Some(node) = &server.cluster {
         node.finish_loading_imports(server.engine.now());
         crate::cluster_bus::carry_out(&mut executor);
+        node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
     }
     let (now, waits) = (server.engine.now(), server.recall_sentinels(&executor.control()));
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
     server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);
     server.durability.with(|state, at| server.enter_shard(state, at));
+    server.write_files();
     executor.publish_control(|control| {
         (control.loading, control.recovering) = (false, false);
         if server.durability.is_on() && !control.is_replica() {

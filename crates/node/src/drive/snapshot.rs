@@ -45,6 +45,8 @@ impl Owner for ServerOwner<'_> {
 
     fn write_set_aside(&self, times_put_back: Option<u64>) -> Result<(), SaveError> {
         let server = self.0;
+        // Neither `nodes.conf` nor the empty snapshot of an earlier FLUSHALL may be written after this file.
+        server.write_files();
         let Some(node) = &server.cluster else { return Ok(()) };
         node.aside.write(&*server.disk, &server.control.load(), times_put_back).map_err(|reason| {
             if times_put_back.is_none() {

@@ -354,21 +354,6 @@ mod tests {
     }
 
     #[test]
-    fn expiry_keeps_no_place_at_the_barrier_during_an_fsync() {
-        for has_aof in [false, true] {
-            let node = with_due_keys();
-            if has_aof {
-                node.open_aof(false);
-            }
-            let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
-            let mut lease = Lease::new(&node.server.engine, ExecutorId(0), Sleeper::new());
-            assert_eq!(lease.take_world(&mut Attempt::new(1 << 40)), Taken::Yes);
-            cron.tick();
-            assert_eq!(node.server.engine.gate.state().parked, usize::from(!has_aof));
-        }
-    }
-
-    #[test]
     fn a_pass_continues_where_its_time_ran_out() {
         let mut node = Node::start("");
         let a = node.connect();

@@ -12,7 +12,6 @@ const REPLIES: &str = "Reply buffers are not resized periodically.";
 /// Each field with its value and the reason, by name.
 pub const ABSENT: &[(&str, &str, &str)] = &[
     ("allocator_muzzy", "0", "The allocator keeps no muzzy pages."),
-    ("aof_delayed_fsync", "0", "AOF writes are never postponed by a running fsync."),
     ("current_cow_size_age", "0", "`current_cow_size` is always current."),
     ("dump_payload_sanitizations", "0", "Payloads are always fully validated."),
     ("eventloop_duration_aof_sum", "0", "AOF writes are shared between threads and not timed per event loop."),

@@ -101,6 +101,8 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("aof_last_write_status", "aof_last_write_status", Gauge, Ok, "Whether the last AOF write succeeded."),
     ("aof_current_size", "aof_current_size_bytes", Gauge, Same, "Size of the AOF."),
     ("aof_base_size", "aof_base_size_bytes", Gauge, Same, "Size of the AOF after the last rewrite."),
+    ("disk_slow_calls", "disk_slow_calls_total", Counter, Same, "Disk calls that took two seconds or more."),
+    ("disk_stall_seconds", "disk_stall_seconds", Gauge, Same, "Age of the oldest slow disk call that is running."),
     ("durability_mode", "durability_replicated", Gauge, Word("replicated"), "Whether durability is set to replicated."),
     ("durability_state", "durability_leading", Gauge, Word("leading"), "Whether this primary commits writes."),
     ("durability_state", "durability_stalled", Gauge, Word("stalled"), "Whether this primary cannot commit."),

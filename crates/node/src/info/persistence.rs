@@ -1,5 +1,7 @@
 //! `# Persistence`: snapshots and the append-only file.
 
+use std::sync::atomic::Ordering;
+
 use persistence::load::Figures;
 use persistence::save::{Kind, Status};
 
@@ -49,6 +51,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("aof_last_write_status", if aof_ok { "ok" } else { "err" });
     page.field("aof_last_cow_size", rewrites.last_copied);
     page.absent(&["module_fork_in_progress", "module_fork_last_cow_size"]);
+    let (monitor, nanos) = (&server.files.monitor, server.engine.clock().nanos());
+    page.field("disk_slow_calls", monitor.slow_calls(nanos));
+    page.field("disk_stall_seconds", monitor.stalled(nanos).map_or(0, |call| call.nanos / 1_000_000_000));
     if let Some((base, size)) = server.persistence.aof.sizes() {
         page.field("aof_current_size", size);
         page.field("aof_base_size", base);
@@ -57,7 +62,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         let (end, written, synced) = (journal.end(), journal.written.get(), journal.fsynced.get());
         page.field("aof_buffer_length", end.0.saturating_sub(written.0));
         page.flag("aof_pending_bio_fsync", written > synced);
-        page.absent(&["aof_delayed_fsync"]);
+        page.field("aof_delayed_fsync", server.aof_sync.delayed.load(Ordering::Relaxed));
     }
     if loading || page.control.async_loading {
         let Figures { since, total, loaded, used_mem, .. } = progress;

@@ -17,28 +17,49 @@ use std::io::ErrorKind;
 
 use config::{Config, Reason};
 
-use crate::server::{LogLevel, Server};
+use crate::server::Server;
 use platform::disk;
+use platform::event_loop::{self, Exemption, Scope};
 
-/// The configuration changes from `old` to `new`, and the process has followed it. The error names the directive at fault.
-pub fn follow(server: &Server, old: &Config, new: &Config) -> Result<(), (&'static str, Reason)> {
+/// The working directory is about to change: writes the files that were requested under the old one.
+pub fn leave_directory(server: &Server) -> Scope {
+    let blocking = event_loop::exempt(Exemption::Atomic);
+    server.write_files();
+    blocking
+}
+
+/// The configuration changes from `old` to `new`, and the process has followed it. `checked` says whether an AOF can be created,
+/// unless `dir` changes too. The error names the directive at fault.
+pub fn follow(
+    server: &Server,
+    old: &Config,
+    new: &Config,
+    mut checked: Result<(), Reason>,
+) -> Result<(), (&'static str, Reason)> {
+    let aof = &server.persistence.aof;
     if old.general.dir != new.general.dir {
         change_folder(server, old, new).map_err(|why| ("dir", why))?;
     }
     match (old.aof.appendonly, new.aof.appendonly) {
         (false, true) => {
-            server.persistence.aof.begin(new).map_err(|why| ("appendonly", Reason::new(why.to_string())))?
+            if old.general.dir != new.general.dir {
+                checked = aof.check_directory(new).map_err(|why| Reason::new(why.to_string()));
+            }
+            checked.map_err(|why| ("appendonly", why))?;
+            aof.begin(new);
         }
-        (true, false) => server.persistence.aof.finish(old),
+        (true, false) => aof.finish(old),
         _ => {}
     }
-    if old.aof.aof_disable_auto_gc
-        && !new.aof.aof_disable_auto_gc
-        && let Err(why) = server.persistence.aof.collect()
-    {
-        server.host.log(LogLevel::Warning, &why.to_string());
+    if old.aof.aof_disable_auto_gc && !new.aof.aof_disable_auto_gc {
+        aof.collect();
     }
     Ok(())
+}
+
+/// Whether [`follow`] has left work on the AOF's files, which the reply waits for.
+pub fn changes_aof(old: &Config, new: &Config) -> bool {
+    old.aof.appendonly != new.aof.appendonly || old.aof.aof_disable_auto_gc != new.aof.aof_disable_auto_gc
 }
 
 fn change_folder(server: &Server, old: &Config, new: &Config) -> Result<(), Reason> {

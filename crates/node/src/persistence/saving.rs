@@ -1,7 +1,7 @@
 //! Starts saves under the global lock: on request, or when the control thread finds one due.
 
 use engine::lease::{Attempt, Taken};
-use persistence::save::{BeginError, Waiter};
+use persistence::save::Waiter;
 use resp::error::{self, Error};
 use session::Letter;
 
@@ -20,10 +20,7 @@ pub fn begin(executor: &mut Executor<'_>) -> Result<(), Error> {
 /// Starts an AOF rewrite. The executor holds the global lock.
 pub fn begin_rewrite(executor: &mut Executor<'_>) -> Result<(), Error> {
     let server = executor.server;
-    server.persistence.begin_rewrite(&mut executor.dataset()).map_err(|error| match error {
-        BeginError::Busy => error::persistence::REWRITE_IN_PROGRESS,
-        BeginError::Aof => error::persistence::REWRITE_FAILED,
-    })?;
+    server.persistence.begin_rewrite(&mut executor.dataset()).map_err(|_| error::persistence::REWRITE_IN_PROGRESS)?;
     note_started(server);
     Ok(())
 }

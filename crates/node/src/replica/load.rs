@@ -73,6 +73,8 @@ impl Applier<'_> {
     /// The data are about to be replaced, so the server goes on under a new copy ID. The executor holds the global lock.
     fn give_up_copy(&self) -> Result<(), LinkError> {
         let may = self.server.durability.with(|state, at| state.member.replace_data(at.now));
+        // The state files must not vouch for data that are about to be replaced.
+        self.server.write_files();
         if may == Some(false) { Err(LinkError::Lost) } else { Ok(()) }
     }
 
@@ -142,8 +144,9 @@ impl Applier<'_> {
     /// Restarts the AOF with the new data, and returns the name of its base if that is the received snapshot.
     fn restart_log(&mut self, received: Option<(Received, Header)>) -> Option<PathBuf> {
         let (server, control) = (self.server, self.executor.control());
-        server.persistence.aof.follow_restart();
+        server.persistence.aof.restart();
         server.persistence.aof.record_position();
+        server.persistence.aof.catch_up();
         server.persistence.cancel(&[Kind::Rewrite]);
         let base = received.as_ref().and_then(|(received, _)| {
             // What was set aside may be in the old files only.

@@ -86,7 +86,7 @@ fn take_log_over(server: &Server, config: &config::Config) {
         return;
     }
     if hollow {
-        server.persistence.aof.follow_restart();
+        server.persistence.aof.restart();
     }
     // What clients have written to a replica is in no journal. Until the new base is there, the old files go on.
     if has_local_writes {

@@ -1,6 +1,8 @@
 //! Raises and lifts the guard that holds a primary's writes until its Sentinels confirm its role. The rules are in
 //! [`sentinel::monitored`].
 
+use std::sync::atomic::Ordering;
+
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk;
@@ -81,6 +83,7 @@ pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     if control.loading {
         return;
     }
+    let is_saved = server.watched.save_pass.load(Ordering::Relaxed) <= server.files.thread.done();
     let decided = server.watched.with(|monitored| {
         let verdict = monitored.tick(now, control.is_replica(), control.guard.is_some())?;
         match monitored.watches_for_stalls(now) {
@@ -102,8 +105,9 @@ pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     if wanted != control.guard && !matches!(control.guard, Some(Guard::Refuses(_))) {
         set_guard(executor, wanted);
     }
-    if let Some((name, text)) = unwritten {
-        save(server, now, name, text);
+    if let Some((name, text)) = unwritten.filter(|_| is_saved) {
+        let pass = server.files.submit(move |server| save(server, now, name, text));
+        server.watched.save_pass.store(pass, Ordering::Relaxed);
     }
 }
 

@@ -4,10 +4,11 @@ use command::binding::Class;
 use command::row::Row;
 use resp::args::Args;
 use resp::error::Error;
-use session::Client;
+use session::{Client, SaveFailure};
 
 use super::Executor;
 use super::busy::Meanwhile;
+use crate::server::Server;
 
 /// One call of a control command.
 pub struct Call<'c, 's> {
@@ -21,6 +22,21 @@ pub struct Call<'c, 's> {
     pub row: &'static Row,
     /// What it may let happen for others while it runs (see [`crate::run::busy`]).
     pub meanwhile: &'c mut dyn Meanwhile,
+}
+
+impl Call<'_, '_> {
+    /// Runs `write` on the disk thread. The client gets `OK` or the error when it has ended, inside `EXEC` too.
+    pub(crate) fn reply_after(&mut self, write: impl FnOnce(&Server) -> Done + Send + 'static) {
+        let (failure, start) = (SaveFailure::default(), self.client.out.len());
+        let result = failure.clone();
+        let pass = self.executor.server.files.submit(move |server| {
+            if let Err(error) = write(server) {
+                let _ = result.set(error);
+            }
+        });
+        self.client.out.ok();
+        self.client.replies.hold_for_file(start..self.client.out.len(), pass, Some(failure));
+    }
 }
 
 /// What a control handler gives: its reply is in the client's output.

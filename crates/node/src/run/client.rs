@@ -52,6 +52,7 @@ impl Executor<'_> {
             return;
         }
         self.queue_reply(client, start);
+        client.file_input = None;
         if client.unpacked.is_some() || client.rerun.is_some() {
             (client.unpacked, client.rerun) = (None, None);
         }
@@ -139,7 +140,9 @@ impl Executor<'_> {
                 self.lease.end_unit();
                 return Outcome::Done;
             }
-            if !self.is_unpacked(client, row, &args, &control.env) {
+            if !self.is_unpacked(client, row, &args, &control.env)
+                || class == Class::World && !self.has_file_input(client, row, &args)
+            {
                 client.attempt.reset();
                 self.lease.end_unit();
                 return Outcome::Parked;

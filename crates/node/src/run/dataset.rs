@@ -40,8 +40,23 @@ impl Executor<'_> {
         server.persistence.save_now(&mut self.dataset())
     }
 
+    /// The same for a data set that has just been emptied. The disk thread writes the file, and the reply waits for it.
+    fn save_emptied(&mut self) -> Result<(), SaveError> {
+        let server = self.server;
+        let write = server.persistence.save_later(&mut self.dataset())?;
+        let times_put_back = server.cluster.as_ref().map(|node| node.aside.times_put_back());
+        self.await_files(server.files.submit(move |server| {
+            let aside = server.cluster.as_ref().map(|node| &node.aside);
+            let kept = aside.map_or(Ok(()), |aside| aside.write(&*server.disk, &server.control.load(), times_put_back));
+            if kept.is_err() || write(&server.persistence).is_err() {
+                server.persistence.schedule_save();
+            }
+        }));
+        Ok(())
+    }
+
     /// A data command has run under the global lock in `db`. If it is `FLUSHALL` and there are save points, the snapshot file is
-    /// emptied too: at once if the command ran `alone`, otherwise by the next save.
+    /// emptied too: before the reply if the command ran `alone`, otherwise by the next save.
     pub(super) fn follow_flush(&mut self, control: &Control, row: &Row, db: DbIndex, alone: bool) {
         let server = self.server;
         if let Some(node) = &server.cluster {
@@ -58,7 +73,7 @@ impl Executor<'_> {
             return;
         }
         let can_save = alone && server.persistence.running().is_none() && self.lease.world().is_some();
-        if !(can_save && self.save_now().is_ok()) {
+        if !(can_save && self.save_emptied().is_ok()) {
             server.persistence.schedule_save();
             server.host.wake_control();
         }

@@ -1,8 +1,8 @@
 //! What replies wait for, and how the AOF gets there.
 //!
 //! A command reports the journal offset that its reply reveals ([`Executor::hold`]). If a required level has not reached it, the
-//! reply is held in the client's reply queue, and the worker releases it later. At the end of its event loop iteration an I/O
-//! thread writes the AOF itself if that cannot block behind an fsync. Otherwise it leaves the work to the flush thread.
+//! reply is held in the client's reply queue, and the worker releases it later. The flush thread writes the AOF. A reply
+//! can also wait for a state file ([`Executor::await_files`]).
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{Level, Levels, Progress};
 use persistence::aof::AofError;
+use platform::event_loop::{self, Exemption};
 use session::Client;
 
 use super::Executor;
-use crate::cluster::Payer;
 use crate::control::{Change, Gate};
 use crate::server::{LogLevel, Server};
 
@@ -21,7 +21,11 @@ impl Executor<'_> {
     /// The levels that replies wait for.
     #[inline]
     pub(crate) fn reply_levels(&mut self) -> Levels {
-        let aof = self.server.persistence.aof.is_on();
+        self.levels(self.server.persistence.aof.is_on())
+    }
+
+    #[inline]
+    fn levels(&mut self, aof: bool) -> Levels {
         let control = self.present();
         let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
         let is_replicated = control.gate != Gate::Off;
@@ -32,7 +36,9 @@ impl Executor<'_> {
     pub(crate) fn progress(&mut self) -> Progress {
         // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
         let is_waived = self.server.persistence.aof.has_failed() && !self.server.durability.relies_on_aof();
-        let levels = self.reply_levels().without(Levels::NONE.with(Level::Written, is_waived));
+        let aof = &self.server.persistence.aof;
+        let levels =
+            self.levels(aof.is_on() || aof.is_finishing()).without(Levels::NONE.with(Level::Written, is_waived));
         let journal = &self.server.journal;
         // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
         let limit = journal.end().0 + 1;
@@ -64,6 +70,32 @@ impl Executor<'_> {
             let skipped = Levels::NONE.with(Level::Committed, self.op.skips_commit);
             self.hold_without(client, start, offset, skipped);
         }
+        if self.pending.rests_on_nodes || self.pending.file_pass != 0 {
+            self.hold_for_files(client, start);
+        }
+    }
+
+    /// The reply to the request in progress waits for this pass of the disk thread.
+    pub(crate) fn await_files(&mut self, pass: u64) {
+        self.pending.file_pass = self.pending.file_pass.max(pass);
+    }
+
+    #[cold]
+    fn hold_for_files(&mut self, client: &mut Client, start: usize) {
+        if let Some(pass) = self.take_file_pass() {
+            client.replies.hold_for_file(start..start, pass, None);
+        }
+    }
+
+    /// The unfinished pass of the disk thread that the last request waits for.
+    fn take_file_pass(&mut self) -> Option<u64> {
+        let (server, disk) = (self.server, &self.server.files.thread);
+        if let (true, Some(node)) = (std::mem::take(&mut self.pending.rests_on_nodes), &server.cluster) {
+            let pass = node.sync_config(disk);
+            disk.add_fence(pass, server.journal.end().0);
+            self.await_files(pass);
+        }
+        Some(std::mem::take(&mut self.pending.file_pass)).filter(|pass| *pass > disk.done())
     }
 
     /// Holds the client's output from `start` on until the journal is durable up to `offset`.
@@ -88,56 +120,60 @@ impl Executor<'_> {
         }
     }
 
-    /// Flushes the AOF and waits for the disk. For background threads only.
+    /// Writes the state files and the AOF as far as the last requests need, and waits for the disk. For background threads only.
     pub fn flush_turn(&mut self) {
-        self.flush_with(|server, offset, config| Some(server.persistence.aof.flush(offset, config)));
+        let server = self.server;
+        if self.take_file_pass().is_some() || server.files.thread.fence().is_some() {
+            server.write_files();
+        }
+        if let Some(offset) = self.take_flush() {
+            // The failure is logged and recorded.
+            let _ = flush_aof(server, offset, &self.control().config);
+            self.follow_aof_fault();
+        }
     }
 
-    /// Starts the flush that the replies of this event loop iteration need. `clients` is how many clients wait for it.
+    /// Requests the flush that the replies of this event loop iteration need. `clients` is how many clients wait for it.
     pub(crate) fn start_flush(&mut self, clients: usize) {
+        let aof = &self.server.persistence.aof;
         if self.server.is_over() {
-            // The flush thread may have ended, and this is the last chance for held replies.
+            // The disk threads may have ended, and this is the last chance for held replies.
+            let _blocking = event_loop::exempt(Exemption::Exit);
+            self.server.write_files();
             return self.flush_turn();
         }
-        self.flush_with(|server, offset, config| server.persistence.aof.flush_or_request(offset, clients, config));
+        // After a failure the control thread sets the pace of retries.
+        if let Some(offset) = self.take_flush().filter(|_| !aof.has_failed()) {
+            aof.request_flush(offset, clients, &self.present().config);
+        }
     }
 
-    fn flush_with(&mut self, flush: impl FnOnce(&Server, u64, &Config) -> Option<Result<(), AofError>>) {
-        let server = self.server;
-        if server.cluster.is_some() {
-            let rests = std::mem::take(&mut self.pending.rests_on_nodes);
-            self.server.pay_nodes(Payer::Turn { rests });
-        }
+    fn take_flush(&mut self) -> Option<u64> {
         let offset = std::mem::take(&mut self.pending.turn_hold);
-        if offset == 0 || !server.persistence.aof.is_on() || server.is_mute() {
+        (offset != 0 && self.server.persistence.aof.is_on() && !self.server.is_mute()).then_some(offset)
+    }
+
+    /// Turns `MISCONF` on or off after a write of the AOF.
+    pub(crate) fn follow_aof_fault(&mut self) {
+        let server = self.server;
+        if !server.persistence.aof.is_on() {
             return;
         }
-        let control = self.control();
-        match report_flush(server, &control.config, || flush(server, offset, &control.config)) {
-            Some(Ok(())) if control.aof_failed.is_some() => {
+        let reason: Option<Arc<str>> = server.persistence.aof.fault().map(|error| error.to_string().into());
+        if self.present().aof_failed != reason {
+            if reason.is_none() {
                 server.relieve(&server.complaints.aof_write, log_text::aof::WRITES_AGAIN);
-                self.later(Change::new(|control| control.aof_failed = None));
             }
-            Some(Err(error)) => {
-                let reason: Option<Arc<str>> = Some(error.to_string().into());
-                if control.aof_failed != reason {
-                    self.later(Change::new(move |control| control.aof_failed = reason));
-                }
-            }
-            Some(Ok(())) | None => {}
+            self.later(Change::new(move |control| control.aof_failed = reason));
         }
     }
 }
 
-/// Runs `flush`, records its latency and logs its failure. Under `appendfsync always` a failure stops the server.
-pub(crate) fn report_flush(
-    server: &Server,
-    config: &Config,
-    flush: impl FnOnce() -> Option<Result<(), AofError>>,
-) -> Option<Result<(), AofError>> {
+/// Flushes the AOF, records the latency and logs a failure. Under `appendfsync always` a failure stops the server.
+pub(crate) fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), AofError> {
     let (latency, always) = (&server.stats.latency, config.aof.appendfsync == AppendFsync::Always);
     let began = latency.is_on().then(|| server.engine.clock().nanos());
-    let result = flush()?;
+    let result = server.persistence.aof.flush(offset, config);
     if let Some(began) = began {
         let event = if always { "aof-fsync-always" } else { "aof-write" };
         latency.note(event, server.engine.clock().nanos() - began, server.engine.now());
@@ -150,5 +186,5 @@ pub(crate) fn report_flush(
             server.stop(1);
         }
     }
-    Some(result)
+    result
 }

@@ -14,7 +14,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use command::context::Random;
-use config::directives::aof::AppendFsync;
 use engine::background::Background;
 use engine::control::Copied;
 use engine::id::ExecutorId;
@@ -229,56 +228,5 @@ impl<'s> Executor<'s> {
     /// for that lock are behind them.
     pub fn waits_for_world(&self) -> bool {
         self.pending.change_attempt.is_queued()
-    }
-
-    /// Syncs the append-only file, once a second, if that is wanted. Who wants no syncs is not held up by one that has failed.
-    pub fn sync_aof(&mut self) {
-        let config = &self.control().config.aof;
-        let makes_way = config.no_appendfsync_on_rewrite && self.server.persistence.running().is_some();
-        let wanted = config.appendfsync != AppendFsync::No && !makes_way;
-        self.note_sync(if wanted { self.server.persistence.aof.sync().map_err(|e| e.to_string()) } else { Ok(()) });
-    }
-
-    /// What has become of the sync once a second: after an error writes are refused until one succeeds.
-    fn note_sync(&mut self, result: Result<(), String>) {
-        let complaint = &self.server.complaints.aof_sync;
-        match &result {
-            Ok(()) => self.server.relieve(complaint, log_text::aof::SYNCS_AGAIN),
-            Err(why) => self.server.complain(complaint, &log_text::aof::sync_failed(why)),
-        }
-        let reason: Option<Arc<str>> = result.err().map(Arc::from);
-        if self.control().aof_unsynced != reason {
-            self.later(Change::new(move |control| control.aof_unsynced = reason));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::Node;
-
-    #[test]
-    fn writes_are_refused_from_a_failed_sync_to_a_good_one() {
-        let mut node = Node::start("appendonly yes");
-        node.open_aof(false);
-        let mut control = Executor::new(node.server, crate::commands::table(), 1);
-        let a = node.connect();
-        control.note_sync(Err("Input/output error".to_owned()));
-        control.make_changes();
-        let refused = "-MISCONF Errors writing to the AOF file: Input/output error\r\n";
-        assert_eq!(node.say(a, "SET k 1"), refused);
-        assert!(node.say(a, "INFO persistence").contains("aof_last_write_status:err"));
-        control.hold(1);
-        control.flush_turn();
-        control.make_changes();
-        assert_eq!(node.say(a, "SET k 1"), refused, "that it can be written says nothing");
-        control.note_sync(Ok(()));
-        control.make_changes();
-        assert_eq!(node.say(a, "SET k 1"), "+OK\r\n");
-        control.note_sync(Err("Input/output error".to_owned()));
-        control.make_changes();
-        assert_eq!(node.say(a, "CONFIG SET appendonly no"), "+OK\r\n");
-        assert_eq!(node.say(a, "SET k 1"), "+OK\r\n", "there is no file any more");
     }
 }

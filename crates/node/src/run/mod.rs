@@ -54,6 +54,7 @@ pub(crate) mod durability;
 pub mod eviction;
 mod executor;
 mod fieldsets;
+mod file_input;
 pub mod hooks;
 pub mod limits;
 mod locks;
@@ -334,7 +335,11 @@ impl<'s> Executor<'s> {
     /// tells must be durable.
     pub(crate) fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
-            let committed = self.commit(client.db);
+            let mut committed = self.commit(client.db);
+            if row.has(command::row::Flags::PUBSUB) && self.seen.latest().gate == Gate::Off {
+                // The AOF does not store a message. Its writer only has to step over it.
+                self.flush_up_to(std::mem::take(&mut committed.hold));
+            }
             self.settle(client, committed);
         } else if self.seen.latest().gate != Gate::Off && admission::reveals_data(row) {
             self.hold(self.server.journal.end().0);

@@ -24,8 +24,10 @@ pub struct Pending {
     pub(crate) stale_watches: Vec<WatchSet>,
     /// The AOF is flushed up to this offset.
     pub turn_hold: u64,
-    /// Replies depend on slot state that `nodes.conf` must record first.
+    /// The reply in progress depends on slot state that `nodes.conf` must record first.
     pub(crate) rests_on_nodes: bool,
+    /// The reply in progress waits for this pass of the disk thread.
+    pub(crate) file_pass: u64,
     /// Changes of the control value, which need the global lock.
     pub(super) changes: Vec<Change>,
     pub(super) change_attempt: Attempt,

@@ -144,6 +144,7 @@ fn is_ordinary(client: &Client) -> bool {
         debugs: false,
         rerun: None,
         unpacked: None,
+        file_input: None,
         card,
         attempt,
         // Handled by the steps that both paths share.

@@ -19,12 +19,13 @@ type Bytes = Arc<Mutex<Vec<u8>>>;
 #[derive(Clone, Default)]
 pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Bytes>>>, Arc<Mutex<ScratchFaults>>, Synced);
 
-/// What is wrong with files without a name.
+/// What is wrong with new files, most of all those without a name.
 #[derive(Default)]
 struct ScratchFaults {
     max_len: Option<usize>,
     free_space: Option<u64>,
     is_unreadable: bool,
+    refuses_new_files: bool,
 }
 
 fn name(path: &Path) -> PathBuf {
@@ -40,6 +41,12 @@ impl MemoryDisk {
     /// Files without a name can no longer be read.
     pub fn break_scratch_files(&self) {
         self.1.lock().is_unreadable = true;
+    }
+
+    /// Files can no longer be replaced.
+    #[cfg(test)]
+    pub fn refuse_new_files(&self) {
+        self.1.lock().refuses_new_files = true;
     }
 
     /// The disk reports this much free space.
@@ -106,6 +113,10 @@ impl Disk for MemoryDisk {
     }
 
     fn create(&self, path: &Path, _: Making<'_>) -> Result<Box<dyn NewFile>> {
+        if self.1.lock().refuses_new_files {
+            let (kind, text) = (ErrorKind::PermissionDenied, "Permission denied".to_owned());
+            return Err(DiskError { operation: Operation::Open, path: path.to_owned(), kind, text });
+        }
         Ok(Box::new(Fresh { disk: self.clone(), path: name(path), bytes: Vec::new() }))
     }
 

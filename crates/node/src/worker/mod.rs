@@ -641,7 +641,7 @@ impl<'s> Worker<'s> {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
             let _working = self.executor.server.life.activity[self.executor.me].begin(client.id());
             self.at_work.push(token);
-            if client.replies.is_empty() {
+            if !client.replies.awaits_journal() {
                 client.replies.epoch = self.executor.server.journal.epoch();
             }
             let waited = matches!(client.waiting, Waiting::Keys(_));

@@ -28,6 +28,8 @@ pub(super) struct Held {
     /// The levels and the journal epoch at the last check.
     progress: Progress,
     epoch: u64,
+    /// The last finished pass of the disk thread then.
+    file_pass: u64,
     /// How often the committed watermark had been lowered then.
     resets: u64,
     /// For each level, the lowest offset at which the thread will be woken.
@@ -73,12 +75,13 @@ impl<'s> Worker<'s> {
         }
         let owed = server.clients.owed(counters).take();
         owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
-        if !self.held.is_idle() && (server.is_over() || server.persistence.aof.has_failed()) {
-            // This thread flushes by itself then: for the last replies, or to refuse further writes.
+        if !self.held.is_idle() && server.is_over() {
+            // This thread flushes by itself then, for the last replies.
             self.executor.flush_up_to(server.journal.end().0);
         }
         self.executor.start_flush(self.held.fresh.len());
         self.release(owed);
+        self.executor.follow_aof_fault();
     }
 
     /// Delivers pushes and releases replies as far as they are durable. Pushes go first, so that a subscriber has a message before
@@ -103,6 +106,8 @@ impl<'s> Worker<'s> {
             self.held.armed[Level::Committed as usize] = None;
         }
         let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned || was_lowered;
+        let pass = server.files.thread.done();
+        let has_moved = std::mem::replace(&mut self.held.file_pass, pass) != pass || has_moved;
         let deferred = if has_moved { std::mem::take(&mut self.held.deferred) } else { BTreeMap::new() };
         deferred.into_values().chain(owed).for_each(|who| self.deliver(who));
         if has_moved {
@@ -148,11 +153,13 @@ impl<'s> Worker<'s> {
     fn release_client(&mut self, token: usize) {
         // A client that is running now is noted again afterwards.
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
-        if client.replies.epoch != self.held.epoch && !client.replies.is_empty() {
+        if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
             // Its commands have run, so an error would be wrong too.
             client.close_asap = true;
             return;
         }
+        let executor = &self.executor;
+        client.replies.release_files(self.held.file_pass, &mut client.out, |error| executor.note_error(error.code()));
         let next = client.replies.release(&self.held.progress);
         let has_room = || client.is_heedless || !limits::has_enough(client);
         if matches!(client.waiting, Waiting::Reader(_)) && !limits::holds_too_much(client) && has_room() {
@@ -164,7 +171,9 @@ impl<'s> Worker<'s> {
                 self.held.clients.insert(token);
                 self.arm(level, offset);
             }
-            None => _ = self.held.clients.remove(&token),
+            None if client.replies.is_empty() => _ = self.held.clients.remove(&token),
+            // Every pass of the disk thread ends with a wakeup.
+            None => _ = self.held.clients.insert(token),
         }
     }
 

@@ -5,18 +5,20 @@
 //!                     manifest: base, increments            base: the snapshot of that cut
 //! ```
 //!
-//! An I/O thread whose replies depend on unwritten changes calls [`Aof::flush_or_request`]. The first one writes for all, unless
-//! that could block: then, and for every fsync under `appendfsync always`, the flush thread calls [`Aof::flush`]. A flush raises
-//! the journal's watermarks, which release the replies.
+//! An event loop whose replies depend on unwritten changes calls [`Aof::request_flush`], and the flush thread calls [`Aof::flush`]. A
+//! flush raises the journal's watermarks, which release the replies. Event loops never lock the files: they post orders and read copies.
 //!
 //! | to see | look in |
 //! |---|---|
 //! | who writes, and when; rewrites | here |
+//! | turning it on and off, starting a rewrite | `orders.rs` |
+//! | Pub/Sub messages | `messages.rs` |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | what a disk promises | [`platform::disk`] |
 
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -27,13 +29,15 @@ use ::aof::{File, Names};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{Journal, ReplOffset};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use platform::disk::{self, Disk, DiskError};
-use platform::{Platform, replication_id};
+use platform::{DiskThread, Platform};
 
 mod digest;
 mod error;
+mod messages;
+mod orders;
 mod position;
 pub mod received;
 mod requests;
@@ -42,19 +46,22 @@ mod writer;
 
 use digest::Digest;
 pub use error::AofError;
+use orders::Order;
 pub use requests::FlushRequests;
-use writer::{Writer, place};
-
-/// How long an I/O thread waits for another thread's write before it leaves its own to the flush thread.
-const WRITE_PATIENCE: Duration = Duration::from_millis(1);
-/// How long the periodic check of the files waits for a write.
-const CHECK_PATIENCE: Duration = Duration::from_millis(50);
+use writer::Writer;
 
 /// The files, and how far they are.
 pub struct Aof {
     platform: Platform,
     journal: Arc<Journal>,
+    /// Held during disk I/O, and taken only by [`Aof::lock`].
     state: Mutex<Option<State>>,
+    orders: Mutex<VecDeque<Order>>,
+    health: Mutex<Health>,
+    /// The thread of the state files, whose fences hold the journal back.
+    state_files: Arc<DiskThread>,
+    /// Calls of [`Aof::finish`] that have not been carried out.
+    finishing: AtomicU64,
     /// Held during an fsync of the log, which runs without `state`, so that two never overlap. Taken before `state`.
     syncing: Mutex<()>,
     /// Work for the flush thread.
@@ -97,8 +104,19 @@ struct State {
     /// The one that takes its place when its first base is there. Until then both are written, so that nothing is missing
     /// wherever a start looks.
     next: Option<Writer>,
+    /// How far the holder of the lock may write.
+    limit: ReplOffset,
+}
+
+/// What event loops know of the files.
+#[derive(Default)]
+struct Health {
     /// Why the last write has failed.
     fault: Option<AofError>,
+    /// The working directory under which the log was opened.
+    home: Vec<u8>,
+    /// The result of the last [`Aof::check_files`].
+    damage: Option<Trouble>,
 }
 
 /// Why a rewrite is needed though nobody has asked for one.
@@ -114,11 +132,15 @@ pub enum Trouble {
 
 impl Aof {
     /// Off.
-    pub fn new(journal: Arc<Journal>, platform: Platform) -> Self {
+    pub fn new(journal: Arc<Journal>, platform: Platform, state_files: Arc<DiskThread>) -> Self {
         Aof {
             platform,
             journal,
             state: Mutex::new(None),
+            orders: Mutex::default(),
+            health: Mutex::default(),
+            state_files,
+            finishing: AtomicU64::new(0),
             syncing: Mutex::new(()),
             requests: FlushRequests::default(),
             on: AtomicBool::new(false),
@@ -137,20 +159,31 @@ impl Aof {
     /// Begins to write behind what `manifest` names: to its last increment, or to a new one. `first_base`: nothing is promised
     /// before the base of the rewrite that follows is there, so what was there before stays as it is.
     pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), AofError> {
-        let log = self.writer(config, manifest, first_base)?;
+        let log = self.writer(config, manifest, first_base, self.journal.end())?;
         if !first_base {
             write_manifest(&*self.platform.disk, &log.dir, &log.names, &log.manifest)?;
             self.measure(&log);
         }
-        self.has_failed.store(false, Ordering::Release);
         self.incomplete.store(first_base, Ordering::Release);
-        *self.state.lock() = Some(State { log, next: None, fault: None });
+        *self.lock() = Some(self.state_of(log));
         self.on.store(true, Ordering::Release);
         Ok(())
     }
 
-    fn writer(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<Writer, AofError> {
-        let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base)?;
+    fn state_of(&self, log: Writer) -> State {
+        self.set_fault(None);
+        self.publish_health(&log);
+        State { limit: log.at, log, next: None }
+    }
+
+    fn writer(
+        &self,
+        config: &Config,
+        manifest: Manifest,
+        first_base: bool,
+        at: ReplOffset,
+    ) -> Result<Writer, AofError> {
+        let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base, at)?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
         Ok(log)
     }
@@ -165,20 +198,8 @@ impl Aof {
     ) -> Result<(), AofError> {
         self.replicates.fetch_or(replicates, Ordering::Relaxed);
         self.open(config, manifest, false)?;
-        self.each_log(|log| log.position.resume(digest.clone()));
+        self.lock().iter_mut().flat_map(State::logs).for_each(|log| log.position.resume(digest.clone()));
         Ok(())
-    }
-
-    fn each_log(&self, change: impl FnMut(&mut Writer)) {
-        if let Some(State { log, next, .. }) = &mut *self.state.lock() {
-            std::iter::once(log).chain(next).for_each(change);
-        }
-    }
-
-    /// Another server knows the current replication id: it is recorded now, and with every write from now on.
-    pub fn record_position(&self) {
-        self.replicates.store(true, Ordering::Relaxed);
-        self.each_log(|log| log.recorder(&self.journal).share(&self.journal));
     }
 
     /// The log has just been created without data, or its base has the field [`BEGAN_EMPTY`].
@@ -191,80 +212,22 @@ impl Aof {
         self.began_empty.load(Ordering::Relaxed) && !self.replicates.load(Ordering::Relaxed)
     }
 
-    /// The data have changed in a way that the journal does not show. No position is recorded until a later rewrite ends.
-    pub fn diverge(&self) {
-        self.each_log(|log| log.position.diverge());
-    }
-
-    /// The base of the rewrite in progress is not what the replication stream gives: no position is recorded once it is in force.
-    pub fn base_diverges(&self) {
-        self.each_log(|log| log.position.next_is_exact = false);
-    }
-
-    /// Writes the journal up to `to` before a replica is sent those bytes, so that no replica is ahead of the files after `kill -9`.
-    /// Returns false if the write was left to the flush thread. A disk that fails holds up no replica; [`Aof::flush`] reports it.
-    pub fn write_ahead(&self, to: ReplOffset, config: impl FnOnce() -> Arc<Config>) -> bool {
-        let is_done = || !self.is_on() || self.journal.written.get() >= to || self.has_failed();
-        if is_done() {
-            return true;
+    /// How much of the journal up to `to` a replica may be sent, so that none is ahead of the files after `kill -9`. The rest is
+    /// requested from the flush thread. A disk that fails holds up no replica; [`Aof::flush`] reports it.
+    pub fn sendable(&self, to: ReplOffset) -> ReplOffset {
+        let (to, written) = (self.unfenced(to), self.journal.written.get());
+        if !self.is_on() || written >= to || self.has_failed() {
+            return to;
         }
-        let Some(mut state) = self.lock_for_quick_write() else {
-            self.requests.add(0);
-            return false;
-        };
-        if let Some(state) = state.as_mut().filter(|_| !is_done()) {
-            let _ = self.write(state, &config());
-        }
-        true
+        self.requests.add(0);
+        written
     }
 
-    /// Begins while the server runs, behind whatever an earlier append-only file has left: its files are in force until the
-    /// base of the rewrite that must follow replaces them. The world is held.
-    pub fn begin(&self, config: &Config) -> Result<(), AofError> {
-        let (dir, names) = place(&*self.platform.disk, config)?;
-        let manifest = read_manifest(&self.platform, &dir, &names)?.unwrap_or_default();
-        self.journal.wake(replication_id(&*self.platform.host));
-        self.open(config, manifest, true)
-    }
-
-    /// The journal has begun anew at another position. Until a new base is there, the manifest
-    /// names what was before. If the next increment cannot be opened, the next flush tries it again.
-    pub fn restart(&self) -> Result<(), AofError> {
-        let mut state = self.state.lock();
-        let Some(state) = &mut *state else { return Ok(()) };
-        self.abandon_next(state);
-        state.fault = None;
-        self.has_failed.store(false, Ordering::Release);
-        self.incomplete.store(true, Ordering::Release);
-        // A flush that ended after the journal's restart has raised them to an offset of the old history.
-        let end = self.journal.end();
-        [&self.journal.written, &self.journal.fsynced].iter().filter(|it| it.get() > end).for_each(|it| it.reset(end));
-        state.log.restart(&self.journal, &*self.platform.disk)
-    }
-
-    /// The same. A failure is only logged.
-    pub fn follow_restart(&self) {
-        if let Err(why) = self.restart() {
-            self.platform.warning(why.to_string());
-        }
-    }
-
-    /// Writes and fsyncs all of the journal, then stops. If that fails, connections with held replies are closed.
-    pub fn finish(&self, config: &Config) {
-        if let Err(why) = self.flush(self.journal.end().0, config).and_then(|()| self.sync()) {
-            self.platform.warning(why.to_string());
-            self.journal.abandon_waits();
-        }
-        self.close();
-    }
-
-    /// Stops writing. What is there stays.
-    pub fn close(&self) {
-        self.on.store(false, Ordering::Release);
-        if let Some(mut state) = self.state.lock().take() {
-            self.abandon_next(&mut state);
-        }
-        self.has_failed.store(false, Ordering::Release);
+    /// How much of the journal up to `to` does not wait for a state file.
+    fn unfenced(&self, to: ReplOffset) -> ReplOffset {
+        let Some(fence) = self.state_files.fence().filter(|fence| *fence < to.0) else { return to };
+        // A fence from before a full sync can lie anywhere.
+        self.journal.boundary_at_or_before(ReplOffset(fence)).map_or(ReplOffset(0), |boundary| boundary.at)
     }
 
     /// Delays each write by this many microseconds (`DEBUG AOF-FLUSH-SLEEP`).
@@ -288,6 +251,17 @@ impl Aof {
         self.has_failed.load(Ordering::Acquire)
     }
 
+    /// Why it has failed.
+    pub fn fault(&self) -> Option<AofError> {
+        self.has_failed().then(|| self.health.lock().fault.clone())?
+    }
+
+    fn set_fault(&self, fault: Option<AofError>) {
+        let mut health = self.health.lock();
+        self.has_failed.store(fault.is_some(), Ordering::Release);
+        health.fault = fault;
+    }
+
     /// Bytes of all its files after the last rewrite, and now; `None` while it is off.
     pub fn sizes(&self) -> Option<(u64, u64)> {
         let sizes = || (self.base_size.load(Ordering::Relaxed), self.current_size.load(Ordering::Relaxed));
@@ -296,7 +270,7 @@ impl Aof {
 
     /// The folder in which a log is, if it is on.
     pub fn folder(&self) -> Option<PathBuf> {
-        self.state.lock().as_ref().map(|state| state.log.dir.clone())
+        self.lock().as_ref().map(|state| state.log.dir.clone())
     }
 
     /// Whether nothing can be loaded from it yet: its first base is being written.
@@ -304,15 +278,32 @@ impl Aof {
         self.is_on() && self.incomplete.load(Ordering::Acquire)
     }
 
-    /// Whether only a rewrite brings all data to where a start finds them. Reports nothing while a write is stuck on the disk.
+    /// Whether only a rewrite brings all data to where a start finds them, as of the last [`Aof::check_files`].
     pub fn trouble(&self, config: &Config) -> Option<Trouble> {
-        let state = self.state.try_lock_for(CHECK_PATIENCE)?;
-        self.trouble_of(&state.as_ref()?.log, config)
+        let health = self.is_on().then(|| self.health.lock())?;
+        if health.home == config.general.dir { health.damage } else { Some(Trouble::Elsewhere) }
+    }
+
+    /// Updates [`Aof::trouble`]. It waits for the disk.
+    pub fn check_files(&self) {
+        if let Some(state) = &*self.lock() {
+            self.publish_health(&state.log);
+        }
+    }
+
+    fn publish_health(&self, log: &Writer) {
+        let damage = self.damage_of(log);
+        let mut health = self.health.lock();
+        health.home.clone_from(&log.home);
+        health.damage = damage;
     }
 
     fn trouble_of(&self, log: &Writer, config: &Config) -> Option<Trouble> {
+        if log.home == config.general.dir { self.damage_of(log) } else { Some(Trouble::Elsewhere) }
+    }
+
+    fn damage_of(&self, log: &Writer) -> Option<Trouble> {
         match () {
-            () if log.home != config.general.dir => Some(Trouble::Elsewhere),
             () if log.is_gone(&*self.platform.disk) => Some(Trouble::Gone),
             () if log.needs_base() => Some(Trouble::Lost),
             () => None,
@@ -332,53 +323,29 @@ impl Aof {
             return Ok(());
         }
         if config.aof.appendfsync != AppendFsync::Always {
-            return self.write_up_to(&mut self.state.lock(), to, config);
+            return self.write_up_to(&mut self.lock(), to, config);
         }
         let _syncing = self.syncing.lock();
         if self.is_flushed(to, config) {
             return Ok(());
         }
-        self.write_up_to(&mut self.state.lock(), to, config)?;
+        self.write_up_to(&mut self.lock(), to, config)?;
         let result = self.sync_one(|state| Some(&mut state.log));
-        if let Some(state) = &mut *self.state.lock() {
+        if let Some(state) = &mut *self.lock() {
             if result.is_err() {
                 state.log.take_back();
             }
             self.tell_durable(&state.log);
-            self.note_result(state, &result);
+            self.set_fault(result.clone().err());
         }
         result
     }
 
-    /// [`Aof::flush`] for a thread that must not wait for an fsync. If the flush needs one, or might block behind one, it is
-    /// requested from the flush thread for so many `clients`, and the result is `None`.
-    pub fn flush_or_request(&self, to: u64, clients: usize, config: &Config) -> Option<Result<(), AofError>> {
-        if self.is_flushed(to, config) {
-            return Some(Ok(()));
+    /// Has the flush thread flush up to `to`, for so many `clients`.
+    pub fn request_flush(&self, to: u64, clients: usize, config: &Config) {
+        if !self.is_flushed(to, config) {
+            self.requests.add(clients);
         }
-        if config.aof.appendfsync != AppendFsync::Always
-            && let Some(mut state) = self.lock_for_quick_write()
-        {
-            return Some(self.write_up_to(&mut state, to, config));
-        }
-        self.requests.add(clients);
-        None
-    }
-
-    /// Has the flush thread write and fsync the whole journal. [`Aof::durable_offset`] shows when that is done.
-    pub fn request_sync(&self) {
-        self.requests.add_sync();
-    }
-
-    /// Locks the state, unless a write might wait for the disk: the kernel can block it while the file is being fsynced, and
-    /// passing a rewrite's cut needs an fsync. After a failure the caller has to see the error, so only the lock counts.
-    fn lock_for_quick_write(&self) -> Option<MutexGuard<'_, Option<State>>> {
-        let has_failed = self.has_failed();
-        if self.syncing.is_locked() && !has_failed {
-            return None;
-        }
-        let state = self.state.try_lock_for(WRITE_PATIENCE)?;
-        (has_failed || state.as_ref().is_none_or(|state| state.log.cut.is_none())).then_some(state)
     }
 
     /// The watermark that a flush raises.
@@ -392,36 +359,33 @@ impl Aof {
     }
 
     fn write_up_to(&self, state: &mut Option<State>, to: u64, config: &Config) -> Result<(), AofError> {
-        let Some(state) = state else { return Ok(()) };
-        if self.flushed(config) >= to && (state.fault.is_none() || to < self.journal.end().0) {
-            return state.fault.clone().map_or(Ok(()), Err);
-        }
+        let is_done = self.flushed(config) >= to && (!self.has_failed() || to < self.journal.end().0);
+        // A write that a fence has emptied would not show that the disk works again.
+        let is_fenced = self.has_failed() && self.state_files.fence().is_some();
+        let Some(state) = state.as_mut().filter(|_| !is_done && !is_fenced) else {
+            return self.fault().map_or(Ok(()), Err);
+        };
         let result = self.write(state, config);
-        self.note_result(state, &result);
+        self.set_fault(result.clone().err());
         result
     }
 
-    fn note_result(&self, state: &mut State, result: &Result<(), AofError>) {
-        state.fault = result.as_ref().err().cloned();
-        self.has_failed.store(result.is_err(), Ordering::Release);
-    }
-
     fn write(&self, state: &mut State, config: &Config) -> Result<(), AofError> {
-        let (log, end) = (&mut state.log, self.journal.end());
+        let (log, end) = (&mut state.log, state.limit);
         let micros = self.flush_sleep.load(Ordering::Relaxed);
         if micros > 0 && end > log.at {
             self.platform.disk.pause(Duration::from_micros(micros));
         }
-        let from = log.at;
-        let result = log.write(&self.platform, &self.journal, config);
-        self.current_size.fetch_add(log.at.0 - from.0, Ordering::Relaxed);
+        let before = log.appended;
+        let result = log.write(&self.platform, &self.journal, config, end);
+        self.current_size.fetch_add(log.appended - before, Ordering::Relaxed);
         self.tell_durable(log);
         if result.is_ok() {
             self.journal.written.advance(log.at);
         }
         if let Some(next) = &mut state.next {
             // What fails here is made up for when it is to take over, or it does not.
-            let _ = next.write(&self.platform, &self.journal, config);
+            let _ = next.write(&self.platform, &self.journal, config, state.limit);
         }
         result
     }
@@ -436,21 +400,29 @@ impl Aof {
     pub fn sync(&self) -> Result<(), AofError> {
         let _syncing = self.syncing.lock();
         self.sync_one(|state| Some(&mut state.log))?;
-        if let Some(state) = &mut *self.state.lock() {
+        if let Some(state) = &mut *self.lock() {
             self.tell_durable(&state.log);
             state.log.position.sync();
         }
         Ok(())
     }
 
+    /// The same after a write of the journal so far, whose failure is left to [`Aof::flush`] to report.
+    pub fn write_and_sync(&self, config: &Config) -> Result<(), AofError> {
+        if let Some(state) = &mut *self.lock() {
+            let _ = self.write(state, config);
+        }
+        self.sync()
+    }
+
     /// Syncs one of the logs, while others append to it.
     fn sync_one(&self, which: impl Fn(&mut State) -> Option<&mut Writer>) -> Result<(), AofError> {
-        let sync = match self.state.lock().as_mut().and_then(&which) {
+        let sync = match self.lock().as_mut().and_then(&which) {
             Some(log) if log.owes_sync() => log.begin_sync(&self.journal)?,
             _ => return Ok(()),
         };
         let result = sync.run();
-        if let Some(log) = self.state.lock().as_mut().and_then(&which) {
+        if let Some(log) = self.lock().as_mut().and_then(&which) {
             log.end_sync(&sync, result.is_ok(), &self.journal);
         }
         result
@@ -459,46 +431,10 @@ impl Aof {
     /// The base that is in force, if there is one.
     pub fn base(&self) -> Option<PathBuf> {
         let path = |dir: &Path, manifest: &Manifest| Some(dir.join(disk::path(&manifest.base()?.name)));
-        match &*self.state.lock() {
+        match &*self.lock() {
             Some(state) => path(&state.log.dir, &state.log.manifest),
             None => self.offline.lock().as_ref().and_then(|offline| path(&offline.dir, &offline.manifest)),
         }
-    }
-
-    /// A rewrite has been cut at `offset`: a new increment begins there, if anything is appended at all. Answers where the
-    /// new base is to be written.
-    pub fn begin_rewrite(&self, offset: u64, config: &Config) -> Result<PathBuf, AofError> {
-        let mut state = self.state.lock();
-        let disk = &*self.platform.disk;
-        let (dir, names) = place(disk, config)?;
-        let path = dir.join(format!("temp-rewriteaof-bg-{}.aof", self.platform.host.process().pid));
-        let Some(state) = state.as_mut() else {
-            let manifest = read_manifest(&self.platform, &dir, &names)?.unwrap_or_default();
-            *self.offline.lock() = Some(Offline { dir, names, manifest });
-            return Ok(path);
-        };
-        self.abandon_next(state);
-        let is_sound = self.trouble_of(&state.log, config).is_none();
-        let log = &mut state.log;
-        if !is_sound {
-            // Numbers that are taken in that folder are not given again.
-            let manifest = match log.dir == dir {
-                true => log.manifest.clone(),
-                false => read_manifest(&self.platform, &dir, &names)?.unwrap_or_default(),
-            };
-            let mut next = self.writer(config, manifest, true)?;
-            next.rewriting = next.manifest.increments().last().map(|file| file.seq);
-            state.next = Some(next);
-        } else if log.first_base && !log.is_over && log.start.0 == offset {
-            // The first increment of all begins where its base is cut.
-            log.rewriting = log.manifest.increments().last().map(|file| file.seq);
-        } else {
-            log.cut = Some(ReplOffset(offset));
-        }
-        state.next.as_mut().unwrap_or(&mut state.log).position.next_is_exact = true;
-        // The next increment is read without what stands before it, so its first record selects its database.
-        self.journal.reset_db();
-        Ok(path)
     }
 
     /// The increment that follows the cut is opened, though there may be nothing to write. Not while the world is held: it
@@ -506,7 +442,7 @@ impl Aof {
     pub fn pass_cut(&self, config: &Config) {
         // Most of it while others write.
         let _ = self.sync();
-        if let Some(state) = &mut *self.state.lock() {
+        if let Some(state) = &mut *self.lock() {
             let _ = self.write(state, config);
         }
     }
@@ -518,7 +454,7 @@ impl Aof {
         self.sync_one(|state| state.next.as_mut())?;
         let digest = digest::of_base(&*self.platform.disk, path, snapshot)?;
         let _files = self.files.lock();
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let offline = self.offline.lock().take();
         let Some(state) = &mut *state else {
             // If it was turned off, who did that has given the rewrite up.
@@ -531,7 +467,7 @@ impl Aof {
         let log = match &mut state.next {
             Some(next) if next.home != config.general.dir => return Err(AofError::Moved),
             Some(next) => {
-                next.write(&self.platform, &self.journal, config)?;
+                next.write(&self.platform, &self.journal, config, state.limit)?;
                 // What the former log has on the disk must be there in this one, too.
                 next.settle(&self.journal)?;
                 next
@@ -551,12 +487,12 @@ impl Aof {
                 let (from, to) = (former.dir.display().to_string(), state.log.dir.display().to_string());
                 self.platform.notice(log_text::aof::moved(&from, &to));
             }
-            state.fault = None;
-            self.has_failed.store(false, Ordering::Release);
+            self.set_fault(None);
             self.journal.written.advance(state.log.at);
             self.tell_durable(&state.log);
         }
         self.measure(&state.log);
+        self.publish_health(&state.log);
         Ok(())
     }
 
@@ -572,15 +508,17 @@ impl Aof {
         let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
         log.first_base = false;
-        self.incomplete.store(false, Ordering::Release);
+        let orders = self.orders.lock();
+        self.incomplete.store(orders.iter().any(Order::needs_base), Ordering::Release);
         Ok(name)
     }
 
     /// The rewrite under way has failed; its increment stays in use. True if there is no base without another rewrite.
     pub fn fail_rewrite(&self) -> bool {
+        let mut state = self.lock();
         *self.offline.lock() = None;
         self.platform.warning(log_text::aof::REWRITE_FAILED);
-        match &mut *self.state.lock() {
+        match &mut *state {
             Some(state) => {
                 self.abandon_next(state);
                 let log = &mut state.log;
@@ -592,15 +530,7 @@ impl Aof {
                 }
                 log.first_base
             }
-            None => false,
-        }
-    }
-
-    /// Removes what is not needed any more (`aof-disable-auto-gc` was turned off).
-    pub fn collect(&self) -> Result<(), AofError> {
-        match &mut *self.state.lock() {
-            Some(State { log, .. }) => collect(&self.platform, &log.dir, &log.names, &mut log.manifest),
-            None => Ok(()),
+            None => self.is_on(),
         }
     }
 

@@ -68,7 +68,7 @@ impl Aof {
 
     /// Puts it in force, right behind [`Aof::restart`]; answers its name. After an error only a rewrite gives the log a base.
     pub fn take_as_base(&self, received: &Received, config: &Config) -> Result<PathBuf, AofError> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let log = &mut state.as_mut().ok_or(AofError::TurnedOff)?.log;
         let is_sound = self.trouble_of(log, config).is_none() && received.path.parent() == Some(&log.dir);
         let increment = log.manifest.increments().last().filter(|_| is_sound && !log.is_over);

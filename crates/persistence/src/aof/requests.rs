@@ -23,8 +23,6 @@ struct State {
     clients: Option<usize>,
     /// The flush thread is woken when so many wait.
     expected: usize,
-    /// An fsync is requested, whatever `appendfsync` says.
-    wants_sync: bool,
     is_closed: bool,
 }
 
@@ -37,16 +35,6 @@ impl FlushRequests {
             drop(state);
             self.changed.notify_one();
         }
-    }
-
-    pub(super) fn add_sync(&self) {
-        self.state.lock().wants_sync = true;
-        self.add(0);
-    }
-
-    /// Takes the request for an fsync, if there is one.
-    pub fn take_sync(&self) -> bool {
-        std::mem::take(&mut self.state.lock().wants_sync)
     }
 
     /// Whether a flush is requested.

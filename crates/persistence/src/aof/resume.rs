@@ -22,6 +22,7 @@ use journal::{DbIndex, History, Journal, ReplId, ReplOffset};
 use structures::number;
 
 use super::digest::{self, Digest};
+use super::messages;
 use platform::disk::{self, Disk, DiskError};
 
 const READ: usize = 1 << 20;
@@ -156,20 +157,31 @@ fn recover<E: From<DiskError>>(
     for (index, path) in increments.iter().enumerate() {
         let mut scanner = Scanner::new(0);
         // A file is loaded with database 0 selected, wherever the stream is.
-        let (mut file_db, mut in_surplus) = (DbIndex(0), false);
+        let (mut file_db, mut in_surplus, mut in_transaction) = (DbIndex(0), false, false);
         read(disk, path, pause, |bytes| {
             scanner.feed(bytes);
             while is_sound {
                 let at = scanner.offset();
                 let (args, place) = match scanner.next() {
                     Ok(Some(Item::Command(args, place))) => (args, place),
-                    Ok(Some(Item::Annotation(_))) => continue,
+                    Ok(Some(Item::Annotation(annotation))) => {
+                        let is_recorded = index == 0 && (stream.start..checkpoint.len).contains(&at);
+                        if let Some(len) = messages::gap(annotation).filter(|_| is_recorded) {
+                            is_sound = len <= checkpoint.offset.saturating_sub(backlog.end());
+                            if is_sound {
+                                backlog.fill(len, in_transaction);
+                                verified = backlog.end();
+                            }
+                        }
+                        continue;
+                    }
                     Ok(None) => break,
                     Err(_) => {
                         is_sound = false;
                         break;
                     }
                 };
+                in_transaction = matches!(place, Place::Opens | Place::Inside);
                 let is_surplus = index > 0 || at >= checkpoint.len;
                 let selected = args.get(1).filter(|_| args.at(0).eq_ignore_ascii_case(b"select"));
                 let selected = selected.and_then(number::parse_i64).map(|db| DbIndex(db as u16));
@@ -185,7 +197,7 @@ fn recover<E: From<DiskError>>(
                 if is_surplus || at >= stream.start {
                     args.encode_into(&mut backlog.open);
                     backlog.db = selected.or(backlog.db);
-                    if matches!(place, Place::Alone | Place::Closes) && backlog.open.len() >= PIECE {
+                    if !in_transaction && backlog.open.len() >= PIECE {
                         backlog.seal();
                     }
                 }
@@ -216,6 +228,20 @@ impl Backlog {
     fn select(&mut self, db: DbIndex) {
         resp::encode::command(&mut self.open, &[&b"SELECT"[..], db.0.to_string().as_bytes()]);
         self.db = Some(db);
+    }
+
+    /// Stands in for a Pub/Sub message of `len` bytes. After one that exceeds the backlog, the backlog starts over.
+    fn fill(&mut self, len: u64, in_transaction: bool) {
+        if len > self.size {
+            self.sealed = self.end() + len;
+            self.start = self.sealed;
+            self.pieces.clear();
+            return self.open.clear();
+        }
+        messages::write_filler(&mut self.open, len as usize);
+        if !in_transaction && self.open.len() >= PIECE {
+            self.seal();
+        }
     }
 
     /// Ends the open piece, and drops the pieces that the backlog has no room for.

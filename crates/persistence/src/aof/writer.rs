@@ -21,16 +21,14 @@ use std::sync::Arc;
 use ::aof::annotation::Annotation;
 use ::aof::manifest::Manifest;
 use ::aof::{File, Names};
+use bytes::Bytes;
 use config::Config;
 use journal::{Chunk, Hold, Journal, ReplOffset};
 
 use super::position::{Point, Recorder};
-use super::{AofError, write_manifest};
+use super::{AofError, messages, write_manifest};
 use platform::Platform;
 use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
-
-/// How much is read from the journal at a time.
-const PIECE: usize = 1 << 20;
 
 /// So many annotations are remembered for the case that they must be written again; a log that is never synced has more.
 const REMEMBERED: usize = 1000;
@@ -54,6 +52,19 @@ enum Unsynced {
     Doubtful(u32),
     /// The same, and it cannot be written again.
     Lost,
+}
+
+/// Where a log starts in the journal. It keeps the journal from there on.
+pub(super) struct Start {
+    pub(super) at: ReplOffset,
+    _hold: Option<Hold>,
+}
+
+impl Start {
+    pub(super) fn at_end(journal: &Arc<Journal>) -> Self {
+        let at = journal.end();
+        Start { at, _hold: journal.hold(at) }
+    }
 }
 
 /// A sync under way, while others append.
@@ -90,8 +101,12 @@ pub(super) struct Writer {
     pub(super) at: ReplOffset,
     /// The increment is whole up to here.
     whole: u64,
-    /// What stands between the journal's bytes since the last good sync, and where.
-    heads: Vec<(u64, Vec<u8>)>,
+    /// What stands between the journal's bytes since the last good sync, and before which offset.
+    heads: Vec<(ReplOffset, Vec<u8>)>,
+    /// Pub/Sub messages from this offset on leave an annotation.
+    gaps_from: u64,
+    /// Bytes appended to all its increments.
+    pub(super) appended: u64,
     /// Up to here everything is on the disk, since the last good sync of this increment.
     synced: Option<Mark>,
     unsynced: Unsynced,
@@ -105,8 +120,6 @@ pub(super) struct Writer {
     pub(super) rewriting: Option<u64>,
     /// Nothing was written to the increment since it was opened.
     begins: bool,
-    /// What has been written ends between two units.
-    is_between: bool,
     /// The last second that was noted in it.
     stamped: i64,
     /// Bytes written and not synced.
@@ -125,10 +138,10 @@ impl Writer {
         config: &Config,
         mut manifest: Manifest,
         first_base: bool,
+        at: ReplOffset,
     ) -> Result<Self, AofError> {
         let disk = &*platform.disk;
         let (dir, names) = place(disk, config)?;
-        let at = journal.end();
         let file = match manifest.increments().last() {
             Some(last) if !first_base => {
                 let name = String::from_utf8_lossy(&last.name).into_owned();
@@ -140,7 +153,8 @@ impl Writer {
         let whole = file.len();
         Ok(Writer {
             position: Recorder::new(platform, dir.join(disk::path(&names.position()))),
-            is_between: true,
+            gaps_from: u64::MAX,
+            appended: 0,
             dir,
             names,
             manifest,
@@ -166,8 +180,8 @@ impl Writer {
     }
 
     /// The journal has begun anew: what follows is of another history.
-    pub(super) fn restart(&mut self, journal: &Arc<Journal>, disk: &dyn Disk) -> Result<(), AofError> {
-        let at = journal.end();
+    pub(super) fn restart(&mut self, journal: &Arc<Journal>, disk: &dyn Disk, at: ReplOffset) -> Result<(), AofError> {
+        self.gaps_from = u64::MAX;
         self.is_over = true;
         self.position.diverge();
         self.at = at;
@@ -180,37 +194,25 @@ impl Writer {
         self.begin_increment(disk)
     }
 
-    /// Writes everything that the journal has. After an error the next call goes on where this one has stopped.
+    /// Writes the journal up to `limit`, which lies between two units. After an error the next call goes on where this one has stopped.
     pub(super) fn write(
         &mut self,
         platform: &Platform,
         journal: &Arc<Journal>,
         config: &Config,
+        limit: ReplOffset,
     ) -> Result<(), AofError> {
         if self.is_over {
             self.begin_increment(&*platform.disk)?;
         }
         loop {
-            let max = match self.cut {
-                Some(cut) => ((cut.0 - self.at.0) as usize).min(PIECE),
-                None => PIECE,
-            };
-            if max > 0 {
-                let chunk = journal.read(self.at, max).map_err(|_| {
+            let to = self.cut.map_or(limit, |cut| cut.min(limit));
+            if to > self.at {
+                let chunk = journal.read(self.at, (to.0 - self.at.0) as usize).map_err(|_| {
                     self.unsynced = Unsynced::Lost;
                     AofError::Trimmed
                 })?;
-                if chunk.end > self.at {
-                    let head = if self.is_between { self.head(platform, journal, config) } else { Vec::new() };
-                    // The journal ends between two units, and so does a cut.
-                    let is_whole = chunk.end.0 - chunk.start.0 < PIECE as u64;
-                    self.append(journal, &chunk, head, is_whole)?;
-                    continue;
-                }
-            }
-            if !std::mem::replace(&mut self.is_between, true) {
-                self.position.reached(self.whole, self.at);
-                self.position.record(journal, None);
+                self.append(platform, journal, config, &chunk)?;
             }
             if self.cut != Some(self.at) {
                 return Ok(());
@@ -229,8 +231,43 @@ impl Writer {
         }
     }
 
-    /// Appends a chunk, as a whole or not at all. `is_whole`: it ends between two units.
-    fn append(&mut self, journal: &Journal, chunk: &Chunk, head: Vec<u8>, is_whole: bool) -> Result<(), AofError> {
+    /// Appends a chunk of whole units, entirely or not at all.
+    fn append(
+        &mut self,
+        platform: &Platform,
+        journal: &Journal,
+        config: &Config,
+        chunk: &Chunk,
+    ) -> Result<(), AofError> {
+        if self.position.is_wanted {
+            self.gaps_from = self.gaps_from.min(self.at.0);
+        }
+        let stored = messages::omit(chunk, self.gaps_from);
+        if !stored.pieces.is_empty() {
+            let head = self.head(platform, journal, config);
+            self.append_pieces(journal, head, &stored.pieces, chunk.end)?;
+        }
+        self.at = chunk.end;
+        match &mut self.synced {
+            // Messages alone need no fsync.
+            Some(mark) if mark.len == self.whole && self.unsynced == Unsynced::Written => mark.at = self.at,
+            _ => self.dirty = true,
+        }
+        match stored.loses_offsets {
+            true => self.position.begin_stream(journal, self.whole, 0, self.at),
+            false => self.position.reached(self.whole, self.at),
+        }
+        self.let_go();
+        Ok(())
+    }
+
+    fn append_pieces(
+        &mut self,
+        journal: &Journal,
+        head: Vec<u8>,
+        pieces: &[Bytes],
+        end: ReplOffset,
+    ) -> Result<(), AofError> {
         if self.file.len() > self.whole {
             self.file.truncate(self.whole)?;
         }
@@ -238,15 +275,10 @@ impl Writer {
         if begins {
             self.position.begin_stream(journal, self.whole, head.len(), self.at);
         }
-        let pieces = std::iter::once(&head[..]).chain(chunk.pieces.iter().map(|piece| &piece[..]));
-        let digest = self.position.digest_with(pieces);
-        if is_whole {
-            let len = self.whole + head.len() as u64 + (chunk.end.0 - chunk.start.0);
-            self.position.announce(journal, &digest, len, chunk.end);
-        }
-        let written = self.file.append(&head);
-        let written = written.and_then(|()| chunk.pieces.iter().try_for_each(|piece| self.file.append(piece)));
-        if let Err(short) = written {
+        let all = || std::iter::once(&head[..]).chain(pieces.iter().map(|piece| &piece[..]));
+        let (digest, len) = (self.position.digest_with(all()), all().map(|piece| piece.len() as u64).sum::<u64>());
+        self.position.announce(journal, &digest, self.whole + len, end);
+        if let Err(short) = all().filter(|piece| !piece.is_empty()).try_for_each(|piece| self.file.append(piece)) {
             self.begins = begins || !head.is_empty();
             // Behind half a chunk the next one could not be read. If this fails, it is done before that is written.
             let _ = self.file.truncate(self.whole);
@@ -256,14 +288,8 @@ impl Writer {
             self.remember(head);
         }
         self.whole = self.file.len();
-        self.at = chunk.end;
-        self.is_between = is_whole;
+        self.appended += len;
         self.position.appended(digest);
-        if is_whole {
-            self.position.reached(self.whole, self.at);
-        }
-        self.dirty = true;
-        self.let_go();
         Ok(())
     }
 
@@ -281,7 +307,7 @@ impl Writer {
             self.synced = None;
         }
         if self.synced.is_some() {
-            self.heads.push((self.whole, head));
+            self.heads.push((self.at, head));
         }
     }
 
@@ -338,7 +364,6 @@ impl Writer {
     fn start_empty(&mut self) {
         self.files += 1;
         self.begins = true;
-        self.is_between = true;
         self.position.next_increment();
         self.start = self.at;
         self.whole = 0;
@@ -396,7 +421,7 @@ impl Writer {
                 self.unsynced = Unsynced::Written;
                 self.synced = Some(sync.to);
                 self.position.synced(sync.point);
-                self.heads.retain(|(at, _)| *at >= sync.to.len);
+                self.heads.retain(|(at, _)| *at >= sync.to.at);
                 self.let_go();
             }
             // Another sync came between them, and has seen more.
@@ -426,7 +451,7 @@ impl Writer {
         if self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);
             self.heads.clear();
-            (self.begins, self.is_between) = (true, true);
+            self.begins = true;
             self.position.diverge();
             self.unsynced = Unsynced::Written;
         }
@@ -440,26 +465,17 @@ impl Writer {
             Unsynced::Doubtful(_) => {}
         }
         let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(AofError::Lost) };
-        let mut heads = self.heads.iter().peekable();
-        while place < self.whole {
-            if let Some((_, head)) = heads.next_if(|(here, _)| *here == place) {
-                self.file.write_again(place, head)?;
-                place += head.len() as u64;
-                continue;
-            }
-            let until = heads.peek().map_or(self.whole, |(here, _)| *here);
-            let max = usize::try_from(until - place).unwrap_or(PIECE).min(PIECE);
-            let chunk = journal.read(at, max).map_err(|_| AofError::Trimmed)?;
-            for piece in &chunk.pieces {
+        let heads = self.heads.iter().map(|(before, head)| (*before, &head[..]));
+        for (until, head) in heads.chain([(self.at, &[][..])]) {
+            let chunk = journal.read(at, (until.0 - at.0) as usize).map_err(|_| AofError::Trimmed)?;
+            let stored = messages::omit(&chunk, self.gaps_from);
+            for piece in stored.pieces.iter().map(|piece| &piece[..]).chain([head]).filter(|piece| !piece.is_empty()) {
                 self.file.write_again(place, piece)?;
                 place += piece.len() as u64;
             }
-            if chunk.end == at {
-                return Err(AofError::Lost);
-            }
-            at = chunk.end;
+            at = until;
         }
-        Ok(())
+        if place == self.whole { Ok(()) } else { Err(AofError::Lost) }
     }
 
     // --- what a start would find

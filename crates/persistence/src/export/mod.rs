@@ -407,6 +407,9 @@ impl Snapshot {
             return Ok(Step::Blocked);
         }
         if let Some(walk) = &mut self.walk {
+            if !self.output.is_ready() {
+                return Ok(Step::Blocked);
+            }
             let step = walk.step(shards, &mut self.output, sink)?;
             if step != Step::Done {
                 return Ok(step);

@@ -77,6 +77,11 @@ impl Output {
         Ok(true)
     }
 
+    /// False while another thread uses the spill file.
+    pub(super) fn is_ready(&mut self) -> bool {
+        self.spill.is_ready()
+    }
+
     pub(super) fn write_checksum(&mut self, sink: &mut dyn Sink) -> Result<(), Closed> {
         sink.write(&self.checksum.finish())
     }

@@ -29,16 +29,17 @@ impl Persistence {
         if self.running().is_some() {
             return Err(BeginError::Busy);
         }
-        let path = self.aof.begin_rewrite(self.journal.end().0, &data.config).map_err(|error| {
-            self.platform.warning(error.to_string());
-            self.saves.lock().rewrites.refused();
-            BeginError::Aof
-        })?;
+        let path = self.aof.begin_rewrite(&data.config);
         if data.has_local_writes {
             self.aof.base_diverges();
         }
         let is_rdb = data.config.aof.aof_use_rdb_preamble;
         self.begin(data, Target::AofBase { path, is_rdb }, Vec::new())
+    }
+
+    /// Counts a rewrite that could not start.
+    pub fn refuse_rewrite(&self) {
+        self.saves.lock().rewrites.refused();
     }
 
     /// Starts the snapshot of a full sync, with `extra` auxiliary fields. Replicas join it before the global lock is released.

@@ -15,8 +15,6 @@ use crate::missing::Missing;
 pub enum BeginError {
     /// Another snapshot of the keyspace is running.
     Busy,
-    /// The AOF's next incremental file cannot be opened. The reason was logged.
-    Aof,
 }
 
 /// Why a save has failed. `Display` gives the text for the log.

@@ -21,6 +21,12 @@ pub struct Saved {
 impl Persistence {
     pub(super) fn finish(&self, owner: &dyn Owner, mut result: Result<(), SaveError>) {
         let (now, config) = (self.seconds(), owner.config());
+        // Not under the lock, which event loops take.
+        let target = self.saves.lock().current.as_ref().map(|current| current.target.clone());
+        if let Some(Target::SyncFile { path, keep, transfer }) = &target {
+            let keep_as = keep.then(|| disk::path(&config.snapshot.dbfilename));
+            result = result.and_then(|()| offer_file(&*self.platform.disk, path, keep_as, transfer));
+        }
         let mut state = self.saves.lock();
         let Some(current) = state.current.take() else { return };
         let is_quiet = std::mem::take(&mut state.quiet);
@@ -31,9 +37,7 @@ impl Persistence {
         match &current.target {
             Target::Dump(_) => saved = Some(self.finish_dump(&mut state, &current, &result, is_quiet)),
             Target::AofBase { .. } => state.rewrites.ended(&current, now, result.is_err()),
-            Target::SyncFile { path, keep, transfer } => {
-                let keep_as = keep.then(|| disk::path(&config.snapshot.dbfilename));
-                result = result.and_then(|()| offer_file(&*self.platform.disk, path, keep_as, transfer));
+            Target::SyncFile { keep, .. } => {
                 if *keep && result.is_ok() {
                     (state.history.last_save, state.history.last_ok) = (now, true);
                     self.count_saved(current.changes);

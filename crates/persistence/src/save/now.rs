@@ -15,14 +15,43 @@ const WRITE: usize = 256 * 1024;
 impl Persistence {
     /// Writes the snapshot file and returns when it is on disk. It fails if the RDB version cannot store every key.
     pub fn save_now(&self, data: &mut Dataset<'_>) -> Result<(), SaveError> {
+        let file = self.platform.disk.create(disk::path(&data.config.snapshot.dbfilename), Making::default());
+        let mut file = file.map_err(SaveError::Write)?;
+        self.encode_now(data, &mut |bytes| file.write(bytes))?;
+        file.commit().map_err(SaveError::Write)?;
+        self.note_saved(data.changes);
+        Ok(())
+    }
+
+    /// Encodes the snapshot file of a data set that has just been emptied. Returns the job that writes it.
+    pub fn save_later(
+        &self,
+        data: &mut Dataset<'_>,
+    ) -> Result<impl FnOnce(&Self) -> Result<(), SaveError> + use<>, SaveError> {
+        let (mut file, changes) = (Vec::new(), data.changes);
+        self.encode_now(data, &mut |bytes| {
+            file.extend_from_slice(bytes);
+            Ok(())
+        })?;
+        let path = disk::path(&data.config.snapshot.dbfilename).to_owned();
+        Ok(move |this: &Self| {
+            this.platform.disk.replace(&path, &file).map_err(SaveError::Write)?;
+            this.note_saved(changes);
+            Ok(())
+        })
+    }
+
+    fn encode_now(
+        &self,
+        data: &mut Dataset<'_>,
+        out: &mut dyn FnMut(&[u8]) -> disk::Result<()>,
+    ) -> Result<(), SaveError> {
         let config = data.config.clone();
         let form = Records::Rdb(Form { version: self.file_version(data), compress: config.snapshot.rdbcompression });
-        let file = self.platform.disk.create(disk::path(&config.snapshot.dbfilename), Making::default());
-        let mut file = file.map_err(SaveError::Write)?;
         let mut checksum = Checksum::new(config.snapshot.rdbchecksum);
         let mut write = |bytes: &mut Vec<u8>| -> Result<(), DiskError> {
             checksum.update(bytes);
-            file.write(bytes).map(|()| bytes.clear())
+            out(bytes).map(|()| bytes.clear())
         };
         let mut bytes = export::head(form, &self.aux_fields(data, false), &data.functions);
         data.write_state(form, &mut bytes);
@@ -55,12 +84,14 @@ impl Persistence {
         }
         Form::eof(&mut bytes);
         write(&mut bytes).map_err(SaveError::Write)?;
-        file.write(&checksum.finish()).and_then(|()| file.commit()).map_err(SaveError::Write)?;
-        self.count_saved(data.changes);
+        out(&checksum.finish()).map_err(SaveError::Write)
+    }
+
+    fn note_saved(&self, changes: u64) {
+        self.count_saved(changes);
         let mut state = self.saves.lock();
-        (state.history.last_save, state.history.last_ok) = (data.seconds(), true);
+        (state.history.last_save, state.history.last_ok) = (self.seconds(), true);
         drop(state);
         self.platform.notice(log_text::snapshot::SAVED);
-        Ok(())
     }
 }

@@ -83,8 +83,7 @@ impl Rewrites {
         (true, Some(minutes))
     }
 
-    /// Looks once a second whether a start would find what is written, and asks for a rewrite if it would not. `trouble` asks
-    /// the disk.
+    /// Looks once a second whether a start would find what is written, and asks for a rewrite if it would not.
     pub(super) fn look(&mut self, now: i64, trouble: impl FnOnce() -> Option<Trouble>) -> Option<&'static str> {
         match now - std::mem::replace(&mut self.looked, now) {
             0 => return None,

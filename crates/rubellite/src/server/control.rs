@@ -52,6 +52,7 @@ pub fn run(server: &Server, first: usize, reactor: &mut Reactor, inboxes: Vec<Ar
     // What the machine has asked for at its birth is done in the first turn.
     reactor.inbox().waker().notify();
     let _traceable = runtime::trace::register(first);
+    let _event_loop = platform::event_loop::enter();
     reactor.run(&mut handler)
 }
 

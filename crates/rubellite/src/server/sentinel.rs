@@ -60,6 +60,7 @@ impl Driver for Process {
     }
 
     fn exit(&self, code: i32) -> ! {
+        log::finish();
         std::process::exit(code)
     }
 

@@ -13,7 +13,7 @@ use command::registry::{Mode as CommandMode, Registry};
 use config::directives::process::Supervised;
 use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
 use node::drive::assemble::{self, Parts};
-use node::drive::{flush, snapshot};
+use node::drive::{disk, flush, snapshot};
 use node::info::report;
 use node::sentinel::{SentinelHost, state_file};
 use node::server::Server;
@@ -65,7 +65,9 @@ fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match run(name, texts) {
+    let result = run(name, texts);
+    log::finish();
+    match result {
         Ok(code) => ExitCode::from(code),
         Err(e) => {
             log::warning(e);
@@ -275,6 +277,8 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         return Ok(1);
     }
     outside.tell_supervisor("STOPPING=1\n");
+    server.write_files();
+    server.persistence.aof.catch_up();
     if server.persistence.aof.is_on() {
         log::notice(log_text::shutdown::FSYNC);
         if let Err(why) =
@@ -296,6 +300,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     if let Some(node) = &server.cluster {
         node.file.release();
     }
+    log::finish();
     drop(connections);
     if let Some(delay) = node::shutdown::again(server) {
         again::begin(delay);
@@ -373,6 +378,7 @@ fn serve(
     }
     // Who cannot listen here leaves the file of the server that does.
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
+    log::write_in_background();
     std::thread::scope(|scope| -> io::Result<()> {
         let mut handles = Vec::new();
         for (index, reactor) in reactors.iter_mut().enumerate() {
@@ -385,6 +391,13 @@ fn serve(
                 }
             })?);
         }
+        std::thread::Builder::new().name("state-files".to_owned()).stack_size(STACK).spawn_scoped(
+            scope,
+            move || {
+                arm();
+                disk::run_files(server);
+            },
+        )?;
         if let Some(watch) = server.sentinel.get() {
             outside.tell_supervisor("READY=1\n");
             daemon::report_started();
@@ -392,13 +405,16 @@ fn serve(
                 scope,
                 move || {
                     arm();
+                    let _event_loop = platform::event_loop::enter();
                     if let Err(e) = sentinel::run(server, watch, &mut watcher, config) {
                         log::warning(format!("The Sentinel thread has failed: {e}"));
                         server.stop(1);
                     }
                 },
             )?;
-            return control::run(server, threads, control_reactor, io_inboxes);
+            let ended = control::run(server, threads, control_reactor, io_inboxes);
+            disk::stop(server);
+            return ended;
         }
         log::notice(log_text::start::INITIALIZED);
         runtime::text::map_now();
@@ -426,8 +442,13 @@ fn serve(
             arm();
             flush::run(server);
         })?;
+        std::thread::Builder::new().name("aof-fsync".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            disk::run_aof_sync(server);
+        })?;
         let ended = control::run(server, threads, control_reactor, io_inboxes).inspect_err(|_| server.stop(1));
         flush::stop(server);
+        disk::stop(server);
         ended
     })?;
     // Before the port is free: the next server, which may start at once, has a file of its own.

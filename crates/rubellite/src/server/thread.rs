@@ -236,5 +236,6 @@ impl<'s> Handler for IoThread<'s, Worker<'s>> {
 pub fn run(server: &Server, index: usize, reactor: &mut Reactor) -> io::Result<()> {
     let _traceable = runtime::trace::register(index);
     let mut handler = IoThread::new(server, index);
+    let _event_loop = platform::event_loop::enter();
     reactor.run(&mut handler)
 }

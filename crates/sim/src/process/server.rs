@@ -101,6 +101,9 @@ pub struct ServerProgram<'s> {
     job: Option<(Micros, Job)>,
     /// When the requested AOF flush happens.
     flush_at: Option<Micros>,
+    /// The same for the state files, and for the periodic fsync.
+    files_at: Option<Micros>,
+    sync_at: Option<Micros>,
     touched: Vec<usize>,
     /// The snapshot that the primary sends.
     file: Vec<u8>,
@@ -177,6 +180,8 @@ impl<'s> ServerProgram<'s> {
             conns: BTreeMap::new(),
             job: None,
             flush_at: None,
+            files_at: None,
+            sync_at: None,
             touched: Vec::new(),
             file: Vec::new(),
             disk: disk.clone(),
@@ -290,6 +295,7 @@ impl<'s> ServerProgram<'s> {
     fn feed(&mut self, token: usize, bytes: &[u8]) {
         if let Some(client) = self.threads.of(token).client(token) {
             client.input.extend_from_slice(bytes);
+            let _event_loop = platform::event_loop::enter();
             self.threads.of(token).received(token, &mut NoTurn);
         }
     }
@@ -335,7 +341,7 @@ impl<'s> ServerProgram<'s> {
             Link::Stands { look, .. } => *look,
         };
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
-        let job = job.min(self.flush_at.unwrap_or(Micros::MAX));
+        let job = [self.flush_at, self.files_at, self.sync_at].into_iter().flatten().fold(job, Micros::min);
         let node = self.server.cluster.as_ref().and_then(|node| node.deadline());
         let node = node.map(|at| at.0).into_iter().chain(self.bus.as_ref().and_then(BusSide::deadline)).min();
         let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at));
@@ -357,6 +363,12 @@ impl<'s> ServerProgram<'s> {
             && let Some((_, job)) = self.job.take()
         {
             snapshot::work(self.server, background(self.server, assemble::SNAPSHOTS), job);
+        }
+        if self.files_at.take_if(|at| *at <= u.now).is_some() {
+            self.server.write_files();
+        }
+        if self.sync_at.take_if(|at| *at <= u.now).is_some() {
+            self.server.sync_aof();
         }
         if self.flush_at.take_if(|at| *at <= u.now).is_some() {
             flush::step(self.server);
@@ -416,8 +428,14 @@ impl<'s> ServerProgram<'s> {
             {
                 self.job = Some((u.now + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }
-            if self.flush_at.is_none() && self.server.persistence.aof.requests.is_pending() {
-                self.flush_at = Some(u.now + u.random.between(FLUSH.0, FLUSH.1));
+            for (at, is_requested) in [
+                (&mut self.flush_at, self.server.persistence.aof.requests.is_pending()),
+                (&mut self.files_at, self.server.files.thread.is_requested()),
+                (&mut self.sync_at, self.server.aof_sync.thread.is_requested()),
+            ] {
+                if at.is_none() && is_requested {
+                    *at = Some(u.now + u.random.between(FLUSH.0, FLUSH.1));
+                }
             }
             if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
                 let is_live = self.has_ended() || self.threads.slow_until().is_some() || self.threads.is_calm();
@@ -541,9 +559,13 @@ impl<'s> ServerProgram<'s> {
         self.calm_down(u);
         self.feed(LOCAL, &bytes);
         self.settle(u);
-        if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|client| !client.replies.is_empty()) {
-            flush::step(self.server);
-            self.settle(u);
+        // A command can wait for the disk before it runs, and its reply afterwards.
+        for _ in 0..2 {
+            if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| !it.replies.is_empty() || it.file_input.is_some()) {
+                self.server.write_files();
+                flush::step(self.server);
+                self.settle(u);
+            }
         }
         let Some(client) = self.threads.of(LOCAL).client(LOCAL) else { return String::new() };
         let text = String::from_utf8_lossy(&client.out.bytes.copy_from(0)).into_owned();

@@ -97,15 +97,29 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "stalled-disk",
+        gravity: Danger,
+        title: "The disk does not respond",
+        why: "Replies that depend on it wait, and a power failure would lose the writes since it stalled.",
+        look: Look::Data(|server| {
+            let seconds = server.info.int("disk_stall_seconds").filter(|seconds| *seconds > 0)?;
+            Some(with_log(
+                server,
+                Case::new(format!("a disk call has been running for {}", several(seconds, "second"))),
+            ))
+        }),
+    },
+    Check {
         name: "slow-disk",
         gravity: Warning,
-        title: "AOF fsync is slow",
-        why: "Writes were delayed waiting for the disk.",
+        title: "The disk has been slow",
+        why: "While an fsync is delayed, a power failure loses more than a second of writes.",
         look: Look::Data(|server| {
-            let times = server.info.int("aof_delayed_fsync").filter(|times| *times > 0)?;
+            let count = |name| server.info.int(name).filter(|times| *times > 0);
+            let times = count("disk_slow_calls").or_else(|| count("aof_delayed_fsync"))?;
             Some(
-                Case::new(format!("{times} times since startup"))
-                    .say("Move the append-only file to a faster or dedicated disk."),
+                Case::new(format!("{} since startup", several(times, "time")))
+                    .say("Move the server's files to a faster or dedicated disk."),
             )
         }),
     },
@@ -146,6 +160,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "old-snapshot",
         "appendonly=no; rdb_changes_since_last_save:5; server_time_usec:900000000000; rdb_last_save_time:100",
     ),
+    ("stalled-disk", "disk_stall_seconds:9"),
     ("slow-disk", "aof_delayed_fsync:3"),
     ("never-synced", "appendfsync=no"),
 ];

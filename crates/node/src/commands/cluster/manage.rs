@@ -132,9 +132,10 @@ pub(super) fn set_config_epoch(call: &mut Call<'_, '_>) -> Done {
 }
 
 pub(super) fn saveconfig(call: &mut Call<'_, '_>) -> Done {
-    let node = node(call)?;
-    let bytes = node.ask(::cluster::Cluster::saved_config);
-    node.save(&bytes, true).map_err(|why| error::cluster::save_failed(&why))?;
-    call.client.out.ok();
+    node(call)?;
+    call.reply_after(|server| {
+        let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
+        node.save(&node.ask(::cluster::Cluster::saved_config), true).map_err(|why| error::cluster::save_failed(&why))
+    });
     Ok(())
 }

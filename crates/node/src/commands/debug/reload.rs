@@ -37,6 +37,8 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
     }
     let executor = &mut *call.executor;
     let server = executor.server;
+    let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Debug);
+    server.write_files();
     if !save && server.durability.is_on() {
         return Err(error::replication::NOT_WHILE_DURABLE);
     }
@@ -70,6 +72,8 @@ fn reload(call: &mut Call<'_, '_>) -> Done {
 fn loadaof(call: &mut Call<'_, '_>) -> Done {
     let executor = &mut *call.executor;
     let server = executor.server;
+    let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Debug);
+    server.write_files();
     if server.durability.is_on() {
         return Err(error::replication::NOT_WHILE_DURABLE);
     }

@@ -10,7 +10,7 @@ use structures::number;
 
 use super::{MANY, Sub, sub};
 use crate::busy::About;
-use crate::commands::{Call, Done, config};
+use crate::commands::{Call, Done};
 use crate::life::shutdown::Wish;
 use crate::run::busy::Stopwatch;
 use crate::server::LogLevel;
@@ -82,7 +82,9 @@ fn delay(call: &Call<'_, '_>) -> Result<Duration, Error> {
 /// The client hears of it by the end of its connection, or that the server cannot end.
 fn restart(call: &mut Call<'_, '_>) -> Done {
     let wish = Wish { now: true, again: Some(delay(call)?), ..Wish::default() };
-    match config::write_file(call, false) {
+    let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Debug);
+    call.executor.server.write_files();
+    match crate::persistence::config_file::rewrite(call.executor.server, &call.executor.control(), false) {
         Err(e) if e != error::config::NO_FILE => return Err(e),
         _ => {}
     }

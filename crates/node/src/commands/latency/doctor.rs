@@ -13,7 +13,7 @@ const SLOW_COMMANDS: &str = "Use SLOWLOG GET to find slow commands. The usual ca
 const LITTLE_TIME: &str = "Fast commands were delayed, so the process was waiting for CPU or memory. Check for \
                         other load on this host, swapping and container limits. `redis-cli --intrinsic-latency 100` \
                         measures the latency of the host itself.";
-const SLOW_DISK: &str = "AOF writes are slow. The usual causes are other processes writing to the same disk, \
+const SLOW_DISK: &str = "The disk is slow. The usual causes are other processes writing to the same disk, \
                         network storage and shared disks.";
 const ALWAYS: &str = "With `appendfsync always`, every write waits for an fsync. Use `appendfsync everysec` if \
                       losing about one second of writes in a power failure is acceptable.";
@@ -30,7 +30,7 @@ fn advice(event: &str, config: &Config) -> &'static [&'static str] {
         "command" => &[SLOW_COMMANDS],
         "fast-command" => &[LITTLE_TIME],
         "aof-fsync-always" if config.aof.appendfsync == AppendFsync::Always => &[ALWAYS, SLOW_DISK],
-        "aof-fsync-always" | "aof-write" => &[SLOW_DISK],
+        "aof-fsync-always" | "aof-write" | "aof-fsync" | "disk-stall" => &[SLOW_DISK],
         "expire-cycle" => &[MANY_EXPIRE],
         "eviction-cycle" => &[EVICTION],
         "fork" => &[CUTS],

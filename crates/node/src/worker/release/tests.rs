@@ -217,13 +217,14 @@ fn a_new_history_closes_the_connections_with_held_replies() {
 }
 
 #[test]
-fn with_everysec_a_reply_leaves_after_its_write_and_without_the_flush_thread() {
+fn with_everysec_a_reply_leaves_after_its_write_and_without_an_fsync() {
     let mut node = stalled("appendfsync everysec", 1);
     let client = node.connect();
     node.feed(client, b"SET k v\r\n");
     assert_eq!(node.client(client).map(|client| client.sendable_len()), Some(0));
-    node.end_turn(0);
+    node.stall_flush(false);
     assert_eq!(node.server.journal.written.get(), node.server.journal.end());
+    assert_eq!(node.server.journal.fsynced.get(), ReplOffset(0));
     assert_eq!(node.heard(client), "+OK\r\n");
 }
 

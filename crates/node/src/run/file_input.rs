@@ -1,0 +1,66 @@
+//! Commands that need an answer from the disk before they can run.
+//!
+//! The command is parked, without locks, while the disk thread gets that answer. Then it starts over and finds it at hand.
+
+use std::sync::Arc;
+
+use command::row::Row;
+use platform::event_loop::{self, Exemption};
+use resp::args::Args;
+use session::{Client, FileInput, Letter};
+
+use super::Executor;
+use super::call::Call;
+use crate::server::Server;
+
+type Read = fn(&Server) -> FileInput;
+
+fn read_for(row: &Row, args: &Args<'_>) -> Option<Read> {
+    let is = |at: usize, word: &[u8]| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
+    let mut directives = (2..args.len()).step_by(2);
+    match row.fullname {
+        "acl|load" => Some(|server| crate::users::read(&*server.disk, &server.control.load().config.security.aclfile)),
+        "bgrewriteaof" => Some(check_aof_directory),
+        "config|set" if directives.clone().any(|at| is(at, b"appendonly") && is(at + 1, b"yes")) => {
+            Some(check_aof_directory)
+        }
+        // It has to use the disk under the global lock, but does not start behind a write that is stalled.
+        "config|set" if directives.any(|at| is(at, b"dir")) => Some(|_| Ok(Vec::new())),
+        _ => None,
+    }
+}
+
+fn check_aof_directory(server: &Server) -> FileInput {
+    let checked = server.persistence.aof.check_directory(&server.control.load().config);
+    checked.map(|()| Vec::new()).map_err(|error| error.to_string().into_bytes())
+}
+
+impl Executor<'_> {
+    /// Whether a command has what it needs from the disk. Otherwise that is being read, and the client will be woken.
+    pub(super) fn has_file_input(&self, client: &mut Client, row: &Row, args: &Args<'_>) -> bool {
+        if let Some(input) = &client.file_input {
+            return input.get().is_some();
+        }
+        let Some(read) = read_for(row, args) else { return true };
+        let (input, thread, client) = (client.file_input.insert(Arc::default()).clone(), self.me, client.id());
+        let mailbox = self.server.clients.mailboxes[thread].clone();
+        self.server.files.submit(move |server| {
+            let _ = input.set(read(server));
+            mailbox.post(Letter::Wake { client });
+        });
+        false
+    }
+}
+
+impl Call<'_, '_> {
+    /// What the disk has answered for this command. Inside `EXEC` it is asked now.
+    pub(crate) fn file_input(&mut self) -> FileInput {
+        if let Some(input) = self.client.file_input.take().and_then(|input| input.get().cloned()) {
+            return input;
+        }
+        let Some(read) = read_for(self.row, &self.args) else { return Ok(Vec::new()) };
+        let _blocking = event_loop::exempt(Exemption::Atomic);
+        self.executor.server.write_files();
+        read(self.executor.server)
+    }
+}

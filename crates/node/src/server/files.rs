@@ -1,0 +1,119 @@
+//! The work of the two threads that wait for the disk on behalf of event loops: state files, and the periodic fsync of the AOF.
+//!
+//! They are separate so that a long fsync of the AOF delays no vote.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use config::directives::aof::AppendFsync;
+use parking_lot::Mutex;
+use platform::DiskThread;
+use platform::disk_monitor::DiskMonitor;
+use session::Letter;
+
+use super::Server;
+
+type Job = Box<dyn FnOnce(&Server) + Send>;
+
+/// The thread that writes state and configuration files.
+#[derive(Default)]
+pub struct Files {
+    /// Its passes.
+    pub thread: Arc<DiskThread>,
+    /// Times the disk calls of all threads.
+    pub monitor: Arc<DiskMonitor>,
+    jobs: Mutex<Vec<Job>>,
+}
+
+impl Files {
+    /// Has the thread run `job`, after the earlier ones. Returns the pass by which it has. A job must not lock the keyspace.
+    pub(crate) fn submit(&self, job: impl FnOnce(&Server) + Send + 'static) -> u64 {
+        self.jobs.lock().push(Box::new(job));
+        self.thread.request()
+    }
+}
+
+/// The thread that fsyncs the AOF under `appendfsync everysec`.
+#[derive(Default)]
+pub struct AofSync {
+    /// Its passes.
+    pub thread: DiskThread,
+    /// `aof_delayed_fsync`.
+    pub(crate) delayed: AtomicU64,
+    is_forced: AtomicBool,
+    failure: Mutex<Option<Arc<str>>>,
+}
+
+impl AofSync {
+    /// Requests a write and an fsync of the whole journal, whatever `appendfsync` says.
+    pub(crate) fn force(&self) {
+        self.is_forced.store(true, Ordering::SeqCst);
+        self.thread.request();
+    }
+
+    /// Why the last fsync has failed.
+    pub(crate) fn failure(&self) -> Option<Arc<str>> {
+        self.failure.lock().clone()
+    }
+
+    /// Records the result of an fsync. Returns whether it differs from the last one.
+    pub(crate) fn set_failure(&self, failure: Option<Arc<str>>) -> bool {
+        std::mem::replace(&mut *self.failure.lock(), failure.clone()) != failure
+    }
+}
+
+impl Server {
+    /// Returns when all state files that were requested so far are written. Any thread that may wait for the disk can call it.
+    pub fn write_files(&self) {
+        let has_run = self.files.thread.run_pass(|| {
+            let config = self.control.load().config.clone();
+            if self.cluster.as_ref().is_some_and(|node| !node.write_config(&*self.host, &config, self.engine.now())) {
+                self.life.mute();
+                self.stop(1);
+            }
+            self.durability.save();
+            if let Some(sentinel) = self.sentinel.get() {
+                sentinel.write_files(self.for_sentinel());
+            }
+            let jobs = std::mem::take(&mut *self.files.jobs.lock());
+            jobs.into_iter().for_each(|job| job(self));
+        });
+        if has_run {
+            // A fence may have ended.
+            if self.persistence.aof.is_on() {
+                self.persistence.aof.request_flush(self.journal.end().0, 0, &self.control.load().config);
+            }
+            self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::Progress));
+            self.host.wake_control();
+        }
+    }
+
+    /// Fsyncs the AOF and checks its files, if that was requested.
+    pub fn sync_aof(&self) {
+        self.aof_sync.thread.run_pass(|| {
+            let (aof, config, clock) = (&self.persistence.aof, self.control.load().config.clone(), self.engine.clock());
+            let is_forced = self.aof_sync.is_forced.swap(false, Ordering::SeqCst);
+            if self.is_mute() {
+                return;
+            }
+            if is_forced && self.files.thread.fence().is_some() {
+                self.write_files();
+            }
+            let makes_way = config.aof.no_appendfsync_on_rewrite && self.persistence.running().is_some();
+            let is_wanted = is_forced || config.aof.appendfsync != AppendFsync::No && !makes_way;
+            let began = clock.nanos();
+            let result = if is_wanted { aof.write_and_sync(&config) } else { Ok(()) };
+            self.stats.latency.note("aof-fsync", clock.nanos() - began, self.engine.now());
+            match &result {
+                Ok(()) => self.relieve(&self.complaints.aof_sync, log_text::aof::SYNCS_AGAIN),
+                Err(why) => self.complain(&self.complaints.aof_sync, &log_text::aof::sync_failed(&why.to_string())),
+            }
+            if self.aof_sync.set_failure(result.err().map(|why| why.to_string().into())) {
+                self.host.wake_control();
+            }
+            aof.check_files();
+            // Clients in WAITAOF wait for the fsync, or for the first base.
+            self.clients.acknowledged();
+        });
+    }
+}
