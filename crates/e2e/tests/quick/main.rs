@@ -41,7 +41,6 @@ mod sites_bad_input;
 mod sites_links;
 mod slot_migration;
 mod smoke;
-mod stalled_disk;
 mod start;
 mod tls;
 mod told;

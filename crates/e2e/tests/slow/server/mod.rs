@@ -4,5 +4,6 @@ mod commands;
 mod migrate;
 mod rewritten_config;
 mod root;
+mod stalled_disk;
 mod stalled_readers;
 mod syscall_filter;
