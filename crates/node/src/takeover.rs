@@ -53,12 +53,13 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     work(executor, attempt);
 }
 
-/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's AOF.
+/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's disk.
 fn excuse_unserved_replicas(server: &Server) {
     let (aof, written) = (&server.persistence.aof, server.journal.written.get());
     let waits_for_aof = aof.is_on() && !aof.has_failed() && written < server.journal.end();
+    let waits_for_state_file = server.durability.with(|state, _| state.is_saving()) == Some(true);
     for replica in server.replication.replicas() {
-        if !replica.take_served() || waits_for_aof && replica.acked() >= written.0 {
+        if !replica.take_served() || waits_for_state_file || waits_for_aof && replica.acked() >= written.0 {
             server.durability.with(|state, _| state.excuse(replica.id()));
         }
         // An idle thread has to show that it is not busy.
@@ -124,7 +125,7 @@ fn promote(executor: &mut Executor<'_>) {
     server.host.log(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
     if server.durability.with(|state, _| std::mem::take(&mut state.rewrites_config)) == Some(true) {
         // The failure is logged.
-        let _ = config_file::rewrite(server, &executor.control(), false);
+        server.files.submit(|server| _ = config_file::rewrite(server, &server.control.load(), false));
     }
     // A primary that hands over has been waiting in PSYNC FAILOVER.
     let psync = server.registry.by_fullname(b"psync");
