@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use aof::{Item, Scanner};
 use archive::catalog::Catalog;
 use archive::format::{BaseInfo, Layout, Move};
-use archive::plan::{Point, plan};
+use archive::plan::{Point, Scope, plan_for};
 use archive::read::Target;
 use archive::{Error, Situation};
 use journal::{DbIndex, History, Kind, ReplId, ReplOffset, Unit};
@@ -90,7 +90,7 @@ impl World {
     fn new(skews: [i64; 3]) -> World {
         let shard = |(index, skew): (usize, i64)| {
             let clock = Arc::new(AtomicI64::new(START + skew));
-            let node = node(&clock, History::new(ReplId::from_entropy([index as u8; 20])), ReplOffset(0));
+            let node = node(&clock, History::new(ReplId::from_entropy([index as u8 + 1; 20])), ReplOffset(0));
             let mut shard = Shard { node, clock, layout: Layout::default(), keys: Keys::new() };
             let (epoch, slots) = (index as u64, vec![(index as u16, index as u16)]);
             shard.change(|it| *it = Layout { epoch, slots, assigned: SLOTS.into(), ..Layout::default() });
@@ -196,8 +196,12 @@ impl World {
 
     /// The time that was chosen, and the keys that the restored cluster serves.
     fn restore(&self, point: Point) -> Result<(i64, Keys), Error> {
+        self.restore_for(point, &Scope::default())
+    }
+
+    fn restore_for(&self, point: Point, scope: &Scope) -> Result<(i64, Keys), Error> {
         let catalog = Catalog::read(&self.store)?;
-        let (plan, mut served) = (plan(&self.store, &catalog, point, None)?, Keys::new());
+        let (plan, mut served) = (plan_for(&self.store, &catalog, point, None, scope)?, Keys::new());
         for (index, shard) in plan.shards.iter().enumerate() {
             let mut data = Data { keys: Keys::new(), scanner: Scanner::new(0) };
             shard.restore(&self.store, &shard.base_info(&self.store)?, &mut data, &|_| ())?;
@@ -277,11 +281,33 @@ proptest! {
         world.act(actions);
         let (time, keys) = world.restore(Point::Latest).expect("a restore after a disaster");
         prop_assert!(keys.is_superset(&world.written_before(time - SKEW)));
+        let with_idle = Scope { allows_idle: true, ..Scope::default() };
+        let (_, newer) = world.restore_for(Point::Latest, &with_idle).expect("a restore with idle shards");
+        prop_assert!(newer.is_superset(&world.written_before(time - SKEW)));
+        world.restore_for(Point::Latest, &Scope { allows_partial: true, ..with_idle }).expect("a partial restore");
         world.pass(SKEW + 1);
         (0..3).for_each(|index| world.upload(index));
         for time in start..=world.now {
             let (_, keys) = world.restore(Point::Time(time)).expect("a restore");
             prop_assert!(keys.is_superset(&world.written_before(time - SKEW)), "at {}: {:?}", time, keys);
         }
+    }
+}
+
+/// Shard 0 uploads nothing after its write.
+#[test]
+fn a_shard_that_stopped_uploading_costs_no_keys_of_a_moving_slot() {
+    const WRITE: (u8, u16, usize, bool) = (0, 0, 1, false);
+    const PASS: (u8, u16, usize, bool) = (3, 0, 1, false);
+    let (upload, steps) =
+        (|shard| (5, shard, 1, false), |count, distance, is_atomic| vec![(7, 0, distance, is_atomic); count]);
+    let only_imported = steps(2, 1, false);
+    let moving_on = [steps(4, 1, true), steps(2, 1, false)].concat();
+    for (moves, allows_idle) in [(only_imported, false), (moving_on, true)] {
+        let mut world = World::new([0; 3]);
+        world.act([vec![PASS, WRITE], moves, vec![PASS, upload(1), upload(2)]].concat());
+        let (time, keys) =
+            world.restore_for(Point::Latest, &Scope { allows_idle, ..Scope::default() }).expect("a restore");
+        assert_eq!(keys, world.written_before(time));
     }
 }
