@@ -5,4 +5,5 @@ mod deployment;
 mod faults;
 mod features;
 mod limits;
+mod queues;
 mod tools;

@@ -1,0 +1,29 @@
+"""The Python side of the protocol that `mod.rs` describes."""
+
+import os
+import select
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+URL = os.environ["REDIS_URL"]
+TAG = os.environ.get("HASH_TAG")
+
+
+def drive(worker_arguments: list[str], squares: Callable[[range, int], list[int]]) -> None:
+    """`squares` submits a job for each number, and waits at most that many seconds for each result."""
+    worker = subprocess.Popen([sys.executable, *worker_arguments], cwd=Path(__file__).parent, stdin=subprocess.DEVNULL, stdout=sys.stderr)
+    try:
+        while sys.stdin.readline():
+            assert worker.poll() is None, "the worker has exited"
+            assert squares(range(5), 120) == [0, 1, 4, 9, 16]
+            print("working", flush=True)
+            while not select.select([sys.stdin], [], [], 0)[0]:
+                try:
+                    squares(range(5), 5)
+                except Exception as error:
+                    print(f"producer: {error!r}", file=sys.stderr)
+    finally:
+        worker.terminate()
+        worker.wait()
