@@ -30,4 +30,4 @@ def result(job, timeout: int) -> int:
 
 
 if __name__ == "__main__":
-    drive(["-c", "import rq.cli; rq.cli.main()", "worker", "-q", "--url", URL, "high", "low"], squares)
+    drive(["-c", "import rq.cli; rq.cli.main()", "worker", "-q", "--config", "rq_settings", "high", "low"], squares)
