@@ -216,7 +216,7 @@ mod tests {
         let bytes: Vec<u8> = std::iter::repeat_n(b'x', (3 << 20) + 2).chain(noise).collect();
         let (mut list, mut stream, mut array) = (List::new(), Stream::new(), Array::new());
         for (index, part) in (1..).zip(bytes.chunks(100_000)) {
-            list.push(End::Back, [part].into_iter(), &Limits::default());
+            list.push(End::Back, [part], &Limits::default());
             stream.log.append(StreamId::new(index, 0), &[(Item::Bytes(b"f"), Item::Bytes(part))], &Limits::default());
             array.set(index, Item::Bytes(part));
         }

@@ -9,7 +9,7 @@ use structures::entry::Entry;
 use structures::hash::hash;
 use structures::table::Table;
 
-type Plain = Entry<[u64; 2]>;
+type Plain = Entry<()>;
 
 fn key(number: u64) -> [u8; 16] {
     let mut key = *b"key:000000000000";
