@@ -151,6 +151,25 @@ fn a_read_behind_a_slow_script_on_a_replica_gets_busy() {
 }
 
 #[test]
+fn acl_load_reads_its_file_after_another_file_command_got_busy() {
+    for command in ["ACL LOAD", "BGREWRITEAOF", "CONFIG SET appendonly yes"] {
+        let (mut node, [script, admin]) = start("busy-reply-threshold 30\naclfile users.acl", [0, 1]);
+        node.disk.put("users.acl", b"");
+        node.stall_files(true);
+        assert_eq!(node.say(admin, command), "");
+        // The disk answers, but the script starts before the command is retried.
+        node.server.write_files();
+        node.arrives(admin, b"SCRIPT KILL\r\n");
+        node.say(script, &format!("EVAL \"{ENDLESS}\" 1 k"));
+        assert!(node.heard(admin).starts_with("-BUSY"), "{command}");
+        node.stall_files(false);
+        node.disk.put("users.acl", b"user app on nopass\n");
+        assert_eq!(node.say(admin, "ACL LOAD"), "+OK\r\n");
+        assert!(node.say(admin, "ACL USERS").contains("app"), "{command}");
+    }
+}
+
+#[test]
 fn script_kill_ends_only_the_oldest_script() {
     let busy = &Node::start("").server.busy;
     let units = [(3, false), (2, false), (1, true)]

@@ -99,7 +99,7 @@ impl<'s> Worker<'s> {
             client.attempt.reset();
             client.card.set(Flag::Blocked, false);
             client.card.set(Flag::Paused, false);
-            (client.unpacked, client.rerun, client.retry_at) = (None, None, None);
+            (client.unpacked, client.file_input, client.rerun, client.retry_at) = (None, None, None, None);
             self.answer(client, args.as_args());
         }
     }
