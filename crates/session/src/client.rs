@@ -108,6 +108,14 @@ pub struct Rerun {
 /// The content of a file, or the text of an error.
 pub type FileInput = Result<Vec<u8>, Vec<u8>>;
 
+/// A request to the disk thread for a parked command.
+pub struct FileRead {
+    /// How many writes of the file were requested before it.
+    pub version: u64,
+    /// Set by the disk thread.
+    pub result: std::sync::OnceLock<FileInput>,
+}
+
 /// One client of one thread.
 pub struct Client {
     /// What others may know of it.
@@ -184,7 +192,7 @@ pub struct Client {
     /// What another thread makes for its command in progress.
     pub unpacked: Option<Unpacked>,
     /// What the disk thread has read for its parked command, or why it could not.
-    pub file_input: Option<Arc<std::sync::OnceLock<FileInput>>>,
+    pub file_input: Option<Arc<FileRead>>,
     /// End offset of its own newest write, for WAIT.
     pub write_offset: u64,
     /// When its output first exceeded the soft limit.

@@ -23,7 +23,7 @@ mod tracks;
 
 pub use card::{ClientCard, ClientKind, Flag};
 pub use cards::Cards;
-pub use client::{Client, Fieldsets, FileInput, ReplyMode, Rerun, Throttled, Waiting};
+pub use client::{Client, Fieldsets, FileInput, FileRead, ReplyMode, Rerun, Throttled, Waiting};
 pub use mailbox::{Letter, Mailbox, Notify};
 pub use multi::{Multi, Queued, WatchSet};
 pub use replies::{ReplyQueue, SaveFailure};

@@ -2,12 +2,13 @@
 //!
 //! The command is parked, without locks, while the disk thread gets that answer. Then it starts over and finds it at hand.
 
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use command::row::Row;
 use platform::event_loop::{self, Exemption};
 use resp::args::Args;
-use session::{Client, FileInput, Letter};
+use session::{Client, FileInput, FileRead, Letter};
 
 use super::Executor;
 use super::call::Call;
@@ -38,14 +39,19 @@ fn check_aof_directory(server: &Server) -> FileInput {
 impl Executor<'_> {
     /// Whether a command has what it needs from the disk. Otherwise that is being read, and the client will be woken.
     pub(super) fn has_file_input(&self, client: &mut Client, row: &Row, args: &Args<'_>) -> bool {
-        if let Some(input) = &client.file_input {
-            return input.get().is_some();
-        }
         let Some(read) = read_for(row, args) else { return true };
-        let (input, thread, client) = (client.file_input.insert(Arc::default()).clone(), self.me, client.id());
+        // What was read before another client's `ACL SAVE` would undo the saved changes.
+        let version =
+            if row.fullname == "acl|load" { self.server.files.acl_version.load(Ordering::Relaxed) } else { 0 };
+        if let Some(input) = client.file_input.as_ref().filter(|input| input.version == version) {
+            return input.result.get().is_some();
+        }
+        let input = Arc::new(FileRead { version, result: OnceLock::new() });
+        client.file_input = Some(input.clone());
+        let (thread, client) = (self.me, client.id());
         let mailbox = self.server.clients.mailboxes[thread].clone();
         self.server.files.submit(move |server| {
-            let _ = input.set(read(server));
+            let _ = input.result.set(read(server));
             mailbox.post(Letter::Wake { client });
         });
         false
@@ -55,7 +61,7 @@ impl Executor<'_> {
 impl Call<'_, '_> {
     /// What the disk has answered for this command. Inside `EXEC` it is asked now.
     pub(crate) fn file_input(&mut self) -> FileInput {
-        if let Some(input) = self.client.file_input.take().and_then(|input| input.get().cloned()) {
+        if let Some(input) = self.client.file_input.take().and_then(|input| input.result.get().cloned()) {
             return input;
         }
         let Some(read) = read_for(self.row, &self.args) else { return Ok(Vec::new()) };

@@ -22,6 +22,8 @@ pub struct Files {
     pub thread: Arc<DiskThread>,
     /// Times the disk calls of all threads.
     pub monitor: Arc<DiskMonitor>,
+    /// How many writes of the ACL file have been requested.
+    pub(crate) acl_version: AtomicU64,
     jobs: Mutex<Vec<Job>>,
 }
 

@@ -1,5 +1,7 @@
 //! ACL LOAD and SAVE.
 
+use std::sync::atomic::Ordering;
+
 use resp::error;
 
 use crate::commands::{Call, Done};
@@ -27,6 +29,7 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
         return Err(error::acl::NO_ACL_FILE);
     }
     let (path, lines) = (disk::path(path).to_owned(), ::acl::acl_lines(&control.users));
+    call.executor.server.files.acl_version.fetch_add(1, Ordering::Relaxed);
     call.reply_after(move |server| {
         disk::write_file(&*server.disk, &path, &mut |write| lines.iter().all(|line| write(line))).map_err(|why| {
             server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));

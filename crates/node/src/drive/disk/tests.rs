@@ -107,6 +107,21 @@ fn a_command_that_uses_a_file_delays_only_its_own_client() {
 }
 
 #[test]
+fn acl_load_keeps_what_was_saved_while_it_waited() {
+    let mut node = Node::start("aclfile users.acl");
+    node.disk.put("users.acl", b"user revoked on nopass\n");
+    let (loader, saver) = (node.connect(), node.connect());
+    assert_eq!(node.say(loader, "ACL LOAD"), "+OK\r\n");
+    node.stall_files(true);
+    assert_eq!(node.say(loader, "ACL LOAD"), "");
+    node.say(saver, "MULTI\r\nACL DELUSER revoked\r\nACL SETUSER added\r\nACL SAVE\r\nEXEC");
+    node.stall_files(false);
+    assert_eq!(node.heard(loader), "+OK\r\n");
+    let users = node.say(loader, "ACL USERS");
+    assert!(users.contains("added") && !users.contains("revoked"), "{users}");
+}
+
+#[test]
 fn a_failed_write_replaces_its_reply_inside_exec() {
     let mut node = Node::start("");
     node.disk.put(CONFIG_FILE, b"");
