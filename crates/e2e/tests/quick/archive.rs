@@ -146,3 +146,19 @@ fn archives_of_format_1_are_restored() {
     assert_eq!(keys("resharding", &["--to-time", "1798327525.792"]), ["a", "b {b}2"]);
     assert_eq!(keys("resharding", &[]), ["", "a b {b}2"]);
 }
+
+#[test]
+fn a_hash_whose_fields_have_expired_replaces_nothing() {
+    let archive = Archive::in_directory();
+    let server = archive.start(&[]);
+    flush(&server);
+    server.run("HSET hash old 1");
+    server.run("HPEXPIRE hash 300 FIELDS 1 old");
+    let (before, address) = (instant(), server.address().to_string());
+    wait::until("the field to expire", || server.run("HEXISTS hash old").integer() == 0);
+    server.run("HSET hash new 2");
+    flush(&server);
+    let output = archive.run(&["restore", &archive.url, "--to-time", &before, "--into", &address, "--replace"]);
+    assert!(output.stdout.contains("Wrote 0 keys"), "{}{}", output.stdout, output.stderr);
+    assert_eq!(server.run("HGET hash new").text(), "2");
+}

@@ -72,9 +72,9 @@ impl<'a> Writer<'a> {
     fn write(&mut self, restore: &mut Restore<'_>) -> Result<(), Error> {
         let (options, mut batch, mut bytes) = (self.options, Vec::new(), 0);
         for key in restore.dump(&options.selection) {
-            let Dumped { db, name, expiry, payload } = key.map_err(Error::Local)?;
+            let Dumped { db, name, expiry, fields_expiry, payload } = key.map_err(Error::Local)?;
             // With `REPLACE` it would delete the current value.
-            if expiry.is_some_and(|at| at <= now()) {
+            if expiry.into_iter().chain(fields_expiry).any(|at| at <= now()) {
                 self.expired += 1;
                 continue;
             }

@@ -47,6 +47,8 @@ pub struct Dumped {
     pub name: Vec<u8>,
     /// The Unix time in milliseconds at which it expires.
     pub expiry: Option<i64>,
+    /// For a hash whose fields all expire, the time of the last.
+    pub fields_expiry: Option<i64>,
     /// Its value, as from `DUMP`.
     pub payload: Vec<u8>,
 }
@@ -100,6 +102,7 @@ impl Restore<'_> {
                 db: db.0,
                 name: view.key().to_vec(),
                 expiry: view.expire().map(|at| at.0),
+                fields_expiry: fields_expiry(&view),
                 payload: dump(&view)?,
             })
         })
@@ -124,4 +127,9 @@ impl Restore<'_> {
         }
         Ok(())
     }
+}
+
+fn fields_expiry(view: &View<'_>) -> Option<i64> {
+    let Payload::Value(Value::Hash(hash)) = view.payload() else { return None };
+    hash.iter().try_fold(0_i64, |last, it| it.expire.map(|at| last.max(at)))
 }
