@@ -1,7 +1,7 @@
 //! Which server continues an archive. The rules are tested in the `archive` crate; here they meet real files.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use e2e::{Program, Server};
 
@@ -21,6 +21,12 @@ fn restored_keys(archive: &Archive) -> i64 {
 
 fn bases(archive: &Archive) -> usize {
     archive.run(&["archive", "list", &archive.url]).stdout.lines().filter(|line| line.starts_with("  base")).count()
+}
+
+fn newest_base(archive: &Archive, server: &Server) -> PathBuf {
+    let history = fs::read_dir(archive.directory.path().join("main").join(server.info("master_replid"))).unwrap();
+    let files = history.map(|entry| entry.unwrap().path());
+    files.filter(|path| path.extension().is_some_and(|it| it == "rdb")).max().unwrap()
 }
 
 #[test]
@@ -102,4 +108,21 @@ fn a_site_flush_is_listed() {
         archive.restore(&["--to-time", line.split_whitespace().nth(2).unwrap()])[0].run("GET first").text(),
         "1"
     );
+}
+
+#[test]
+fn a_server_whose_archive_is_lost_does_not_start_empty() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    let base = newest_base(&archive, &server);
+    server.kill();
+    let mut refuses = |cause: &str| {
+        server.spawn();
+        assert!(!server.wait_for_end().success());
+        assert!(server.log().contains(cause), "{}", server.log());
+    };
+    fs::remove_file(base).unwrap();
+    refuses("it is missing");
+    fs::remove_dir_all(archive.directory.path()).unwrap();
+    refuses("this server had an archive");
 }

@@ -23,11 +23,18 @@ pub fn restore_if_empty(server: &Server, config: &Config, store: &dyn Store) -> 
         return Ok(());
     }
     let catalog = match Catalog::read(store) {
-        Err(Error::NoArchive) => return Ok(()),
+        Err(Error::NoArchive) if server.disk.len(Path::new(ID_FILE)).is_none() => return Ok(()),
+        Err(error @ Error::NoArchive) => {
+            return Err(local(format!("{error}, but this server had an archive. To start empty, delete {ID_FILE}")));
+        }
         catalog => catalog?,
     };
     let Some((name, shard)) = catalog.shards.get_key_value(&node::archive::shard_name(&control)) else { return Ok(()) };
-    let Some(plan) = ShardPlan::latest(name, shard)? else { return Ok(()) };
+    let Some(plan) = ShardPlan::latest(name, shard)? else {
+        let is_base = |key: &str| key.starts_with(name.as_str()) && key.ends_with(".rdb");
+        let lost = catalog.damage.iter().find(|error| matches!(error, Error::Damaged { key, .. } if is_base(key)));
+        return lost.cloned().map_or(Ok(()), Err);
+    };
     log::notice("Archive: there are no data files, so the latest archived data are being restored");
     let own = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?.map(|bytes| Ticket::parse(&bytes));
     let write = |name: &str, text: String| server.disk.replace(Path::new(name), text.as_bytes()).map_err(local);
