@@ -126,3 +126,14 @@ fn a_server_whose_archive_is_lost_does_not_start_empty() {
     fs::remove_dir_all(archive.directory.path()).unwrap();
     refuses("this server had an archive");
 }
+
+#[test]
+fn a_restore_at_start_replaces_a_damaged_base_by_an_older_one() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    server.connect().expect("ARCHIVE BASE", "OK");
+    flush(&server);
+    fs::write(newest_base(&archive, &server), "REDIS").unwrap();
+    server.kill_and_restart();
+    assert_eq!(server.run("GET first").text(), "1");
+}

@@ -22,16 +22,38 @@ pub fn restore_if_empty(server: &Server, config: &Config, store: &dyn Store) -> 
     if is_replica || server.disk.len(dump).is_some() || peek::has_aof(&*server.disk, config) {
         return Ok(());
     }
-    let catalog = match Catalog::read(store) {
+    let mut catalog = match Catalog::read(store) {
         Err(Error::NoArchive) if server.disk.len(Path::new(ID_FILE)).is_none() => return Ok(()),
         Err(error @ Error::NoArchive) => {
             return Err(local(format!("{error}, but this server had an archive. To start empty, delete {ID_FILE}")));
         }
         catalog => catalog?,
     };
-    let Some((name, shard)) = catalog.shards.get_key_value(&node::archive::shard_name(&control)) else { return Ok(()) };
+    let name = node::archive::shard_name(&control);
+    let end = |catalog: &Catalog| catalog.shards.get(&name).and_then(|shard| shard.ranges().pop()).map(|it| it.1);
+    let latest = end(&catalog);
+    loop {
+        let Err(error) = restore_shard(server, config, store, &catalog, &name) else { return Ok(()) };
+        let Error::Damaged { key, .. } = &error else { return Err(error) };
+        // Another base or an overlapping log may give the same data. An earlier time must not pass for the latest.
+        if !catalog.exclude(key) || end(&catalog) != latest {
+            return Err(error);
+        }
+        log::warning(format!("Archive: {error}; trying without it"));
+    }
+}
+
+fn restore_shard(
+    server: &Server,
+    config: &Config,
+    store: &dyn Store,
+    catalog: &Catalog,
+    name: &str,
+) -> Result<(), Error> {
+    let dump = disk::path(&config.snapshot.dbfilename);
+    let Some(shard) = catalog.shards.get(name) else { return Ok(()) };
     let Some(plan) = ShardPlan::latest(name, shard)? else {
-        let is_base = |key: &str| key.starts_with(name.as_str()) && key.ends_with(".rdb");
+        let is_base = |key: &str| key.starts_with(name) && key.ends_with(".rdb");
         let lost = catalog.damage.iter().find(|error| matches!(error, Error::Damaged { key, .. } if is_base(key)));
         return lost.cloned().map_or(Ok(()), Err);
     };
