@@ -124,9 +124,18 @@ pub struct Ticket {
     pub position: Option<Fork>,
     /// The snapshot file was restored for one start, and is deleted when it has been loaded.
     pub is_transient: bool,
+    /// The histories that ran here without a claim, as during an outage of the store, each with the position that it stands for.
+    pub unclaimed: Vec<(String, Fork)>,
 }
 
 impl Ticket {
+    /// The position by which files are judged. Those of a history without a claim have the rights of the files that it started from.
+    pub(crate) fn judged_position(&self, position: Option<&Fork>) -> Option<Fork> {
+        let position = position?;
+        let start = self.unclaimed.iter().find(|(id, _)| *id == position.id && !self.histories.contains(id));
+        Some(start.map_or(position, |(_, start)| start).clone())
+    }
+
     /// A damaged file entitles to nothing.
     pub fn parse(bytes: &[u8]) -> Ticket {
         serde_json::from_slice(bytes).unwrap_or_default()

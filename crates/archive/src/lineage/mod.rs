@@ -99,6 +99,20 @@ impl Lineage {
         Ok(format)
     }
 
+    /// Records where this history has started, in case the server restarts before it reaches the store.
+    fn note_unclaimed(&mut self, local: &dyn Local, run: &Run) {
+        let (ticket, position) = (&mut self.ticket, self.loaded.position.as_ref());
+        let has_rights = !ticket.histories.is_empty() || ticket.restored.is_some();
+        let is_noted = ticket.unclaimed.iter().any(|(id, _)| *id == run.id);
+        if !has_rights || is_noted || !run.is_from_start || self.loaded.is_empty {
+            return;
+        }
+        let Some(start) = ticket.judged_position(position) else { return };
+        ticket.unclaimed.retain(|(id, _)| position.is_some_and(|it| it.id == *id));
+        ticket.unclaimed.push((run.id.clone(), start));
+        self.is_unsaved |= local.write(TICKET_FILE, &ticket.to_text()).is_err();
+    }
+
     /// Tries to make this primary the writer. `None` if another claim has come in between.
     pub fn acquire(
         &mut self,
@@ -107,6 +121,7 @@ impl Lineage {
         run: &Run,
         note: WriterNote,
     ) -> Result<Option<Tenure>, Error> {
+        self.note_unclaimed(local, run);
         // A failed request interrupts the watch, since the writer's requests may be failing too.
         let (watch, shard) = (self.watch.take(), &situation.shard);
         let format = self.join(store, local, situation, run)?;

@@ -54,8 +54,9 @@ impl Candidate<'_> {
         }
         let is_known = |fork: &Fork| writer.is_related(&fork.id) || self.ticket.histories.contains(&fork.id);
         let is_latest = |end: &Fork| end.id == writer.history && end.offset >= note.written;
-        let is_restored = match &loaded.position {
-            Some(position) => self.ticket.position == loaded.position || self.ticket.histories.contains(&position.id),
+        let judged = self.ticket.judged_position(loaded.position.as_ref());
+        let is_restored = match &judged {
+            Some(position) => self.ticket.position == judged || self.ticket.histories.contains(&position.id),
             None => !loaded.is_aof,
         };
         if self.ticket.restored.as_ref().is_some_and(is_latest) && is_restored {
@@ -65,7 +66,7 @@ impl Candidate<'_> {
             let is_older = self.ticket.restored.is_some() || self.shared_with(writer).is_some();
             return Err(if is_older { Refusal::Older } else { Refusal::Diverged });
         }
-        match (&loaded.position, &note.saved) {
+        match (&judged, &note.saved) {
             (position, saved) if position == saved => Ok(()),
             // A power failure can leave an AOF without a usable position.
             (None, _) if loaded.is_aof => Ok(()),

@@ -137,3 +137,28 @@ fn a_restore_at_start_replaces_a_damaged_base_by_an_older_one() {
     server.kill_and_restart();
     assert_eq!(server.run("GET first").text(), "1");
 }
+
+#[test]
+fn restarts_during_an_outage_of_the_store_need_no_takeover() {
+    for appendonly in ["yes", "no"] {
+        let mut archive = Archive::in_directory();
+        let [store, away] = ["store", "away"].map(|name| archive.directory.path().join(name));
+        archive.url += "/store";
+        let mut server = with_a_key(&archive, &["--appendonly", appendonly]);
+        server.connect().expect("SAVE", "OK");
+        server.kill();
+        fs::rename(&store, &away).unwrap();
+        fs::write(&store, "not a directory").unwrap();
+        for line in ["SET second 2", "SET third 3"] {
+            server.boot();
+            server.connect().expect(line, "OK");
+            assert!(server.run("ARCHIVE FLUSH").is_error());
+            server.shut_down("SAVE");
+        }
+        fs::remove_file(&store).unwrap();
+        fs::rename(&away, &store).unwrap();
+        server.boot();
+        flush(&server);
+        assert_eq!(restored_keys(&archive), 3, "appendonly {appendonly}");
+    }
+}
