@@ -49,7 +49,9 @@ impl Candidate<'_> {
             return Ok(());
         }
         let Some(loaded) = self.loaded else { return Err(Refusal::Diverged) };
-        if loaded.is_empty {
+        // Files that the writer has saved without keys are judged like any others.
+        let is_own = self.has_directory_of(writer) && loaded.position.as_ref().is_some_and(|it| writer.is_by(&it.id));
+        if loaded.is_empty && !is_own {
             return Err(Refusal::Empty);
         }
         let is_known = |fork: &Fork| writer.is_related(&fork.id) || self.ticket.histories.contains(&fork.id);
