@@ -144,6 +144,11 @@ impl Archive {
         }
     }
 
+    /// Whether it waits to see that the previous writer has stopped.
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(self.state.lock().errors[Work::Logs as usize], Some(Error::Refused(Refusal::Waiting { .. })))
+    }
+
     /// Drops the failure of work that this server no longer does.
     pub(crate) fn forget(&self, work: Work) {
         self.state.lock().errors[work as usize] = None;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::Error;
 use crate::catalog::{Chain, Link, Shard};
-use crate::format::{Fork, Layout, Ticket};
+use crate::format::{Fork, Layout, Ticket, WriterNote};
+use crate::{Error, Store, read};
 
 /// What to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,6 +83,43 @@ impl<'a> ShardPlan<'a> {
         }
         let last = candidates.chains.iter().flat_map(Chain::ranges).map(|(_, last)| last).max();
         Ok(last.and_then(|time| candidates.plan(Point::Time(time))))
+    }
+
+    /// What the last log says of its writer. Format 1 says nothing.
+    fn writer_note(&self, store: &dyn Store) -> Result<Option<WriterNote>, Error> {
+        let Some(link) = self.links.last() else { return Ok(None) };
+        match read::segment(store, link.history, link.log, link.size) {
+            // The restore reports it, if it needs this log.
+            Err(Error::Damaged { .. }) => Ok(None),
+            segment => Ok(segment?.notes.writer),
+        }
+    }
+
+    /// Whether the last log records a shutdown.
+    pub fn ends_with_shutdown(&self, store: &dyn Store) -> Result<bool, Error> {
+        Ok(self.writer_note(store)?.is_some_and(|note| note.next_ms == 0))
+    }
+
+    /// Whether these data descend from a snapshot file, and have writes that it lacks. `ticket` is that of the file's directory.
+    pub fn supersedes(
+        &self,
+        store: &dyn Store,
+        shard: &Shard,
+        file: Option<&Fork>,
+        ticket: &Ticket,
+    ) -> Result<bool, Error> {
+        let note = self.writer_note(store)?;
+        let is_ancestor = file.is_some_and(|file| {
+            let is_shared = |fork: &Fork| fork.id == file.id && file.offset <= fork.offset;
+            shard.lineage(self.chain.id).iter().any(|(history, end)| {
+                file.offset <= *end && (history.id() == file.id || history.origin.parents.iter().any(is_shared))
+            })
+        });
+        // The writer's own file may have no position, or one in a history that retention has deleted.
+        let is_writers = ticket.histories.iter().any(|id| id == self.chain.id)
+            && note.as_ref().is_some_and(|note| note.saved.as_ref() == file);
+        let written = note.map_or(self.chain.to, |note| note.written);
+        Ok((is_ancestor || is_writers) && file.map_or(0, |file| file.offset) < written)
     }
 
     /// The position of the restored data, which end at `offset`.

@@ -162,3 +162,52 @@ fn restarts_during_an_outage_of_the_store_need_no_takeover() {
         assert_eq!(restored_keys(&archive), 3, "appendonly {appendonly}");
     }
 }
+
+#[test]
+fn a_restore_at_start_replaces_only_a_snapshot_that_lacks_archived_writes() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    server.shut_down("SAVE");
+    let (saved, aside) = (fs::read(server.file("dump.rdb")).unwrap(), server.file("dump.rdb.superseded"));
+    let mut rollback = Server::prepare(&Program::ours(), &["--archive-restore-on-start", "yes"]);
+    assert!(archive.restore_into(rollback.folder(), &[]).status.success());
+    server.boot();
+    assert!(!aside.exists());
+    server.connect().expect("SET second 2", "OK");
+    flush(&server);
+    server.kill_and_restart();
+    flush(&server);
+    assert_eq!((server.run("DBSIZE").integer(), restored_keys(&archive)), (2, 2));
+    assert_eq!(fs::read(aside).unwrap(), saved);
+    rollback = archive.boot(rollback);
+    assert_eq!(rollback.run("DBSIZE").integer(), 1);
+}
+
+#[test]
+fn a_restart_from_its_own_empty_snapshot_continues() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &[]);
+    for line in ["DEL first", "SAVE", "SET job 1", "DEL job"] {
+        assert!(!server.run(line).is_error(), "{line}");
+    }
+    flush(&server);
+    server.kill_and_restart();
+    server.connect().expect("SET second 2", "OK");
+    server.connect().expect("ARCHIVE FLUSH", "OK");
+    assert_eq!(restored_keys(&archive), 1);
+}
+
+#[test]
+fn a_shutdown_during_the_wait_for_the_old_writer_keeps_the_writes() {
+    let archive = Archive::in_directory();
+    with_a_key(&archive, &["--archive-interval", "600"]).kill();
+    let mut server = archive.start(&["--save", "", "--archive-restore-on-start", "yes"]);
+    for count in 2..4 {
+        assert_eq!(server.run("INCR first").integer(), count);
+        server.shut_down("NOW");
+        server.boot();
+        let reply = server.run("ARCHIVE FLUSH").to_string();
+        assert!(reply.contains("waiting"), "{reply}");
+    }
+    assert_eq!(server.run("GET first").text(), "3");
+}

@@ -14,8 +14,14 @@ use runtime::{crash, log};
 /// The longest that a shutdown waits for the store.
 const LAST_UPLOAD: Duration = Duration::from_secs(10);
 
-/// Receives whether the archive is complete.
-pub struct Running(Option<Receiver<bool>>);
+pub struct Running(Option<Threads>);
+
+struct Threads {
+    server: &'static Server,
+    /// The executor of the thread for bases, which only a writer uses.
+    executor: usize,
+    is_complete: Receiver<bool>,
+}
 
 /// The threads are not joined, because one may be stuck in a request.
 pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Result<Running, String> {
@@ -27,16 +33,16 @@ pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Res
         let retries = Retries::Patient(|error| log::warning(format!("Archive: {error}; retrying")));
         let patient =
             archive_store::open_with(&String::from_utf8_lossy(url), retries).map_err(|error| error.to_string())?;
-        super::archive_restore::restore_if_empty(server, config, &*patient)
+        super::archive_restore::restore_if_behind(server, config, &*patient)
             .map_err(|error| format!("Fatal: archive-restore-on-start has failed: {error}"))?;
     }
     let (sender, receiver) = mpsc::channel();
-    let bases = store.clone();
-    spawn("archive-bases", move || threads::run_bases(server, io_threads + assemble::ARCHIVE, &*bases))?;
+    let (bases, executor) = (store.clone(), io_threads + assemble::ARCHIVE);
+    spawn("archive-bases", move || threads::run_bases(server, executor, &*bases))?;
     spawn("archive-logs", move || {
         let _ = sender.send(threads::run_logs(server, &*store));
     })?;
-    Ok(Running(Some(receiver)))
+    Ok(Running(Some(Threads { server, executor, is_complete: receiver })))
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
@@ -50,8 +56,16 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String>
 impl Running {
     /// Call it after the server has stopped.
     pub fn finish(self) {
-        if self.0.is_some_and(|receiver| receiver.recv_timeout(LAST_UPLOAD) != Ok(true)) {
-            log::warning("Archive: exiting although the latest writes are not archived");
+        let Some(Threads { server, executor, is_complete }) = self.0 else { return };
+        if is_complete.recv_timeout(LAST_UPLOAD) == Ok(true) {
+            return;
+        }
+        log::warning("Archive: exiting although the latest writes are not archived");
+        if threads::needs_snapshot(server) {
+            match threads::save_snapshot(server, executor) {
+                Ok(()) => log::notice("Archive: saved them in the snapshot file, for the next start"),
+                Err(cause) => log::warning(format!("Archive: cannot save them in the snapshot file: {cause}")),
+            }
         }
     }
 }

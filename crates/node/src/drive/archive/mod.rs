@@ -1,12 +1,14 @@
 //! The two threads that write a server's archive. Only they wait for the store.
 
 mod bases;
+mod exit;
 mod logs;
 mod startup;
 
 use std::time::Duration;
 
 pub use self::bases::{Bases, run as run_bases};
+pub use self::exit::{needs_snapshot, save_snapshot};
 pub use self::logs::{Logs, run as run_logs};
 pub(super) use self::startup::loaded;
 use crate::archive::{Archive, Request};
