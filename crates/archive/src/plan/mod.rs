@@ -76,10 +76,10 @@ pub fn plan_for<'a>(
     {
         return Err(Error::AmbiguousOffset(offset));
     }
-    let exact = Scope { allows_idle: false, ..scope.clone() };
+    let exact = Scope { allows_idle: false, stopped: Vec::new(), ..scope.clone() };
     let at = |point| match plan_at(store, &shards, point, catalog.format.cluster, scope) {
         // An idle shard that lacks an arrival is not needed if the others have all slots by now.
-        Err(error @ Error::Moving { .. }) if scope.allows_idle => {
+        Err(error @ Error::Moving { .. }) if scope.allows_idle || !scope.stopped.is_empty() => {
             plan_at(store, &shards, point, catalog.format.cluster, &exact).or(Err(error))
         }
         result => result,

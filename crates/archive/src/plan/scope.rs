@@ -3,6 +3,7 @@
 //! | That shard | Is restored to |
 //! |---|---|
 //! | was idle shortly before, if that is allowed | the end of its archive: an idle shard rarely uploads, but uploads a new write at once |
+//! | was shut down shortly before | the end of its archive |
 //! | is not required | its last earlier time, if it has one |
 //! | is required | nothing, and the plan fails if the shard had slots |
 
@@ -20,8 +21,10 @@ pub struct Scope {
     pub shards: Vec<String>,
     /// Whether chosen shards may be older than the time, or missing.
     pub allows_partial: bool,
-    /// Whether a shard that was idle counts as unchanged. It may have failed to upload a later write, so the user must be warned.
+    /// Whether a shard that was idle counts as unchanged. It may have failed to upload a later write, so the result is partial.
     pub allows_idle: bool,
+    /// The shards whose last log records a shutdown.
+    pub stopped: Vec<String>,
     /// The keys that were excluded from the catalog. A shard does not become idle by losing its newest logs.
     pub damaged: Vec<String>,
 }
@@ -32,13 +35,12 @@ impl Scope {
         self.shards.is_empty() || self.shards.iter().any(|name| name == shard)
     }
 
-    /// Whether the shard's archive ends with an empty log, so shortly before `time` that the next one was not due.
+    /// Whether the shard's archive ends shortly before `time` with a shutdown or, if that is allowed, with an empty log.
     pub fn was_idle(&self, plan: &ShardPlan<'_>, shard: &Shard, time: i64) -> bool {
         let Some(last) = plan.links.last().map(|link| link.log) else { return false };
         let damaged = self.damaged.iter().filter_map(|key| catalog::split(key)).filter(|(it, _, _)| *it == plan.name);
         let listed = shard.histories.values().flat_map(|history| &history.logs).map(|(log, _)| *log);
-        self.allows_idle
-            && last.from == last.to
+        (self.allows_idle && last.from == last.to || self.stopped.iter().any(|name| name == plan.name))
             && time.saturating_sub(last.until) <= IDLE_MS
             && listed.chain(damaged.filter_map(|(_, _, name)| Log::parse(name))).all(|log| log.until <= last.until)
     }

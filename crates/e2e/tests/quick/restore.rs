@@ -253,16 +253,31 @@ fn logs(history: PathBuf) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_time_after_the_end_is_restored_only_for_an_idle_server() {
+fn an_idle_shard_does_not_pass_for_complete() {
+    let (archive, mut cluster, _) = archived_cluster();
+    instant();
+    flush(&cluster.nodes[2]);
+    cluster.nodes[2].kill();
+    instant();
+    let time = instant();
+    cluster.nodes[..2].iter().for_each(flush);
+    let directory = tempfile::tempdir().unwrap();
+    says(archive.restore_into(directory.path(), &["--to-time", &time]), 1, "--partial");
+    says(archive.restore_into(directory.path(), &[]), 0, "has only the writes before");
+    assert!(directory.path().join("shard-1/PARTIAL-RESTORE.txt").exists());
+}
+
+#[test]
+fn a_time_after_the_end_is_restored_only_after_a_shutdown() {
     let (archive, mut server) = archived(&[], &["SET key 1"]);
     let history = archive.directory.path().join("main").join(server.info("master_replid"));
     instant();
     flush(&server);
-    server.kill();
+    server.shut_down("NOSAVE");
     instant();
     let time = instant();
     let attempt = || archive.restore_into(tempfile::tempdir().unwrap().path(), &["--to-time", &time]);
-    says(attempt(), 0, "was idle at");
+    says(attempt(), 0, "was shut down at");
     let last = logs(history.clone()).pop().unwrap();
     let offset: u64 = last.file_name().unwrap().to_str().unwrap().split('-').nth(2).unwrap().parse().unwrap();
     fs::write(history.join(format!("log-{offset:020}-{:020}-{}", offset + 9, time.replace('.', ""))), "damaged")

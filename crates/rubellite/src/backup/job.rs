@@ -42,11 +42,12 @@ impl<'a> Job<'a> {
         let scope = Scope {
             shards: shards.collect::<Result<_, _>>()?,
             allows_partial: options.allows_partial,
-            allows_idle: true,
+            allows_idle: options.point.is_none(),
+            stopped: stopped_shards(store, catalog),
             damaged: damaged.to_vec(),
         };
         let plan = plan_for(store, catalog, point, options.history.as_deref(), &scope)?;
-        // An idle shard says nothing about the future.
+        // A stopped shard says nothing about the future.
         if let Point::Time(time) = point
             && time > now()
             && plan.shards.iter().all(|shard| shard.ends_before(point).is_some())
@@ -92,7 +93,7 @@ impl<'a> Job<'a> {
         }
         only("database", selection.databases.iter().map(u16::to_string).collect());
         only("keys that match", selection.patterns.iter().map(|it| format!("'{}'", it.escape_ascii())).collect());
-        for &index in self.chosen.iter().filter(|index| !self.was_idle(**index)) {
+        for &index in self.chosen.iter().filter(|index| !self.was_stopped(**index)) {
             let end = self.plan.shards[index].ends_before(self.plan.point);
             lines.extend(end.map(|end| format!("{} has only the writes before {}", self.label(index), Utc(end))));
         }
@@ -100,9 +101,10 @@ impl<'a> Job<'a> {
         lines
     }
 
-    fn was_idle(&self, index: usize) -> bool {
+    fn was_stopped(&self, index: usize) -> bool {
         let shard = &self.plan.shards[index];
-        matches!(self.plan.point, Point::Time(time) if self.scope.was_idle(shard, &self.catalog.shards[shard.name], time))
+        self.scope.stopped.iter().any(|name| name == shard.name)
+            && matches!(self.plan.point, Point::Time(time) if self.scope.was_idle(shard, &self.catalog.shards[shard.name], time))
     }
 
     pub fn point(&self) -> String {
@@ -121,9 +123,9 @@ impl<'a> Job<'a> {
         for &index in &self.chosen {
             let (shard, name) = (&plan.shards[index], self.label(index));
             match (shard.ends_before(plan.point), shard.point) {
-                (Some(end), _) if self.was_idle(index) => {
+                (Some(end), _) if self.was_stopped(index) => {
                     say(format_args!(
-                        "Warning: {name} was idle at {}, where its archive ends. A later write is not included.",
+                        "Warning: {name} was shut down at {}, where its archive ends. A later write is not included.",
                         Utc(end)
                     ));
                 }
@@ -155,6 +157,12 @@ impl<'a> Job<'a> {
             ));
         }
     }
+}
+
+/// A shard whose last log cannot be read counts as running, so that it does not block the restore of another.
+fn stopped_shards(store: &dyn Store, catalog: &Catalog) -> Vec<String> {
+    let plans = catalog.shards.iter().filter_map(|(name, shard)| ShardPlan::latest(name, shard).ok().flatten());
+    plans.filter(|plan| plan.ends_with_shutdown(store) == Ok(true)).map(|plan| plan.name.to_owned()).collect()
 }
 
 fn shard_number(word: &str) -> Option<usize> {
