@@ -49,13 +49,16 @@ impl Candidate<'_> {
             return Ok(());
         }
         let Some(loaded) = self.loaded else { return Err(Refusal::Diverged) };
-        if loaded.is_empty {
+        // Files that the writer has saved without keys are judged like any others.
+        let is_own = self.has_directory_of(writer) && loaded.position.as_ref().is_some_and(|it| writer.is_by(&it.id));
+        if loaded.is_empty && !is_own {
             return Err(Refusal::Empty);
         }
         let is_known = |fork: &Fork| writer.is_related(&fork.id) || self.ticket.histories.contains(&fork.id);
         let is_latest = |end: &Fork| end.id == writer.history && end.offset >= note.written;
-        let is_restored = match &loaded.position {
-            Some(position) => self.ticket.position == loaded.position || self.ticket.histories.contains(&position.id),
+        let judged = self.ticket.judged_position(loaded.position.as_ref());
+        let is_restored = match &judged {
+            Some(position) => self.ticket.position == judged || self.ticket.histories.contains(&position.id),
             None => !loaded.is_aof,
         };
         if self.ticket.restored.as_ref().is_some_and(is_latest) && is_restored {
@@ -65,7 +68,7 @@ impl Candidate<'_> {
             let is_older = self.ticket.restored.is_some() || self.shared_with(writer).is_some();
             return Err(if is_older { Refusal::Older } else { Refusal::Diverged });
         }
-        match (&loaded.position, &note.saved) {
+        match (&judged, &note.saved) {
             (position, saved) if position == saved => Ok(()),
             // A power failure can leave an AOF without a usable position.
             (None, _) if loaded.is_aof => Ok(()),

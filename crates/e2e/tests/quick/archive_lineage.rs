@@ -1,7 +1,7 @@
 //! Which server continues an archive. The rules are tested in the `archive` crate; here they meet real files.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use e2e::{Program, Server};
 
@@ -21,6 +21,12 @@ fn restored_keys(archive: &Archive) -> i64 {
 
 fn bases(archive: &Archive) -> usize {
     archive.run(&["archive", "list", &archive.url]).stdout.lines().filter(|line| line.starts_with("  base")).count()
+}
+
+fn newest_base(archive: &Archive, server: &Server) -> PathBuf {
+    let history = fs::read_dir(archive.directory.path().join("main").join(server.info("master_replid"))).unwrap();
+    let files = history.map(|entry| entry.unwrap().path());
+    files.filter(|path| path.extension().is_some_and(|it| it == "rdb")).max().unwrap()
 }
 
 #[test]
@@ -102,4 +108,106 @@ fn a_site_flush_is_listed() {
         archive.restore(&["--to-time", line.split_whitespace().nth(2).unwrap()])[0].run("GET first").text(),
         "1"
     );
+}
+
+#[test]
+fn a_server_whose_archive_is_lost_does_not_start_empty() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    let base = newest_base(&archive, &server);
+    server.kill();
+    let mut refuses = |cause: &str| {
+        server.spawn();
+        assert!(!server.wait_for_end().success());
+        assert!(server.log().contains(cause), "{}", server.log());
+    };
+    fs::remove_file(base).unwrap();
+    refuses("it is missing");
+    fs::remove_dir_all(archive.directory.path()).unwrap();
+    refuses("this server had an archive");
+}
+
+#[test]
+fn a_restore_at_start_replaces_a_damaged_base_by_an_older_one() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    server.connect().expect("ARCHIVE BASE", "OK");
+    flush(&server);
+    fs::write(newest_base(&archive, &server), "REDIS").unwrap();
+    server.kill_and_restart();
+    assert_eq!(server.run("GET first").text(), "1");
+}
+
+#[test]
+fn restarts_during_an_outage_of_the_store_need_no_takeover() {
+    for appendonly in ["yes", "no"] {
+        let mut archive = Archive::in_directory();
+        let [store, away] = ["store", "away"].map(|name| archive.directory.path().join(name));
+        archive.url += "/store";
+        let mut server = with_a_key(&archive, &["--appendonly", appendonly]);
+        server.connect().expect("SAVE", "OK");
+        server.kill();
+        fs::rename(&store, &away).unwrap();
+        fs::write(&store, "not a directory").unwrap();
+        for line in ["SET second 2", "SET third 3"] {
+            server.boot();
+            server.connect().expect(line, "OK");
+            assert!(server.run("ARCHIVE FLUSH").is_error());
+            server.shut_down("SAVE");
+        }
+        fs::remove_file(&store).unwrap();
+        fs::rename(&away, &store).unwrap();
+        server.boot();
+        flush(&server);
+        assert_eq!(restored_keys(&archive), 3, "appendonly {appendonly}");
+    }
+}
+
+#[test]
+fn a_restore_at_start_replaces_only_a_snapshot_that_lacks_archived_writes() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &["--archive-restore-on-start", "yes"]);
+    server.shut_down("SAVE");
+    let (saved, aside) = (fs::read(server.file("dump.rdb")).unwrap(), server.file("dump.rdb.superseded"));
+    let mut rollback = Server::prepare(&Program::ours(), &["--archive-restore-on-start", "yes"]);
+    assert!(archive.restore_into(rollback.folder(), &[]).status.success());
+    server.boot();
+    assert!(!aside.exists());
+    server.connect().expect("SET second 2", "OK");
+    flush(&server);
+    server.kill_and_restart();
+    flush(&server);
+    assert_eq!((server.run("DBSIZE").integer(), restored_keys(&archive)), (2, 2));
+    assert_eq!(fs::read(aside).unwrap(), saved);
+    rollback = archive.boot(rollback);
+    assert_eq!(rollback.run("DBSIZE").integer(), 1);
+}
+
+#[test]
+fn a_restart_from_its_own_empty_snapshot_continues() {
+    let archive = Archive::in_directory();
+    let mut server = with_a_key(&archive, &[]);
+    for line in ["DEL first", "SAVE", "SET job 1", "DEL job"] {
+        assert!(!server.run(line).is_error(), "{line}");
+    }
+    flush(&server);
+    server.kill_and_restart();
+    server.connect().expect("SET second 2", "OK");
+    server.connect().expect("ARCHIVE FLUSH", "OK");
+    assert_eq!(restored_keys(&archive), 1);
+}
+
+#[test]
+fn a_shutdown_during_the_wait_for_the_old_writer_keeps_the_writes() {
+    let archive = Archive::in_directory();
+    with_a_key(&archive, &["--archive-interval", "600"]).kill();
+    let mut server = archive.start(&["--save", "", "--archive-restore-on-start", "yes"]);
+    for count in 2..4 {
+        assert_eq!(server.run("INCR first").integer(), count);
+        server.shut_down("NOW");
+        server.boot();
+        let reply = server.run("ARCHIVE FLUSH").to_string();
+        assert!(reply.contains("waiting"), "{reply}");
+    }
+    assert_eq!(server.run("GET first").text(), "3");
 }
