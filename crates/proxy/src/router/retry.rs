@@ -10,7 +10,7 @@ use resp::error::proxy as errors;
 
 use super::Router;
 use super::outcome::timed_out;
-use crate::client::{Client, WINDOW_BYTES};
+use crate::client::{Client, Outage, WINDOW_BYTES};
 use crate::frame;
 use crate::part::{Form, State, Target};
 use crate::stats::Stat;
@@ -72,6 +72,12 @@ impl Router {
                 let nil = timed_out(client.out.proto);
                 client.update(index, State::Failed, |part| part.set_reply(nil));
             } else if is_late && part.retries >= FREE_RETRIES {
+                if self.shared.settings.closes_on_unknown_outcome && client.outage == Outage::Held {
+                    // Job workers exit on `TRYAGAIN`, and reconnect after a disconnection.
+                    self.stats.add(Stat::Failed, 1);
+                    client.outage = Outage::Fatal;
+                    break;
+                }
                 client.recovery.gave_up_at = Some(self.now);
                 self.give_up(client, index, "the topology does not list the node that it was redirected to");
             } else {

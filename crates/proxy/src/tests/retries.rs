@@ -337,3 +337,17 @@ fn unknown_outcome_close_disconnects_after_the_earlier_replies() {
     rig.serve(1, &["GET {b}2"], "$-1");
     assert_eq!(rig.replies(reader), "$-1");
 }
+
+#[test]
+fn unknown_outcome_close_disconnects_when_an_outage_outlasts_the_wait() {
+    for request in ["GET a", "INCR a", "BLPOP a 0"] {
+        let mut rig = Rig::cluster(&[("unknown-outcome", "close"), ("failover-wait", "2")]);
+        let client = rig.client();
+        rig.down.push(3);
+        rig.send(client, &[request]);
+        rig.pass(1000);
+        assert!(rig.is_open(client));
+        rig.pass(2000);
+        assert_eq!((rig.is_open(client), rig.replies(client)), (false, String::new()));
+    }
+}
