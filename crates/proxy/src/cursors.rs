@@ -9,19 +9,27 @@ use crate::topology::Instance;
 /// At least the latest `N` cursors, each by a hash of its command, database, key and value.
 #[derive(Default)]
 pub struct Cursors<const N: usize> {
-    newer: BTreeMap<u64, Instance>,
-    older: BTreeMap<u64, Instance>,
+    /// With the number of scans that are at the cursor. Scans of the same data get the same cursors.
+    newer: BTreeMap<u64, (Instance, u8)>,
+    older: BTreeMap<u64, (Instance, u8)>,
 }
 
 impl<const N: usize> Cursors<N> {
     pub fn insert(&mut self, cursor: u64, issuer: Instance) {
+        let known = self.newer.remove(&cursor).or_else(|| self.older.remove(&cursor));
+        let scans = known.filter(|(server, _)| *server == issuer).map_or(0, |(_, scans)| scans);
         if self.newer.len() >= N {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(cursor, issuer);
+        self.newer.insert(cursor, (issuer, scans.saturating_add(1)));
     }
 
     pub fn take(&mut self, cursor: u64) -> Option<Instance> {
-        self.newer.remove(&cursor).or(self.older.remove(&cursor))
+        let cursors = if self.newer.contains_key(&cursor) { &mut self.newer } else { &mut self.older };
+        let (issuer, scans) = cursors.remove(&cursor)?;
+        if scans > 1 {
+            cursors.insert(cursor, (issuer, scans - 1));
+        }
+        Some(issuer)
     }
 }

@@ -133,3 +133,19 @@ fn a_key_that_a_migration_s_target_cannot_track_is_invalidated_at_once() {
     rig.serve(2, &["CLIENT CACHING YES", "ASKING", "GET b"], "+OK|+OK|$1|B");
     assert!(rig.replies(client).ends_with("$1|B|>2|$10|invalidate|*1|$1|b"));
 }
+
+#[test]
+fn every_scan_that_is_at_the_same_cursor_starts_again() {
+    let mut rig = Rig::cluster(&[]);
+    for client in [rig.client(), rig.client()] {
+        rig.send(client, &["SSCAN b 0"]);
+        rig.serve(1, &["SSCAN b 0"], "*2|$1|7|*0");
+    }
+    rig.set_primaries([4, 2, 3]);
+    for client in [rig.client(), rig.client()] {
+        rig.send(client, &["SSCAN b 7"]);
+        rig.serve(4, &["SSCAN b 7"], "*2|$1|0|*0");
+        rig.serve(4, &["SSCAN b 0"], "*2|$1|9|*0");
+        assert_eq!(rig.replies(client), "*2|$1|9|*0");
+    }
+}
