@@ -8,7 +8,7 @@ use discovery::Address;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     Same,
-    /// A known node has slots, but few of the known primaries are listed. The node may have been reset and reused.
+    /// A known node has slots, but few of the known primaries and nodes are listed. It may have been reset and reused.
     Doubtful,
     Foreign,
 }
@@ -31,11 +31,8 @@ impl Identity {
             (Identity::Cluster { nodes, owners }, Identity::Cluster { nodes: listed, owners: serving })
                 if !nodes.is_disjoint(serving) =>
             {
-                if owners.intersection(listed).count() * 2 > owners.len() {
-                    Relation::Same
-                } else {
-                    Relation::Doubtful
-                }
+                let lists_most = |known: &BTreeSet<String>| known.intersection(listed).count() * 2 > known.len();
+                if lists_most(owners) || lists_most(nodes) { Relation::Same } else { Relation::Doubtful }
             }
             (Identity::Group { run_ids, servers, .. }, Identity::Group { run_ids: listed, primary, .. })
                 if !run_ids.is_disjoint(listed) || servers.contains(primary) =>

@@ -227,3 +227,14 @@ fn a_user_that_one_node_lacks_is_reported_until_it_is_added() {
         );
     }
 }
+
+#[test]
+fn one_of_two_primaries_can_be_forgotten_right_after_its_failover() {
+    let mut scene = Scene::new("host:1");
+    let kept = "id1 host:1@0 master - 0 0 1 connected 0-99";
+    let old = "id2 host:2@0 master - 0 0 2 connected 100-16383\nid3 host:3@0 slave id2 0 0 2 connected";
+    scene.run(100, |_, _| bulk(&format!("{kept}\n{old}")));
+    assert_eq!(scene.primaries(), "host:1 host:2");
+    scene.run(1500, |_, _| bulk(&format!("{kept}\nid3 host:3@0 master - 0 0 3 connected 100-16383")));
+    assert_eq!(scene.primaries(), "host:1 host:3");
+}
