@@ -8,7 +8,7 @@ use discovery::Address;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     Same,
-    /// A known node has slots, but few of the known primaries and nodes are listed. It may have been reset and reused.
+    /// It lists only some of the known nodes, which may have been reset and reused.
     Doubtful,
     Foreign,
 }
@@ -28,11 +28,15 @@ impl Identity {
     pub fn relation(&self, later: &Identity) -> Relation {
         match (self, later) {
             (Identity::None, _) => Relation::Same,
-            (Identity::Cluster { nodes, owners }, Identity::Cluster { nodes: listed, owners: serving })
-                if !nodes.is_disjoint(serving) =>
-            {
+            (Identity::Cluster { nodes, owners }, Identity::Cluster { nodes: listed, owners: serving }) => {
                 let lists_most = |known: &BTreeSet<String>| known.intersection(listed).count() * 2 > known.len();
-                if lists_most(owners) || lists_most(nodes) { Relation::Same } else { Relation::Doubtful }
+                // A reset node keeps its ID, so more evidence is needed if only new nodes have slots.
+                let known_node_serves = !nodes.is_disjoint(serving);
+                match (known_node_serves, lists_most(owners), lists_most(nodes)) {
+                    (true, true, _) | (true, _, true) | (_, true, true) => Relation::Same,
+                    (false, _, false) if owners.is_disjoint(listed) => Relation::Foreign,
+                    _ => Relation::Doubtful,
+                }
             }
             (Identity::Group { run_ids, servers, .. }, Identity::Group { run_ids: listed, primary, .. })
                 if !run_ids.is_disjoint(listed) || servers.contains(primary) =>

@@ -238,3 +238,17 @@ fn one_of_two_primaries_can_be_forgotten_right_after_its_failover() {
     scene.run(1500, |_, _| bulk(&format!("{kept}\nid3 host:3@0 master - 0 0 3 connected 100-16383")));
     assert_eq!(scene.primaries(), "host:1 host:3");
 }
+
+#[test]
+fn slots_are_followed_to_unseen_nodes_but_a_reused_replica_is_not() {
+    let known = "id1 host:1@0 master - 0 0 1 connected 0-16383\nid2 host:2@0 slave id1 0 0 1 connected";
+    for (kept, ms, primary) in
+        [(1..3, 1500, "host:3"), (1..2, 1500, "host:1"), (1..2, 12_000, "host:3"), (2..3, 30_000, "host:1")]
+    {
+        let mut scene = Scene::new("host:1");
+        scene.run(100, |_, _| bulk(known));
+        let replicas: Vec<_> = kept.map(|n| format!("id{n} host:{n}@0 slave id3 0 0 2 connected\n")).collect();
+        scene.run(ms, |_, _| bulk(&(replicas.concat() + "id3 host:3@0 master - 0 0 2 connected 0-16383")));
+        assert_eq!(scene.primaries(), primary, "{replicas:?} after {ms} ms");
+    }
+}
