@@ -40,8 +40,8 @@ pub enum Check {
     Succeeds,
     /// Any reply but one that demands a password or rejects the connection.
     Admitted,
-    /// `ROLE` does not contradict the topology.
-    Role,
+    /// `ROLE` does not contradict the topology, which has this primary.
+    Role(Address),
     /// `CLIENT ID`, which may be forbidden.
     Id,
     /// `CLUSTER MYID`, which may be forbidden, names this node.

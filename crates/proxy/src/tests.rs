@@ -7,4 +7,5 @@ mod monitor;
 mod order;
 mod retries;
 mod rig;
+mod sentinel;
 mod state;

@@ -94,7 +94,7 @@ impl Router {
         }
         match topology.kind {
             Kind::Cluster if link.to_replica => link.greet(&["READONLY"], Check::Succeeds),
-            Kind::Sentinel => link.greet(&["ROLE"], Check::Role),
+            Kind::Sentinel => link.greet(&["ROLE"], Check::Role(topology.nodes[0].address.clone())),
             _ => {}
         }
         link

@@ -1,6 +1,8 @@
 //! What arrives on a link: confirmations of its greeting, replies, messages and invalidations, and its end.
 
-use discovery::{Refusal, Role};
+use std::net::IpAddr;
+
+use discovery::{Address, Refusal, Role};
 use newtypes::LogLevel;
 use resp::error::cluster;
 
@@ -282,9 +284,13 @@ fn confirm(link: &mut Link, check: &Check, frame: &[u8]) -> Result<(), End> {
     let is_shut_out = is_turned_away(frame) || frame::error_code(frame) == Some(b"NOAUTH");
     match (frame::error(frame), check) {
         (Some(error), _) if is_shut_out || *check == Check::Succeeds => return Err(rejection(frame, error)),
-        (None, Check::Role) => match Role::parse(&frame::decode(frame)) {
+        (None, Check::Role(expected)) => match Role::parse(&frame::decode(frame)) {
             Ok(Role::Primary) if !link.to_replica => {}
-            Ok(Role::Replica { is_connected: true, .. }) if link.to_replica => {}
+            Ok(Role::Replica { is_connected: true, primary }) if link.to_replica => {
+                if !may_be_same(&primary, expected) {
+                    return Err(End::Failed(format!("it is a replica of {primary}, not of {expected}")));
+                }
+            }
             _ => return Err(End::Failed("its role is not the one that the Sentinels report".to_owned())),
         },
         (error, Check::Node(id))
@@ -298,6 +304,15 @@ fn confirm(link: &mut Link, check: &Check, frame: &[u8]) -> Result<(), End> {
         _ => {}
     }
     Ok(())
+}
+
+/// A replica may know its primary by a host name that the Sentinels report as an IP address, or the reverse.
+fn may_be_same(one: &Address, other: &Address) -> bool {
+    let (Address::Tcp { host, port }, Address::Tcp { host: other_host, port: other_port }) = (one, other) else {
+        return one == other;
+    };
+    let ip = |host: &str| host.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+    port == other_port && ip(host).zip(ip(other_host)).is_none_or(|(one, other)| one == other)
 }
 
 /// How a link ends after this error: for now, or for good.
