@@ -1,9 +1,9 @@
 //! Which commands a Lua script may call, judged by its tokens.
 //!
-//! This protects applications from a mistake, and is no sandbox: a script can build a command's name at run time. Time
-//! and memory are nearly linear in the text, and bounded by `MOST_TOKENS`.
+//! Any use of the server's API that is not understood counts as a call of an unknown command. Time and memory are nearly
+//! linear in the text, and bounded by `MOST_TOKENS`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A longer text counts as an indirect call.
 const MOST_TOKENS: usize = 1 << 20;
@@ -11,12 +11,15 @@ const MOST_TOKENS: usize = 1 << 20;
 /// What the text shows.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Calls<'a> {
-    /// The strings that may be names of commands.
+    /// The names of the commands that are called.
     pub commands: Vec<&'a [u8]>,
-    /// Some call does not name its command in place, so any string or argument may be one.
+    /// The first argument of each of `commands`, if it is a literal.
+    pub arguments: Vec<Option<&'a [u8]>>,
+    /// The script's first argument is the name of a command that it calls.
+    pub calls_argument: bool,
+    /// It may call any other command too.
     pub is_indirect: bool,
     pub catches_errors: bool,
-    pub uses_declared_keys: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,66 +39,137 @@ pub fn calls<'a>(code: &'a [u8], function: Option<&[u8]>) -> Calls<'a> {
     }
     let tokens = function.and_then(|name| reachable(&all, name)).unwrap_or(all);
     let mut calls = Calls::default();
-    for at in 0..tokens.len() {
-        match tokens[at..] {
-            [Sign(b'.'), Word(b"call" | b"pcall"), Sign(b'('), Text(name), Sign(b',' | b')'), ..] => {
-                calls.commands.push(name)
+    // The names of the API's table, and those of its `call` and `pcall`.
+    let (mut tables, mut callers) = (BTreeSet::from([&b"redis"[..], b"server"]), BTreeSet::new());
+    for (at, token) in tokens.iter().enumerate() {
+        let (before, &Word(word), after) = (&tokens[..at], token, &tokens[at + 1..]) else { continue };
+        calls.catches_errors |= matches!(word, b"pcall" | b"xpcall" | b"coroutine");
+        let is_field = matches!(before, [.., Word([b'A'..=b'z', ..]) | Sign(b')' | b']'), Sign(b'.')]);
+        if is_field || matches!(after, [Sign(b'='), ..]) {
+            continue;
+        }
+        calls.is_indirect |= matches!(word, b"_G" | b"getfenv" | b"setfenv" | b"load" | b"loadstring");
+        let (is_caller, rest) = match after {
+            _ if callers.contains(word) && tables.contains(word) => (false, &[][..]),
+            _ if callers.contains(word) => (true, after),
+            _ if !tables.contains(word) => continue,
+            [Sign(b'.'), Word(b"call" | b"pcall"), rest @ ..] => (true, rest),
+            [Sign(b'.'), Word(_), ..] => continue,
+            _ => (false, after),
+        };
+        match (before, rest) {
+            ([.., Word(b"local"), Word(alias), Sign(b'=')], [Word(_) | Sign(b';'), ..]) => {
+                let names = if is_caller { &mut callers } else { &mut tables };
+                names.insert(*alias);
             }
-            [Sign(b'.'), Word(b"call" | b"pcall"), ..] | [Word(b"redis" | b"server"), Sign(b'['), ..] => {
-                calls.is_indirect = true
-            }
-            [Word(b"pcall" | b"xpcall") | Text(b"pcall"), ..] => calls.catches_errors = true,
-            [Word(b"KEYS"), ..] if function.is_none() => calls.uses_declared_keys = true,
-            [Word(b"keys" | b"KEYS"), Sign(b'[' | b')'), ..] if function.is_some() => calls.uses_declared_keys = true,
-            _ => {}
+            _ if is_caller => calls.record(rest),
+            _ => calls.is_indirect = true,
         }
     }
-    if calls.is_indirect {
-        calls.commands =
-            tokens.iter().filter_map(|token| if let Text(text) = token { Some(*text) } else { None }).collect();
-    }
+    calls.is_indirect |= calls.calls_argument && (function.is_some() || !keeps_first_argument(&tokens));
     calls
 }
 
-/// The top-level statements that name the function, and those that define a name which these use.
-fn reachable<'a>(tokens: &[Token<'a>], function: &[u8]) -> Option<Vec<Token<'a>>> {
-    let mut statements = statements(tokens);
-    let mut definitions: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();
-    let mut due = Vec::new();
-    for (index, statement) in statements.iter().enumerate() {
-        let head = statement.iter().take_while(|token| !matches!(token, Sign(b'=' | b'(' | b'{'))).count();
-        let is_registration = statement.contains(&Word(b"register_function"));
-        if is_registration
-            && statement.iter().any(|token| matches!(token, Text(name) if name.eq_ignore_ascii_case(function)))
-        {
-            due.push(index);
-        }
-        let is_block = matches!(statement[0], Word(b"do" | b"if" | b"for" | b"while" | b"repeat"));
-        let defining = if is_block {
-            statement
-        } else if is_registration {
-            &[][..]
-        } else {
-            &statement[..head]
-        };
-        for token in defining {
-            if let Word(name) = token
-                && !matches!(*name, b"local" | b"function")
-            {
-                definitions.entry(name).or_default().push(index);
+impl<'a> Calls<'a> {
+    /// Reads what follows `redis.call`.
+    fn record(&mut self, tokens: &[Token<'a>]) {
+        let (name, argument) = match *tokens {
+            [Sign(b'('), Text(name), Sign(b','), Text(argument), Sign(b',' | b')'), ..] => (name, Some(argument)),
+            [Sign(b'('), Text(name), Sign(b',' | b')'), ..] | [Text(name), ..] => (name, None),
+            [Sign(b'('), Word(b"ARGV"), Sign(b'['), Word(b"1"), Sign(b']'), Sign(b',' | b')'), ..]
+            | [Sign(b'('), Word(b"unpack"), Sign(b'('), Word(b"ARGV"), Sign(b')'), Sign(b')'), ..] => {
+                self.calls_argument = true;
+                return;
             }
+            _ => {
+                self.is_indirect = true;
+                return;
+            }
+        };
+        self.commands.push(name);
+        self.arguments.push(argument);
+    }
+}
+
+/// Whether `ARGV[1]` and `unpack` are only read.
+fn keeps_first_argument(tokens: &[Token<'_>]) -> bool {
+    (0..tokens.len()).all(|at| match tokens.split_at(at) {
+        ([.., Sign(b'(')], [Word(b"ARGV"), Sign(b'['), ..] | [Word(b"unpack"), Sign(b'('), ..])
+        | ([.., Sign(b',')], [Word(b"unpack"), Sign(b'('), ..])
+        | ([.., Word(b"unpack"), Sign(b'(')] | [.., Sign(b'#')], _)
+        | (_, [Word(b"ARGV"), Sign(b'['), Word([b'2'..=b'9']), Sign(b']'), ..]) => true,
+        (_, rest) => !matches!(rest[0], Word(b"ARGV" | b"unpack")),
+    })
+}
+
+/// The function's registration, and the top-level functions and constants that it uses. `None` if any code of the library
+/// may run: the registration is indirect, or the function uses a variable in which other code could store a function.
+fn reachable<'a>(tokens: &[Token<'a>], function: &[u8]) -> Option<Vec<Token<'a>>> {
+    let (statements, assignments) = (statements(tokens), assignments(tokens));
+    let mut definitions = BTreeMap::new();
+    for &statement in &statements {
+        match *statement {
+            [Word(b"local"), Word(b"function"), Word(name), ..]
+            | [Word(b"local"), Word(name), Sign(b'='), Word(b"function" | [b'0'..=b'9', ..]) | Text(_), ..] => {
+                definitions.insert(name, Some(statement).filter(|_| assignments.get(name) == Some(&1)));
+            }
+            [Word(b"local"), ref rest @ ..] => definitions.extend(name_list(rest.iter()).map(|name| (name, None))),
+            _ => {}
         }
     }
+    let registers =
+        |statement: &&[Token<'_>]| registered(statement).is_some_and(|name| name.eq_ignore_ascii_case(function));
+    let mut due: Vec<_> = statements.into_iter().filter(registers).collect();
     let mut reached = Vec::new();
-    while let Some(index) = due.pop() {
-        for &token in std::mem::take(&mut statements[index]) {
-            reached.push(token);
-            if let Word(name) = token {
-                due.extend(definitions.remove(name).unwrap_or_default());
+    while let Some(statement) = due.pop() {
+        reached.extend_from_slice(statement);
+        for token in statement {
+            if let Word(name) = token
+                && let Some(definition) = definitions.remove(name)
+            {
+                due.push(definition?);
             }
         }
     }
     (!reached.is_empty()).then_some(reached)
+}
+
+/// The literal name under which a statement registers a function.
+fn registered<'a>(statement: &[Token<'a>]) -> Option<&'a [u8]> {
+    let [Word(b"redis" | b"server"), Sign(b'.'), Word(b"register_function"), rest @ ..] = statement else {
+        return None;
+    };
+    if let [Sign(b'('), Text(name), Sign(b','), ..] = *rest {
+        return Some(name);
+    }
+    rest.windows(4).take_while(|field| field[0] != Word(b"function")).find_map(|field| match *field {
+        [Word(b"function_name"), Sign(b'='), Text(name), Sign(b',' | b'}')] => Some(name),
+        _ => None,
+    })
+}
+
+/// How often each name may be given a value, in any scope.
+fn assignments<'a>(tokens: &[Token<'a>]) -> BTreeMap<&'a [u8], usize> {
+    let mut counts = BTreeMap::new();
+    let mut count = |name| *counts.entry(name).or_default() += 1;
+    for at in 0..tokens.len() {
+        match tokens[at..] {
+            [Word(b"function"), Word(name), ..] => count(name),
+            [Sign(b'='), next, ..] if next != Sign(b'=') => name_list(tokens[..at].iter().rev()).for_each(&mut count),
+            _ => {}
+        }
+    }
+    counts
+}
+
+/// The names in a leading `a, b, c`.
+fn name_list<'t, 'a: 't>(mut tokens: impl Iterator<Item = &'t Token<'a>>) -> impl Iterator<Item = &'a [u8]> {
+    let mut has_more = true;
+    std::iter::from_fn(move || {
+        let &Word(name) = tokens.next().filter(|_| has_more)? else { return None };
+        has_more = tokens.next() == Some(&Sign(b','));
+        Some(name)
+    })
 }
 
 /// Outside brackets and blocks, a statement begins where a word follows a complete expression.
@@ -169,8 +243,21 @@ mod tests {
     }
 
     #[test]
-    fn after_an_indirect_call_any_string_may_be_a_command() {
-        assert_eq!(commands("local run = redis.call return run('A', 'B')", None), "A B");
+    fn local_aliases_are_followed() {
+        assert_eq!(commands("local r = redis local run = r.call return run('A', 'B')", None), "A");
+        assert!(calls(b"local r = redis return r['call']('A')", None).is_indirect);
+    }
+
+    #[test]
+    fn a_function_that_cannot_be_traced_has_the_calls_of_its_library() {
+        let code = "local function size() return redis.call('DBSIZE') end
+            local function add(name, f) redis.register_function(name, f) end
+            local hook
+            local function set(f) hook = f end
+            add('size', size) set(size)
+            redis.register_function('hooked', function() return hook() end)
+            redis.register_function('help', function() return {'size'} end)";
+        assert_eq!(["size", "hooked", "help"].map(|name| commands(code, Some(name))), ["DBSIZE", "DBSIZE", ""]);
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! Such a script runs on one shard. A node fails it when it names a key of another, so its success means that it has
 //! seen all that it asked for. The proxy refuses the two kinds for which that does not hold: scripts that use the whole
-//! keyspace, such as with `KEYS`, and scripts that could catch the node's error.
+//! keyspace, such as with `KEYS`, and scripts that could catch the node's error. It also refuses a script unless it
+//! can identify every command in it.
 
 use resp::error::{proxy as errors, script};
 use resp::{Args, Error, Value};
@@ -73,18 +74,27 @@ fn library_of<'a>(libraries: &'a Value, name: &[u8]) -> Option<&'a [u8]> {
 
 fn judge(router: &Router, calls: &Calls<'_>, args: Args<'_>) -> Result<(), Error> {
     let shared = &router.shared;
-    let names = calls.commands.iter().copied().chain(args.from(3).iter().filter(|_| calls.is_indirect));
-    let mut ids = names.filter_map(|name| shared.registry.command(name)).peekable();
-    let is_opaque = calls.is_indirect && ids.peek().is_none();
-    let is_partial = ids.any(|id| {
-        let row = shared.registry.row(id);
-        let spans_shards = matches!(shared.handling[id.index()].class, Class::Primaries(_) | Class::Scan);
-        // A script that takes its keys from the declared ones has none to access.
-        spans_shards || (row.has_keys() && calls.catches_errors && !calls.uses_declared_keys)
-    });
-    if is_partial || (is_opaque && !calls.uses_declared_keys) {
+    let passed = args.from(3).iter().next().filter(|_| calls.calls_argument).map(|name| (name, None));
+    let mut all = calls.commands.iter().copied().zip(calls.arguments.iter().copied()).chain(passed);
+    if calls.is_indirect || !all.all(|(name, argument)| is_complete(router, name, argument, calls.catches_errors)) {
         shared.log_cross_slot(errors::KEYLESS_SCRIPT.text());
         return Err(errors::KEYLESS_SCRIPT);
     }
     Ok(())
+}
+
+/// Whether the command is known to have its whole effect on one shard, or else to fail the script.
+fn is_complete(router: &Router, name: &[u8], argument: Option<&[u8]>, catches_errors: bool) -> bool {
+    let registry = &router.shared.registry;
+    let id = registry.command(name).and_then(|id| {
+        let has_subcommands = registry.subcommand(id, b"help").is_some();
+        if has_subcommands { registry.subcommand(id, argument?) } else { Some(id) }
+    });
+    id.is_some_and(|id| match router.shared.handling[id.index()].class {
+        Class::Primaries(_) | Class::Scan | Class::Subscribers(_) | Class::Refused => false,
+        Class::Info => argument.is_some_and(|section| {
+            !matches!(&section.to_ascii_lowercase()[..], b"keyspace" | b"default" | b"all" | b"everything")
+        }),
+        _ => !(catches_errors && registry.row(id).has_keys()),
+    })
 }
