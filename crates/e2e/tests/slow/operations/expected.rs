@@ -11,17 +11,11 @@ struct Expected {
     fault: &'static str,
     topologies: &'static [Topology],
     features: &'static [Feature],
-    when: When,
+    /// The steps in which it shows.
+    steps: &'static [&'static str],
     checks: &'static [Check],
     /// Texts that the finding contains, all of them.
     texts: &'static [&'static str],
-}
-
-enum When {
-    /// In one of these steps.
-    During(&'static [&'static str]),
-    /// In or after one of these steps, whose damage a later one reveals.
-    Since(&'static [&'static str]),
 }
 
 const EXPECTED: &[Expected] = &[
@@ -29,7 +23,7 @@ const EXPECTED: &[Expected] = &[
         fault: "/readyz succeeds on a cluster node that has not joined its cluster",
         topologies: &[Cluster],
         features: &[],
-        when: When::During(&["replace-replica", "replace-primary", "remove-and-return", "scale-out-and-in"]),
+        steps: &["replace-replica", "replace-primary", "remove-and-return", "scale-out-and-in"],
         checks: &[Check::Status],
         texts: &["is ready, but answers (error) CLUSTERDOWN Hash slot not served"],
     },
@@ -37,7 +31,7 @@ const EXPECTED: &[Expected] = &[
         fault: "/readyz succeeds on a primary that has restarted without its data",
         topologies: &[Sentinel],
         features: &[],
-        when: When::During(&["primary-crashes", "primary-dies", "primary-loses-disk", "host-dies"]),
+        steps: &["primary-crashes", "primary-dies", "primary-loses-disk", "host-dies"],
         checks: &[Check::Status],
         texts: &["Server", "is ready, but answers (nil)"],
     },
@@ -45,31 +39,15 @@ const EXPECTED: &[Expected] = &[
         fault: "a site that has not received its data yet serves clients and is ready",
         topologies: ANY,
         features: &[Sites],
-        when: When::During(&["rebuild-site"]),
+        steps: &["rebuild-site"],
         checks: &[Check::Status],
         texts: &["Remote", "is ready, but answers (nil)"],
-    },
-    Expected {
-        fault: "Sentinels that are replaced or get new IDs keep their witness seats, until no majority is left",
-        topologies: &[Sentinel],
-        features: &[Durability],
-        when: When::Since(&["replace-sentinels", "regenerate-config"]),
-        checks: &[Check::Service, Check::Health],
-        texts: &["no majority of the witnesses"],
-    },
-    Expected {
-        fault: "without a witness majority, CONFIG SET durability async replies OK on the primary and has no effect",
-        topologies: &[Sentinel],
-        features: &[Durability],
-        when: When::Since(&["replace-sentinels", "regenerate-config"]),
-        checks: &[Check::Procedure],
-        texts: &["durability can be switched off only on the primary that leads"],
     },
     Expected {
         fault: "a node that is added again within a minute of del-node does not join, although add-node succeeds",
         topologies: &[Cluster],
         features: &[],
-        when: When::During(&["remove-and-return"]),
+        steps: &["remove-and-return"],
         checks: &[Check::Health],
         texts: &["knows 5 of 6 nodes"],
     },
@@ -78,11 +56,7 @@ const EXPECTED: &[Expected] = &[
 /// The known fault that explains a finding in the last of `steps`.
 pub fn fault(setup: &Setup, steps: &[&str], finding: &Finding) -> Option<&'static str> {
     let matches = |expected: &&Expected| {
-        let is_due = match expected.when {
-            When::During(names) => steps.last().is_some_and(|step| names.contains(step)),
-            When::Since(names) => steps.iter().any(|step| names.contains(step)),
-        };
-        is_due
+        steps.last().is_some_and(|step| expected.steps.contains(step))
             && setup.matches(expected.topologies, expected.features)
             && expected.checks.contains(&finding.check)
             && expected.texts.iter().all(|text| finding.detail.contains(text))
@@ -93,10 +67,9 @@ pub fn fault(setup: &Setup, steps: &[&str], finding: &Finding) -> Option<&'stati
 #[test]
 fn an_entry_matches_only_its_own_steps_and_texts() {
     for expected in EXPECTED {
-        let (When::During(names) | When::Since(names)) = expected.when;
         let setup = Setup::full(expected.topologies[0]);
         let finding = expected.checks[0].failed(expected.texts.join(" "));
-        for name in names {
+        for name in expected.steps {
             assert_eq!(fault(&setup, &[Step::named(name).name], &finding), Some(expected.fault));
             assert_eq!(fault(&setup, &[name], &finding.check.failed("another symptom")), None);
         }
