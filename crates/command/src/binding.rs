@@ -5,13 +5,13 @@
 
 use crate::context::Handler;
 
-/// What a unit locks (`docs/internals/engine.md` has the table).
+/// What an operation locks (`docs/internals/engine.md` has the table).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Class {
     /// The shards of the keys that its key specification names.
     Keys,
     /// The whole keyspace, alone.
-    World,
+    Global,
     /// The shards of its keys; the whole keyspace where a pattern among its arguments names further keys (SORT).
     Patterns,
     /// One shard after the other (SCAN, RANDOMKEY).
@@ -39,6 +39,6 @@ pub const fn keys(name: &'static str, handler: Handler) -> Binding {
 }
 
 /// A command that needs the whole keyspace.
-pub const fn world(name: &'static str, handler: Handler) -> Binding {
-    Binding { name, class: Class::World, handler }
+pub const fn global(name: &'static str, handler: Handler) -> Binding {
+    Binding { name, class: Class::Global, handler }
 }

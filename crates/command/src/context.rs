@@ -229,7 +229,7 @@ impl<'a> Context<'a, '_> {
         if typed.eq_ignore_ascii_case(original) { typed } else { original }
     }
 
-    /// The unit's time.
+    /// The operation's time.
     pub fn now(&self) -> UnixMillis {
         self.space.now
     }

@@ -1,4 +1,4 @@
-//! What a unit did, as data.
+//! What an operation did, as data.
 //!
 //! Journal, AOF, replicas, WATCH, keyspace notifications and blocked clients all read this one record, so they cannot
 //! disagree. A handler says three things: *that* it changed something ([`Context::changed`](crate::context::Context::changed)),
@@ -9,12 +9,12 @@
 //!   main:   the command verbatim | rewritten as one or more commands | nothing
 //! ```
 //!
-//! A unit without a change propagates nothing, unless it is forced to (`FLUSHALL` of an empty server).
+//! An operation without a change propagates nothing, unless it is forced to (`FLUSHALL` of an empty server).
 //!
-//! What is propagated is written straight into the unit's log ([`journal::Unit`]), which the journal takes as it is.
+//! What is propagated is written straight into the operation's log ([`journal::Operation`]), which the journal takes as it is.
 
 use bytes::Bytes;
-use journal::{Kind, Unit};
+use journal::{Kind, Operation};
 use keyspace::DbIndex;
 use resp::args::Args;
 use resp::reply::Reply;
@@ -105,7 +105,7 @@ impl Event {
     }
 }
 
-/// A reply that is worked out when the unit has given its shards back: by a command that reads, and has taken along what it needs.
+/// A reply that is worked out when the operation has given its shards back: by a command that reads, and has taken along what it needs.
 pub struct Later(Box<dyn FnOnce(&mut Reply)>);
 
 impl Later {
@@ -121,7 +121,7 @@ impl std::fmt::Debug for Later {
     }
 }
 
-/// The record of one command's effects, behind those that its unit has logged before. Reused from command to command.
+/// The record of one command's effects, behind those that its operation has logged before. Reused from command to command.
 #[derive(Default, Debug)]
 pub struct Effects {
     /// How many changes there were: what `rdb_changes_since_last_save` counts.
@@ -138,8 +138,8 @@ pub struct Effects {
     pub log: Vec<String>,
     /// The reply, if it is not there yet.
     pub later: Option<Later>,
-    /// What the unit logs: its commands write into it, one after the other.
-    pub unit: Unit,
+    /// What the operation logs: its commands write into it, one after the other.
+    pub operation: Operation,
     /// Where the records of the command in progress begin.
     first: usize,
     /// Nobody reads the journal: nothing is written.
@@ -152,14 +152,14 @@ impl Effects {
     /// A command begins, with these arguments; `awake` is whether anybody reads the journal.
     #[inline(always)]
     pub fn begin(&mut self, args: &Args<'_>, awake: bool) {
-        self.first = self.unit.len();
+        self.first = self.operation.len();
         self.asleep = !awake;
         if let Some(memory) = args.memory() {
             self.memory = Some(memory.clone());
         }
     }
 
-    /// Forgets everything but what the unit logs, keeping the memory.
+    /// Forgets everything but what the operation logs, keeping the memory.
     #[inline(always)]
     pub fn clear(&mut self) {
         self.dirty = 0;
@@ -209,12 +209,12 @@ impl Effects {
         self.propagate = Propagate::Nothing;
     }
 
-    /// The command has ended: the unit's log has what it propagates. Answers where that begins.
+    /// The command has ended: the operation's log has what it propagates. Answers where that begins.
     #[inline(always)]
     pub fn settle(&mut self, db: DbIndex, row: &Row, args: &Args<'_>) -> usize {
         match self.propagate {
             _ if self.asleep => {}
-            Propagate::Nothing => self.unit.truncate(self.first),
+            Propagate::Nothing => self.operation.truncate(self.first),
             Propagate::Rewritten => {}
             Propagate::Verbatim if self.dirty > 0 || self.forced => self.record_verbatim(db, row, args),
             Propagate::Verbatim => {}
@@ -229,18 +229,18 @@ impl Effects {
     fn record_verbatim(&mut self, db: DbIndex, row: &Row, args: &Args<'_>) {
         let is_called = |name: &str| args.at(0).eq_ignore_ascii_case(name.as_bytes());
         if is_called(row.fullname) || row.parent().is_some_and(is_called) {
-            return self.unit.request(db, args);
+            return self.operation.request(db, args);
         }
         // It was renamed here, which a replica, and the next start, may not know.
         let name = row.parent().unwrap_or(row.fullname).as_bytes();
         let words: Vec<&[u8]> = std::iter::once(name).chain(args.from(1).iter()).collect();
-        self.unit.command(db, Kind::Command, &words, self.memory.as_ref());
+        self.operation.command(db, Kind::Command, &words, self.memory.as_ref());
     }
 
     fn record(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
         if !self.asleep {
             let kind = if stream_only { Kind::StreamOnly } else { Kind::Command };
-            self.unit.command(db, kind, args, self.memory.as_ref());
+            self.operation.command(db, kind, args, self.memory.as_ref());
         }
     }
 }

@@ -63,7 +63,7 @@ pub fn find(name: &str) -> Option<&'static Binding> {
 /// What a command with these arguments locks: [`Class::Patterns`] is decided here.
 pub fn class_of(class: Class, args: &Args<'_>) -> Class {
     match class {
-        Class::Patterns if keys::sort::names_further_keys(args) => Class::World,
+        Class::Patterns if keys::sort::names_further_keys(args) => Class::Global,
         Class::Patterns => Class::Keys,
         class => class,
     }

@@ -192,7 +192,7 @@ impl Keyspace {
             Propagate::Verbatim if effects.dirty == 0 && !effects.forced => {}
             Propagate::Verbatim => self.effects.push(words::join(&args.iter().collect::<Vec<_>>())),
             Propagate::Rewritten => {
-                for (_, _, bytes) in effects.unit.iter() {
+                for (_, _, bytes) in effects.operation.iter() {
                     let Value::Array(command) = decode(&bytes) else { panic!("a record is a request") };
                     let command: Vec<&[u8]> = command.iter().filter_map(Value::as_bytes).collect();
                     self.effects.push(words::join(&command));
@@ -226,7 +226,7 @@ impl Keyspace {
 fn plan(class: Class, row: &Row, map: ShardMap, args: &Args<'_>) -> Vec<ShardId> {
     let all = || (0..map.shards() as u16).map(ShardId).collect();
     match class {
-        Class::World | Class::Cursor | Class::Slot => all(),
+        Class::Global | Class::Cursor | Class::Slot => all(),
         Class::Free => Vec::new(),
         Class::Keys | Class::Patterns => match row.keys_of(args) {
             Ok(keys) => keys.iter().map(|at| map.of_key(args.at(at.index as usize))).collect(),

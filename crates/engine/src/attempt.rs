@@ -1,10 +1,10 @@
-//! What a parked unit keeps between two tries: its place in a queue.
+//! What a parked operation keeps between two tries: its place in a queue.
 //!
-//! Other units wait behind a place: behind the head of a shard's FIFO, behind a pass at the gate, behind a request for the
+//! Other operations wait behind a place: behind the head of a shard's FIFO, behind a pass at the gate, behind a request for the
 //! global lock. A place that its owner forgets therefore stops the server. Two properties of the type rule that out:
 //!
-//! 1. An [`Attempt`] has at most one place at a lock. A unit may need other locks when it is retried (a script that has turned out to
-//!    need the global lock, say); taking the new place gives up the old one, so a unit never waits for itself.
+//! 1. An [`Attempt`] has at most one place at a lock. An operation may need other locks when it is retried (a script that has turned out to
+//!    need the global lock, say); taking the new place gives up the old one, so an operation never waits for itself.
 //! 2. A place is given up when it is dropped: with its client, with its executor, or by [`Attempt::reset`].
 //!
 //! Its entry in the [`WaitQueue`] is dropped in the same way, but outlasts its places at shards and at the gate.
@@ -19,14 +19,14 @@ use crate::shard::{Shards, Turn};
 use crate::ticket::Ticket;
 use crate::wait_queue::{Cause, Conflict, WaitQueue};
 
-/// The queues in which a unit can wait.
+/// The queues in which an operation can wait.
 pub(crate) enum Queue {
     /// The FIFO of one shard.
     Shard(Arc<Shards<Shard>>, ShardId),
-    /// The closed gate. The place becomes a pass when the unit is woken.
+    /// The closed gate. The place becomes a pass when the operation is woken.
     Gate(Arc<Gate>),
     /// The queue for the global lock.
-    World(Arc<Gate>),
+    Global(Arc<Gate>),
 }
 
 /// A ticket in a queue; dropping it removes the ticket and wakes the next in line.
@@ -50,7 +50,7 @@ impl Queue {
     fn cancel(self, ticket: u64) {
         match self {
             Queue::Shard(shards, shard) => shards.cancel(Turn { shard, ticket }),
-            Queue::Gate(gate) | Queue::World(gate) => gate.cancel(ticket),
+            Queue::Gate(gate) | Queue::Global(gate) => gate.cancel(ticket),
         }
     }
 }
@@ -69,63 +69,63 @@ impl Drop for Wait {
     }
 }
 
-/// A unit's tries to get its locks; kept by the unit while it is parked.
+/// An operation's tries to get its locks; kept by the operation while it is parked.
 pub struct Attempt {
     place: Place,
-    /// How often the unit has been parked at a shard.
+    /// How often the operation has been parked at a shard.
     pub(crate) parked: u32,
     wait: Option<Box<Wait>>,
 }
 
 impl Attempt {
-    /// The first try of a unit. `ticket` is unique among the units that may be parked at the same time.
+    /// The first try of an operation. `ticket` is unique among the operations that may be parked at the same time.
     pub fn new(ticket: u64) -> Self {
         Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None }
     }
 
-    /// Whether the unit is in the queue of a lock, so that it will be woken.
+    /// Whether the operation is in the queue of a lock, so that it will be woken.
     #[inline]
     pub fn is_queued(&self) -> bool {
         self.place.queue.is_some()
     }
 
-    /// Whether the unit waits for the global lock, or at the gate for another unit that does.
+    /// Whether the operation waits for the global lock, or at the gate for another operation that does.
     #[inline]
     pub fn waits_for_all(&self) -> bool {
-        matches!(self.place.queue, Some(Queue::Gate(_) | Queue::World(_)))
+        matches!(self.place.queue, Some(Queue::Gate(_) | Queue::Global(_)))
     }
 
-    /// Whether the unit is in the queue for the global lock.
+    /// Whether the operation is in the queue for the global lock.
     #[inline]
-    pub fn waits_for_world(&self) -> bool {
-        matches!(self.place.queue, Some(Queue::World(_)))
+    pub fn waits_for_global_lock(&self) -> bool {
+        matches!(self.place.queue, Some(Queue::Global(_)))
     }
 
-    /// Whether the unit is in the queue of a lock or in the wait queue.
+    /// Whether the operation is in the queue of a lock or in the wait queue.
     #[inline]
     pub fn is_waiting(&self) -> bool {
         self.is_queued() || self.wait.is_some()
     }
 
-    /// The shard that the unit is parked at.
+    /// The shard that the operation is parked at.
     pub fn shard(&self) -> Option<ShardId> {
         self.turn().map(|turn| turn.shard)
     }
 
-    /// Whether the unit's entry in the wait queue may depend on the end of this long script.
+    /// Whether the operation's entry in the wait queue may depend on the end of this long script.
     pub fn waits_for_script(&self, script: u64) -> bool {
         let depends = |wait: &Wait| wait.cause == Cause::Script(script) || wait.is_stalled;
         !self.is_queued() && self.wait.as_deref().is_some_and(depends)
     }
 
-    /// Records whether the eviction that the unit waits for finds no key. Any long script may hold them.
+    /// Records whether the eviction that the operation waits for finds no key. Any long script may hold them.
     pub fn set_stalled(&mut self, is_stalled: bool) {
         if let Some(wait) = &mut self.wait {
             wait.is_stalled = is_stalled;
         }
     }
 
-    /// The unit has run or was given up: it leaves its queue, and the owner's next unit starts afresh.
+    /// The operation has run or was given up: it leaves its queue, and the owner's next operation starts afresh.
     #[inline]
     pub fn reset(&mut self) {
         self.leave();
@@ -148,7 +148,7 @@ impl Attempt {
         self.place.ticket
     }
 
-    /// The unit's place at a shard.
+    /// The operation's place at a shard.
     pub(crate) fn turn(&self) -> Option<Turn> {
         match self.place.queue {
             Some(Queue::Shard(_, shard)) => Some(Turn { shard, ticket: self.ticket() }),
@@ -158,7 +158,7 @@ impl Attempt {
 
     /// Gives up the present place for one in `queue`. The caller enqueues the ticket next.
     pub(crate) fn move_to(&mut self, queue: Queue) {
-        if matches!(queue, Queue::World(_)) {
+        if matches!(queue, Queue::Global(_)) {
             // The global lock waits for all long scripts, in an order of its own. Younger waiters must not wait with it.
             self.wait = None;
         }

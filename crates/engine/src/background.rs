@@ -2,7 +2,7 @@
 //!
 //! It has nothing else to do, so it may sleep ([`Background::lock`]). First it comes back a few times, which favours everybody else: a shard that
 //! is reserved for a thread which the processor has not got round to yet is a stall for all clients of that shard. Only
-//! when that has been in vain for some milliseconds it waits in the same queues as every unit, so that it does not starve.
+//! when that has been in vain for some milliseconds it waits in the same queues as every operation, so that it does not starve.
 //!
 //! ```text
 //!   lock:  enter ─► take the shard ─► Locked          (both tried up to NAPS times, with a nap between)
@@ -13,11 +13,11 @@
 //! ```
 //!
 //! A thread that has something else to do, the control thread in its expiry cycle, only comes back a few times
-//! ([`Background::try_lock`]): in a queue it would be deaf to signals and timers for as long as a slow unit runs, and a pass
-//! that some other unit of its own had got at the gate would never be redeemed.
+//! ([`Background::try_lock`]): in a queue it would be deaf to signals and timers for as long as a slow operation runs, and a pass
+//! that some other operation of its own had got at the gate would never be redeemed.
 //!
-//! It never sleeps while it is entered. The head of the shard's FIFO may be a unit that waits at the closed gate, the gate
-//! be closed by a world unit that waits for everybody to leave: one sleeper who is entered closes the circle.
+//! It never sleeps while it is entered. The head of the shard's FIFO may be an operation that waits at the closed gate, the gate
+//! be closed by a global operation that waits for everybody to leave: one sleeper who is entered closes the circle.
 
 use crate::gate::Gate;
 use crate::id::{ExecutorId, ShardId};
@@ -82,7 +82,7 @@ pub struct Background<'a, T> {
 }
 
 impl<'a, T> Background<'a, T> {
-    /// For one thread, which is executor `me`; `ticket` is a number that no unit uses.
+    /// For one thread, which is executor `me`; `ticket` is a number that no operation uses.
     pub fn new(gate: &'a Gate, shards: &'a Shards<T>, me: ExecutorId, ticket: u64) -> Self {
         Background { gate, shards, me, ticket, sleeper: Sleeper::new() }
     }
@@ -151,9 +151,9 @@ pub struct Locked<'b, 'a, T> {
 }
 
 impl<T> Locked<'_, '_, T> {
-    /// Whether somebody waits for this shard or for the world: a good moment to let go.
+    /// Whether somebody waits for this shard or for the global lock: a good moment to let go.
     pub fn contended(&self) -> bool {
-        self.held.as_ref().is_some_and(Held::contended) || self.owner.gate.world_wanted()
+        self.held.as_ref().is_some_and(Held::contended) || self.owner.gate.global_lock_wanted()
     }
 }
 

@@ -1,20 +1,20 @@
 //! How do workers read what rarely changes without a lock, and never act on what is no longer true?
 //!
 //! ```text
-//!   Published { current: Mutex<Arc<T>>, epoch: 7 }      written inside a World only
+//!   Published { current: Mutex<Arc<T>>, epoch: 7 }      written inside the global lock only
 //!   Reader    { value: Arc<T>, epoch: 7 }               one per worker; compares the epoch, and is right nearly always
 //! ```
 //!
 //! Role, pause, loading, the ACL table, the configuration: what may forbid a command is one immutable value, replaced
-//! whole. [`Published::publish`] asks for a [`World`], and a [`Reader`] is asked only by an executor that has entered the
+//! whole. [`Published::publish`] asks for a [`GlobalLock`], and a [`Reader`] is asked only by an executor that has entered the
 //! gate. From these two follows what the engine promises about checks (`gate.rs`, invariant 2): when `publish` has
-//! returned and the world has ended, no unit that was decided under an older value can still run.
+//! returned and the global lock has ended, no operation that was decided under an older value can still run.
 //!
 //! Costs: a read is one atomic load; a changed value costs each worker one short lock and one reference count. A worker that
 //! hands the value out for every command keeps a [`Copied`] of it: the count of an `Arc` that all threads write would cost
 //! more than a short command.
 
-use crate::gate::World;
+use crate::gate::GlobalLock;
 use crate::sync::{AtomicU64, Mutex, Ordering};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -31,13 +31,13 @@ impl<T> Published<T> {
         Published { current: Mutex::new(Arc::new(value)), epoch: AtomicU64::new(0) }
     }
 
-    /// Replaces the value. Every unit that starts after the world has ended sees it.
-    pub fn publish(&self, _: &World<'_>, value: Arc<T>) {
+    /// Replaces the value. Every operation that starts after the global lock has ended sees it.
+    pub fn publish(&self, _: &GlobalLock<'_>, value: Arc<T>) {
         *self.current.lock() = value;
         self.epoch.fetch_add(1, Ordering::Release);
     }
 
-    /// The value of this moment; for those who decide nothing by it (INFO), or who hold the world.
+    /// The value of this moment; for those who decide nothing by it (INFO), or who hold the global lock.
     pub fn load(&self) -> Arc<T> {
         self.current.lock().clone()
     }

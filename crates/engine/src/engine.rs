@@ -25,7 +25,7 @@ pub trait Clock: Send + Sync {
 /// A step back of the clock by less than this is not followed: `now` stands still until the clock has caught up.
 const SMALL_STEP_MS: i64 = 1000;
 
-/// The latest time that was told, in whatever unit.
+/// The latest time that was told, in whatever operation.
 #[derive(Debug)]
 struct Latest(AtomicI64);
 
@@ -51,7 +51,7 @@ impl Latest {
 
 /// The data plane of one server.
 pub struct Engine {
-    /// Where units register before they run.
+    /// Where operations register before they run.
     pub gate: Arc<Gate>,
     /// The keyspace.
     pub shards: Arc<Shards<Shard>>,
@@ -147,7 +147,7 @@ impl Engine {
         &self.tracked
     }
 
-    /// Has units tell of every key that they change, or only of those that clients have read.
+    /// Has operations tell of every key that they change, or only of those that clients have read.
     pub fn tell_all(&self, on: bool) {
         self.tells_all.store(on, Ordering::SeqCst);
     }
@@ -174,8 +174,8 @@ impl Engine {
         UnixMillis(self.latest.follow(self.clock.unix_millis(), SMALL_STEP_MS))
     }
 
-    /// The time in microseconds, for those who are told it. Units have milliseconds: a number that all threads keep changing
-    /// would cost each of them a cache miss a unit.
+    /// The time in microseconds, for those who are told it. Operations have milliseconds: a number that all threads keep changing
+    /// would cost each of them a cache miss an operation.
     pub fn now_micros(&self) -> i64 {
         self.latest_micros.follow(self.clock.unix_micros(), SMALL_STEP_MS * 1000)
     }
@@ -194,7 +194,7 @@ impl Engine {
         self.access.3.store(lrm, Ordering::Relaxed);
     }
 
-    /// How a unit that runs at `now` counts accesses.
+    /// How an operation that runs at `now` counts accesses.
     #[inline]
     pub fn access_clock(&self, now: UnixMillis) -> AccessClock {
         let (lfu, log_factor, decay_minutes, lrm) = &self.access;

@@ -2,7 +2,7 @@
 
 pub use keyspace::ShardId;
 
-/// A thread that runs units, `0 .. executors`: each worker and each background thread has one for life.
+/// A thread that runs operations, `0 .. executors`: each worker and each background thread has one for life.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct ExecutorId(pub u16);
 

@@ -8,7 +8,7 @@
 //!     park at the gate    error reply      leave, park in the shard's FIFO; the thread serves other clients
 //! ```
 //!
-//! A *unit* is one atomic operation: a command, an `EXEC` or a script. The *gate* is the barrier that implements the global
+//! An *operation* is atomic: a command, an `EXEC` or a script. The *gate* is the barrier that implements the global
 //! lock. `docs/internals/engine.md` describes the design.
 #![forbid(unsafe_code)]
 
@@ -19,10 +19,10 @@ mod engine;
 pub mod gate;
 pub mod id;
 pub mod lease;
+pub mod operation;
 pub mod shard;
 pub mod sync;
 pub mod ticket;
-pub mod unit;
 pub mod wait_queue;
 
 pub use engine::{Clock, Engine};

@@ -1,13 +1,13 @@
 //! How can many threads share shards when none of them may sleep on a lock?
 //!
 //! A thread that slept on a shard would serve none of its other clients, and a slow command on one shard would soon have
-//! stopped every thread. So a thread tries; if a shard stays taken, the *unit* waits and the thread goes on.
+//! stopped every thread. So a thread tries; if a shard stays taken, the *operation* waits and the thread goes on.
 //!
 //! ```text
-//!   Shards ── slot 0 ┬ data: Mutex<T>          only ever tried (the world, which is alone, excepted)
+//!   Shards ── slot 0 ┬ data: Mutex<T>          only ever tried (the global lock, which is alone, excepted)
 //!             slot 1 ├ waiting: 2              length of the FIFO, read without a lock
 //!             …      ├ barges: 0..=8           acquisitions by others since the head became the head
-//!                    └ fifo: [t7 woken][t9]    parked units in the order in which they came
+//!                    └ fifo: [t7 woken][t9]    parked operations in the order in which they came
 //!
 //!   release:  unlock ─ fence ─ waiting > 0?  wake the head, once; the shard is now reserved for it
 //!   park:     enqueue ─ fence ─ free after all?  then it is the head's turn: Retry, or wake the head
@@ -20,15 +20,15 @@
 //!    and then reads `waiting`, each with a sequentially consistent fence between, so one of them sees the other. The
 //!    parker's own look takes the lock for a moment; that counts as an acquisition, and its release wakes like any other.
 //! 2. A wake is sent once per turn of a head: again only after the head has parked again, having found the shard taken.
-//! 3. While units wait, at most [`BARGE_LIMIT`] acquisitions by units without a ticket pass the head; then such units
-//!    fail at once and queue up behind it. A unit *with* a ticket has waited already and is not bound by reservations:
-//!    otherwise two units, each the head of one shard and wanting the other's, would wait for each other for ever.
+//! 3. While operations wait, at most [`BARGE_LIMIT`] acquisitions by operations without a ticket pass the head; then such operations
+//!    fail at once and queue up behind it. An operation *with* a ticket has waited already and is not bound by reservations:
+//!    otherwise two operations, each the head of one shard and wanting the other's, would wait for each other for ever.
 //! 4. A ticket is in at most one FIFO. Whoever fails at another shard than the one it has its [`Turn`] in gives that
 //!    turn up, and the next in line is woken. So nobody reserves a shard while waiting for another.
 //! 5. Sets are taken in ascending order and never waited for while something is held.
 //!
-//! A unit can thus be passed over again and again only by units that hold tickets of other shards; the caller bounds that
-//! by sending a unit that was parked a few times through the gate ([`crate::gate`]), where it is alone.
+//! An operation can thus be passed over again and again only by operations that hold tickets of other shards; the caller bounds that
+//! by sending an operation that was parked a few times through the gate ([`crate::gate`]), where it is alone.
 //!
 //! Costs: an uncontended acquisition and release is one compare-and-swap each and one fence per set; parking is a short
 //! mutex and O(1) but for `cancel`, which is O(tickets of the shard).
@@ -36,17 +36,17 @@
 //! Redis has one thread and no locks; what is kept from there is the order: a client that came first is served first, but
 //! for the bounded barging that keeps a shard busy while its next user's thread is being told.
 
-use crate::gate::World;
+use crate::gate::GlobalLock;
 use crate::id::ShardId;
 use crate::sync::{AtomicU32, Mutex, MutexGuard, Ordering, SPINS, fence, spin_loop};
 use crate::ticket::{Parking, Ticket};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 
-/// How many acquisitions by units without a ticket may pass the head of a shard's FIFO.
+/// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO.
 pub const BARGE_LIMIT: u32 = 8;
 
-/// Stands for a unit that passes reservations without being in any FIFO.
+/// Stands for an operation that passes reservations without being in any FIFO.
 const NO_TICKET: u64 = u64::MAX;
 
 /// A power-of-two number of values, each behind a lock of its own.
@@ -72,7 +72,7 @@ struct Entry {
     woken: bool,
 }
 
-/// A unit's place in a shard's FIFO, kept by the unit from [`Shards::park`] until it has acquired or is cancelled.
+/// An operation's place in a shard's FIFO, kept by the operation from [`Shards::park`] until it has acquired or is cancelled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Turn {
     /// The shard in whose FIFO the ticket is.
@@ -102,14 +102,14 @@ impl<T> Shards<T> {
 
     /// Takes all of `ids` (ascending, distinct) or none, waiting at most a few microseconds.
     ///
-    /// The executor has entered the gate. `turn` is the unit's place in a FIFO if it has been parked; it is used up by
+    /// The executor has entered the gate. `turn` is the operation's place in a FIFO if it has been parked; it is used up by
     /// success. On failure the shard that was taken is returned: then the place is kept if it is in that very shard, and
     /// given up otherwise; the caller parks there ([`Shards::park`]) or cancels.
     pub fn try_acquire(&self, ids: &[ShardId], turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
         self.try_acquire_as(ids, turn.map(|turn| turn.ticket), turn)
     }
 
-    /// A unit with a `ticket` is not bound by reservations.
+    /// An operation with a `ticket` is not bound by reservations.
     #[inline(always)]
     fn try_acquire_as(&self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
         debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
@@ -139,18 +139,18 @@ impl<T> Shards<T> {
         Ok(held)
     }
 
-    /// Takes all of `ids` or none for a unit in progress that has let go of its shards, waiting at most a few microseconds.
+    /// Takes all of `ids` or none for an operation in progress that has let go of its shards, waiting at most a few microseconds.
     ///
-    /// It passes reservations. Such a unit cannot leave the gate, and the unit that a shard is reserved for may be waiting at the
+    /// It passes reservations. Such an operation cannot leave the gate, and the operation that a shard is reserved for may be waiting at the
     /// gate for exactly that.
     pub fn try_resume(&self, ids: &[ShardId]) -> Option<Held<'_, T>> {
         self.try_acquire_as(ids, Some(NO_TICKET), None).ok()
     }
 
-    /// Queues a unit that found `id` taken, or renews its place there; the unit holds nothing and has left the gate.
+    /// Queues an operation that found `id` taken, or renews its place there; the operation holds nothing and has left the gate.
     ///
-    /// After `Parked` the wake will come when it is the unit's turn. After `Retry` the ticket is queued all the same, and
-    /// the unit tries again at once with its [`Turn`].
+    /// After `Parked` the wake will come when it is the operation's turn. After `Retry` the ticket is queued all the same, and
+    /// the operation tries again at once with its [`Turn`].
     pub fn park(&self, id: ShardId, ticket: Ticket) -> Parking {
         let slot = &self.slots[id.index()];
         let number = ticket.id;
@@ -172,7 +172,7 @@ impl<T> Shards<T> {
         }
     }
 
-    /// Takes a dead unit's ticket out of its FIFO, so that its turn goes to the next; without effect if it is not there.
+    /// Takes a dead operation's ticket out of its FIFO, so that its turn goes to the next; without effect if it is not there.
     pub fn cancel(&self, turn: Turn) {
         let slot = &self.slots[turn.shard.index()];
         if slot.remove(turn.ticket)
@@ -182,10 +182,10 @@ impl<T> Shards<T> {
         }
     }
 
-    /// Takes every shard; `World` says that nobody else runs.
+    /// Takes every shard; `GlobalLock` says that nobody else runs.
     ///
-    /// The caller gives the shards back before it ends the world.
-    pub fn acquire_all(&self, _: &World<'_>) -> Held<'_, T> {
+    /// The caller gives the shards back before it ends the global lock.
+    pub fn acquire_all(&self, _: &GlobalLock<'_>) -> Held<'_, T> {
         // Only a parker's look can be in the way, and that is over in nanoseconds.
         let guards = self.slots.iter().enumerate().map(|(at, slot)| (ShardId(at as u16), slot.data.lock()));
         Held { shards: self, guards: guards.collect() }
@@ -224,7 +224,7 @@ impl<T> Shards<T> {
         slot.fifo.lock().front().map(|entry| (entry.ticket.id, slot.removed.load(Ordering::Relaxed)))
     }
 
-    /// How many units wait for a shard.
+    /// How many operations wait for a shard.
     #[inline]
     pub fn waiting(&self, id: ShardId) -> usize {
         self.slots[id.index()].waiting.load(Ordering::Relaxed) as usize
@@ -251,7 +251,7 @@ impl<T> Slot<T> {
         }
     }
 
-    /// Whether only units with a ticket may take the shard now.
+    /// Whether only operations with a ticket may take the shard now.
     fn reserved(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) != 0 && self.barges.load(Ordering::Relaxed) >= BARGE_LIMIT
     }
@@ -344,7 +344,7 @@ impl<'a, T> Held<'a, T> {
         Some(&self.guards[at].1)
     }
 
-    /// Every held shard, ascending; for units that need several at once.
+    /// Every held shard, ascending; for operations that need several at once.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut T)> {
         self.guards.iter_mut().map(|(id, guard)| (*id, &mut **guard))
     }
@@ -352,7 +352,7 @@ impl<'a, T> Held<'a, T> {
     /// The same as a list.
     #[inline(always)]
     pub fn all_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
-        // Nearly every unit has one shard: without a loop its list is made where it stays.
+        // Nearly every operation has one shard: without a loop its list is made where it stays.
         if self.guards.len() != 1 {
             return self.several_mut();
         }
@@ -399,7 +399,7 @@ impl<'a, T> Held<'a, T> {
         self.ids().eq(ids.iter().copied()) || ids.iter().all(|&id| self.contains(id))
     }
 
-    /// Whether a unit waits for one of these shards: who keeps them over several units should release between two.
+    /// Whether an operation waits for one of these shards: who keeps them over several operations should release between two.
     pub fn contended(&self) -> bool {
         self.guards.iter().any(|(id, _)| self.shards.waiting(*id) != 0)
     }
@@ -427,7 +427,7 @@ impl<'a, T> Held<'a, T> {
 
 impl<T> Drop for Held<'_, T> {
     fn drop(&mut self) {
-        // Nearly every unit has one shard.
+        // Nearly every operation has one shard.
         if let [(id, _)] = self.guards[..] {
             self.guards.clear();
             fence(Ordering::SeqCst);

@@ -1,25 +1,25 @@
-//! What a parked unit leaves behind: a number and somebody to tell.
+//! What a parked operation leaves behind: a number and somebody to tell.
 //!
 //! A ticket stands in at most one shard's FIFO and in at most one queue of the gate. A wake is a hint, not a grant: the
-//! unit tries again and may find itself parked once more. A wake may also arrive for a ticket that was cancelled in the
+//! operation tries again and may find itself parked once more. A wake may also arrive for a ticket that was cancelled in the
 //! meantime, so [`Wake::wake`] ignores numbers it no longer knows.
 
 use std::sync::Arc;
 
-/// Brings a parked unit back to the thread that owns it.
+/// Brings a parked operation back to the thread that owns it.
 ///
 /// Called without any lock of the engine held, from any thread; it must be short and must not block.
 pub trait Wake: Send + Sync {
-    /// Says that the unit with this ticket should try again.
+    /// Says that the operation with this ticket should try again.
     fn wake(&self, ticket: u64);
 }
 
-/// A parked unit: its number, unique in the process for as long as it is parked, and its owner.
+/// A parked operation: its number, unique in the process for as long as it is parked, and its owner.
 #[derive(Clone)]
 pub struct Ticket {
-    /// The unit's number.
+    /// The operation's number.
     pub id: u64,
-    /// Whom to tell when the unit should try again.
+    /// Whom to tell when the operation should try again.
     pub wake: Arc<dyn Wake>,
 }
 

@@ -1,26 +1,26 @@
 //! Leases under thousands of schedules: what a worker does between the gate and the shards.
 //!
 //! As in `schedules.rs` the files under test are compiled a second time with shuttle's locks and atomics; here `lease.rs`
-//! is among them, over shards of the real keyspace, whose `last_offset` counts the units. The workers are those of a server
-//! in its smallest form: they run units of their clients, put parked ones aside, end their turn, and sleep until a wake.
+//! is among them, over shards of the real keyspace, whose `last_offset` counts the operations. The workers are those of a server
+//! in its smallest form: they run operations of their clients, put parked ones aside, end their turn, and sleep until a wake.
 //!
 //! The tests can fail. Each of these weakenings of `lease.rs` was made, and was seen to fail the test named:
 //!
 //! | weakening | fails |
 //! |---|---|
-//! | `enter` keeps what it has although the world is wanted | `a_kept_lease_gives_way` |
-//! | `enter` of an entered lease does not use up the pass | `a_unit_that_wants_the_world_is_alone` |
-//! | `enter` forgets that the unit wants the world | all |
+//! | `enter` keeps what it has although the global lock is wanted | `a_kept_lease_gives_way` |
+//! | `enter` of an entered lease does not use up the pass | `a_operation_that_wants_the_world_is_alone` |
+//! | `enter` forgets that the operation wants the global lock | all |
 //! | `take` keeps a contended shard | `a_kept_lease_gives_way` |
-//! | `take` forgets in which queue the unit stands | all |
-//! | `take_world_after_all` goes on without another look | `who_has_gone_stands_in_nobodys_way` |
-//! | `take_world` keeps the turn at a shard | `every_client_is_served` |
-//! | `take_world` asks again at each try | all |
-//! | `take_world` does not let go first | `a_kept_lease_gives_way` |
-//! | `end_unit` keeps the world | `a_unit_that_wants_the_world_is_alone` |
+//! | `take` forgets in which queue the operation stands | all |
+//! | `take_global_lock_after_all` goes on without another look | `who_has_gone_stands_in_nobodys_way` |
+//! | `take_global_lock` keeps the turn at a shard | `every_client_is_served` |
+//! | `take_global_lock` asks again at each try | all |
+//! | `take_global_lock` does not let go first | `a_kept_lease_gives_way` |
+//! | `end_operation` keeps the global lock | `a_operation_that_wants_the_world_is_alone` |
 //! | `release` does not leave the gate | all |
 //! | `release` leaves the gate before it gives the shards back | `the_world_finds_every_shard_free` |
-//! | a dropped `Attempt` keeps the turn, the place at the gate, or the wish for the world | `who_has_gone_stands_in_nobodys_way` |
+//! | a dropped `Attempt` keeps the turn, the place at the gate, or the wish for the global lock | `who_has_gone_stands_in_nobodys_way` |
 //!
 //! And of `background.rs`:
 //!
@@ -79,13 +79,13 @@ pub struct Engine {
     gate: Arc<Gate>,
     shards: Arc<Shards<Shard>>,
     map: ShardMap,
-    /// Units that have begun.
+    /// Operations that have begun.
     started: AtomicU32,
-    /// Units that run.
+    /// Operations that run.
     running: AtomicU32,
-    /// A unit runs that is alone.
+    /// An operation runs that is alone.
     alone: AtomicBool,
-    /// Units that were alone: each may have forbidden what was allowed before.
+    /// Operations that were alone: each may have forbidden what was allowed before.
     changes: AtomicU32,
 }
 
@@ -127,8 +127,8 @@ impl Engine {
         false
     }
 
-    /// How many units have run in a shard, when all is over.
-    fn units(&self, shard: u16) -> u64 {
+    /// How many operations have run in a shard, when all is over.
+    fn operations(&self, shard: u16) -> u64 {
         let held = self.shards.try_acquire(&[ShardId(shard)], None);
         held.ok().and_then(|held| held.get(ShardId(shard)).map(|s| s.last_offset)).expect("every thread has ended")
     }
@@ -137,17 +137,17 @@ impl Engine {
 /// What a client wants done, once.
 #[derive(Clone, Copy)]
 enum Work {
-    /// A unit over these shards.
+    /// An operation over these shards.
     Shards(&'static [u16]),
-    /// A unit that is alone.
-    World,
-    /// A unit over these shards that is told to wait the first time it is looked at, as by a pause.
+    /// An operation that is alone.
+    Global,
+    /// An operation over these shards that is told to wait the first time it is looked at, as by a pause.
     Paused(&'static [u16]),
-    /// A unit that is given up when it has been parked: its client has gone.
+    /// An operation that is given up when it has been parked: its client has gone.
     Dies(&'static [u16]),
-    /// The same of a unit that wants to be alone.
+    /// The same of an operation that wants to be alone.
     DiesAlone,
-    /// A unit over these shards that needs the global lock once it has been parked, or the reverse.
+    /// An operation over these shards that needs the global lock once it has been parked, or the reverse.
     Changes(&'static [u16], bool),
 }
 
@@ -176,18 +176,18 @@ impl Wake for Inbox {
     }
 }
 
-/// Runs the unit of a client, or parks it.
-fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
-    let (ids, world): (Vec<ShardId>, bool) = match client.work {
+/// Runs the operation of a client, or parks it.
+fn operation(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
+    let (ids, global): (Vec<ShardId>, bool) = match client.work {
         Work::Shards(ids) | Work::Paused(ids) | Work::Dies(ids) => (ids.iter().map(|id| ShardId(*id)).collect(), false),
-        Work::World | Work::DiesAlone => (Vec::new(), true),
-        Work::Changes(ids, world) => {
-            client.work = Work::Changes(ids, !world);
-            (ids.iter().map(|id| ShardId(*id)).collect(), world)
+        Work::Global | Work::DiesAlone => (Vec::new(), true),
+        Work::Changes(ids, global) => {
+            client.work = Work::Changes(ids, !global);
+            (ids.iter().map(|id| ShardId(*id)).collect(), global)
         }
     };
     let judged = loop {
-        let taken = if world { lease.take_world(&mut client.attempt) } else { lease.enter(&mut client.attempt) };
+        let taken = if global { lease.take_global_lock(&mut client.attempt) } else { lease.enter(&mut client.attempt) };
         match taken {
             Taken::Yes => {}
             Taken::Again => continue,
@@ -197,7 +197,7 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
         if let Work::Paused(ids) = client.work {
             client.work = Work::Shards(ids);
             client.attempt.reset();
-            lease.end_unit();
+            lease.end_operation();
             return After::Paused;
         }
         match lease.take(&ids, &mut client.attempt) {
@@ -207,7 +207,7 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
         }
     };
     assert_eq!(judged, engine.changes.load(Ordering::SeqCst), "a unit that was judged under older rules");
-    let alone = lease.world().is_some();
+    let alone = lease.global().is_some();
     engine.started.fetch_add(1, Ordering::SeqCst);
     let others = engine.running.fetch_add(1, Ordering::SeqCst);
     assert!(!engine.alone.load(Ordering::SeqCst), "a unit beside one that is alone");
@@ -224,8 +224,8 @@ fn unit(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> After {
     }
     engine.alone.store(false, Ordering::SeqCst);
     engine.running.fetch_sub(1, Ordering::SeqCst);
-    lease.end_unit();
-    assert!(lease.world().is_none() || lease.has_open_batch(), "only a batch keeps the global lock");
+    lease.end_operation();
+    assert!(lease.global().is_none() || lease.has_open_batch(), "only a batch keeps the global lock");
     client.attempt.reset();
     After::Done
 }
@@ -248,7 +248,7 @@ fn worker(engine: &Engine, me: u16, work: &[Work], ends_early: bool) {
             lease.begin_run();
         }
         while let Some(mut client) = ready.pop_front() {
-            match unit(engine, &mut lease, &mut client) {
+            match operation(engine, &mut lease, &mut client) {
                 After::Done => {}
                 After::Paused => paused.push(client),
                 After::Parked if matches!(client.work, Work::Dies(_) | Work::DiesAlone) => drop(client),
@@ -256,7 +256,7 @@ fn worker(engine: &Engine, me: u16, work: &[Work], ends_early: bool) {
             }
         }
         lease.end_run();
-        assert!(lease.world().is_none(), "a batch ends with its pipeline");
+        assert!(lease.global().is_none(), "a batch ends with its pipeline");
         lease.release();
         ready.extend(paused);
         if ready.is_empty() {
@@ -298,7 +298,7 @@ fn explore_with(shards: usize, workers: &'static [&'static [Work]], beside: fn(&
     shuttle::check_pct(scenario, SCHEDULES, 4);
 }
 
-use Work::{Changes, Dies, DiesAlone, Paused, World};
+use Work::{Changes, Dies, DiesAlone, Global, Paused};
 
 const ONE: Work = Work::Shards(&[0]);
 const OTHER: Work = Work::Shards(&[1]);
@@ -307,17 +307,17 @@ const BOTH: Work = Work::Shards(&[0, 1]);
 /// With one shard a lease keeps it for a whole turn, and gives way when somebody waits.
 #[test]
 fn one_shard_is_shared_by_leases_that_keep_it() {
-    explore(1, &[&[ONE, ONE, ONE], &[ONE, ONE], &[ONE]], |engine| assert_eq!(engine.units(0), 6));
-    // A unit that was parked finds the shard kept by one that came after it, and its own place still in the queue.
+    explore(1, &[&[ONE, ONE, ONE], &[ONE, ONE], &[ONE]], |engine| assert_eq!(engine.operations(0), 6));
+    // An operation that was parked finds the shard kept by one that came after it, and its own place still in the queue.
     const WORK: &[&[Work]] =
         &[&[ONE, Paused(&[0]), Paused(&[0]), ONE], &[ONE, Paused(&[0]), ONE], &[ONE; 12], &[ONE; 3]];
-    explore(1, WORK, |engine| assert_eq!(engine.units(0), 22));
+    explore(1, WORK, |engine| assert_eq!(engine.operations(0), 22));
 }
 
-/// However long a turn is: who waits is let in between two units, or after those that a pipeline may have in a row.
+/// However long a turn is: who waits is let in between two operations, or after those that a pipeline may have in a row.
 #[test]
 fn a_kept_lease_gives_way() {
-    let scenario = |world: bool, shards: usize| {
+    let scenario = |global: bool, shards: usize| {
         let engine = Engine::new(2, shards);
         let (long, other) = (engine.clone(), engine.clone());
         let turn = shuttle::thread::spawn(move || worker(&long, 0, &[ONE; 64], false));
@@ -325,8 +325,8 @@ fn a_kept_lease_gives_way() {
         let mut lease = Lease::new(&other, ExecutorId(1), sleeper.clone());
         let (mut attempt, mut since) = (Attempt::new(1000), None);
         loop {
-            let taken = match world {
-                true => lease.take_world(&mut attempt),
+            let taken = match global {
+                true => lease.take_global_lock(&mut attempt),
                 false => match lease.enter(&mut attempt) {
                     Taken::Yes => lease.take(&[ShardId(0)], &mut attempt),
                     not => not,
@@ -343,84 +343,84 @@ fn a_kept_lease_gives_way() {
         }
         if let Some(since) = since {
             let passed = other.started.load(Ordering::SeqCst) - since;
-            // The unit that runs, one that has looked already, and those that may overtake a head of a queue; within a
+            // The operation that runs, one that has looked already, and those that may overtake a head of a queue; within a
             // pipeline each of them brings a few more.
             let run = if shards > 1 { 1 + RUN } else { 1 };
-            let most = if world { 2 } else { 2 + (BARGE_LIMIT + 1) * run };
+            let most = if global { 2 } else { 2 + (BARGE_LIMIT + 1) * run };
             assert!(passed <= most, "{passed} units have begun since");
         }
         lease.release();
         turn.join().expect("a thread that panics ends the schedule");
     };
-    for (world, shards) in [(false, 1), (true, 1), (false, 2), (true, 2)] {
-        shuttle::check_random(move || scenario(world, shards), SCHEDULES);
-        shuttle::check_pct(move || scenario(world, shards), SCHEDULES, 4);
+    for (global, shards) in [(false, 1), (true, 1), (false, 2), (true, 2)] {
+        shuttle::check_random(move || scenario(global, shards), SCHEDULES);
+        shuttle::check_pct(move || scenario(global, shards), SCHEDULES, 4);
     }
 }
 
 /// Whoever is alone finds every shard free: a lease gives its shards back before it leaves the gate.
 #[test]
-fn the_world_finds_every_shard_free() {
+fn the_global_lock_finds_every_shard_free() {
     let beside = |engine: &Engine| {
         let sleeper = Sleeper::new();
-        let mut parking = engine.gate.want_world(ticket::Ticket { id: 1000, wake: sleeper.clone() });
+        let mut parking = engine.gate.want_global_lock(ticket::Ticket { id: 1000, wake: sleeper.clone() });
         loop {
             if parking == ticket::Parking::Parked {
                 sleeper.sleep();
             }
-            if let Some(_world) = engine.gate.try_world(1000) {
+            if let Some(_global) = engine.gate.try_global_lock(1000) {
                 break assert!(engine.shards.try_acquire(&[ShardId(0), ShardId(1)], None).is_ok());
             }
             parking = ticket::Parking::Parked;
         }
     };
-    explore_with(2, &[&[BOTH, BOTH]], beside, |engine| assert_eq!(engine.units(0), 2));
+    explore_with(2, &[&[BOTH, BOTH]], beside, |engine| assert_eq!(engine.operations(0), 2));
 }
 
 /// Nobody is forgotten between two shards, and nobody runs in a shard beside another.
 #[test]
 fn every_client_is_served() {
     explore(2, &[&[ONE, BOTH, OTHER], &[BOTH, ONE], &[OTHER, BOTH]], |engine| {
-        assert_eq!((engine.units(0), engine.units(1)), (5, 5));
+        assert_eq!((engine.operations(0), engine.operations(1)), (5, 5));
     });
 }
 
-/// Units that are alone come from several threads, between others, on leases that are kept and on such that are not.
+/// Operations that are alone come from several threads, between others, on leases that are kept and on such that are not.
 #[test]
-fn a_unit_that_wants_the_world_is_alone() {
-    explore(1, &[&[ONE, World, ONE], &[ONE, World], &[ONE]], |engine| assert_eq!(engine.units(0), 4));
-    explore(2, &[&[ONE, World, BOTH], &[World, OTHER], &[BOTH]], |engine| {
-        assert_eq!((engine.units(0), engine.units(1)), (3, 3));
+fn an_operation_that_wants_the_global_lock_is_alone() {
+    explore(1, &[&[ONE, Global, ONE], &[ONE, Global], &[ONE]], |engine| assert_eq!(engine.operations(0), 4));
+    explore(2, &[&[ONE, Global, BOTH], &[Global, OTHER], &[BOTH]], |engine| {
+        assert_eq!((engine.operations(0), engine.operations(1)), (3, 3));
     });
 }
 
 /// Who is told to wait behind the gate gives up what it has, its places included.
 #[test]
-fn a_paused_unit_stands_in_nobodys_way() {
-    explore(2, &[&[Paused(&[0]), World, BOTH], &[Paused(&[0, 1]), ONE], &[World, OTHER]], |engine| {
-        assert_eq!((engine.units(0), engine.units(1)), (4, 3));
+fn a_paused_operation_stands_in_nobodys_way() {
+    explore(2, &[&[Paused(&[0]), Global, BOTH], &[Paused(&[0, 1]), ONE], &[Global, OTHER]], |engine| {
+        assert_eq!((engine.operations(0), engine.operations(1)), (4, 3));
     });
 }
 
-/// Clients go while they wait for a shard, for the gate, or for the world; their turns are handed on.
+/// Clients go while they wait for a shard, for the gate, or for the global lock; their turns are handed on.
 #[test]
 fn who_has_gone_stands_in_nobodys_way() {
-    const WORK: &[&[Work]] = &[&[Dies(&[0]), ONE, DiesAlone], &[Dies(&[0, 1]), BOTH, World], &[DiesAlone, ONE]];
-    explore(2, WORK, |engine| assert!(engine.units(0) >= 3 && engine.units(1) >= 1));
+    const WORK: &[&[Work]] = &[&[Dies(&[0]), ONE, DiesAlone], &[Dies(&[0, 1]), BOTH, Global], &[DiesAlone, ONE]];
+    explore(2, WORK, |engine| assert!(engine.operations(0) >= 3 && engine.operations(1) >= 1));
 }
 
-/// A unit that needs other locks each time it is retried does not wait for its own earlier place.
+/// An operation that needs other locks each time it is retried does not wait for its own earlier place.
 #[test]
-fn a_parked_unit_may_change_its_lock_class() {
+fn a_parked_operation_may_change_its_lock_class() {
     const WORK: &[&[Work]] =
-        &[&[Changes(&[0], false), World], &[World, Changes(&[0, 1], false)], &[Changes(&[1], true), BOTH]];
-    explore(2, WORK, |engine| assert_eq!((engine.units(0), engine.units(1)), (3, 3)));
+        &[&[Changes(&[0], false), Global], &[Global, Changes(&[0, 1], false)], &[Changes(&[1], true), BOTH]];
+    explore(2, WORK, |engine| assert_eq!((engine.operations(0), engine.operations(1)), (3, 3)));
 }
 
-/// A long script that has let go of a shard gets it back although the shard is reserved for a unit that cannot run before the
+/// A long script that has let go of a shard gets it back although the shard is reserved for an operation that cannot run before the
 /// script has ended.
 #[test]
-fn a_long_unit_passes_a_reservation() {
+fn a_long_operation_passes_a_reservation() {
     let scenario = || {
         let engine = Engine::new(2, 2);
         let shard = [ShardId(0)];
@@ -439,7 +439,7 @@ fn a_long_unit_passes_a_reservation() {
 
 /// Pipelines of long scripts on two threads, which overlap without end, do not keep the global lock waiting.
 #[test]
-fn overlapping_long_units_let_the_world_in() {
+fn overlapping_long_operations_let_the_global_lock_in() {
     let scenario = || {
         let engine = Engine::new(3, 2);
         let [mut a, mut b, mut alone] = [0, 1, 2].map(|me| Lease::new(&engine, ExecutorId(me), Sleeper::new()));
@@ -448,7 +448,7 @@ fn overlapping_long_units_let_the_world_in() {
             lease.run_long();
         }
         let mut wish = Attempt::new(3);
-        assert_eq!(alone.take_world(&mut wish), Taken::Parked);
+        assert_eq!(alone.take_global_lock(&mut wish), Taken::Parked);
         a.end_long();
         assert!(a.stays(), "the other script is older than the request, so the gate is open");
         a.run_long();
@@ -458,7 +458,7 @@ fn overlapping_long_units_let_the_world_in() {
     shuttle::check_random(scenario, 1);
 }
 
-/// A thread that sleeps where it waits (expiry, a snapshot) gets its shard among leases, and among units that are alone.
+/// A thread that sleeps where it waits (expiry, a snapshot) gets its shard among leases, and among operations that are alone.
 #[test]
 fn background_threads_get_through() {
     let beside = |engine: &Engine| {
@@ -469,7 +469,7 @@ fn background_threads_get_through() {
             shard.last_offset += 1;
         }
     };
-    explore_with(1, &[&[ONE, World, ONE], &[ONE, ONE]], beside, |engine| assert_eq!(engine.units(0), 7));
+    explore_with(1, &[&[ONE, Global, ONE], &[ONE, ONE]], beside, |engine| assert_eq!(engine.operations(0), 7));
 }
 
 /// A thread that has other things to do (the control thread) comes back a few times and gives up: it leaves no place behind
@@ -486,7 +486,7 @@ fn who_gives_up_stands_in_nobodys_way() {
             }
         }
     };
-    explore_with(1, &[&[ONE, World, ONE], &[World, ONE]], beside, |engine| assert_eq!(engine.units(0), 3));
+    explore_with(1, &[&[ONE, Global, ONE], &[Global, ONE]], beside, |engine| assert_eq!(engine.operations(0), 3));
 }
 
 /// A worker ends while its clients are parked, as all do at the end of the server: those who go on are not held up.
@@ -496,15 +496,15 @@ fn the_end_of_a_worker_frees_its_places() {
         let engine = Engine::new(3, 2);
         let (first, second, third) = (engine.clone(), engine.clone(), engine.clone());
         let threads = [
-            shuttle::thread::spawn(move || worker(&first, 0, &[World, BOTH, ONE, World], true)),
-            shuttle::thread::spawn(move || worker(&second, 1, &[BOTH, World, BOTH], false)),
+            shuttle::thread::spawn(move || worker(&first, 0, &[Global, BOTH, ONE, Global], true)),
+            shuttle::thread::spawn(move || worker(&second, 1, &[BOTH, Global, BOTH], false)),
             shuttle::thread::spawn(move || {
                 let mut background = Background::new(&third.gate, &third.shards, ExecutorId(2), 1000);
                 (0..2).for_each(|_| background.lock(ShardId(1)).last_offset += 1);
             }),
         ];
         threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));
-        assert!(engine.units(1) >= 4);
+        assert!(engine.operations(1) >= 4);
     };
     shuttle::check_random(scenario, SCHEDULES);
     shuttle::check_pct(scenario, SCHEDULES, 4);

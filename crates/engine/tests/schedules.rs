@@ -13,13 +13,13 @@
 //!
 //! | file | weakening | fails |
 //! |---|---|---|
-//! | shard | `park` does not look again | `parked_units_all_finish` |
-//! | shard | `park` looks before it publishes `waiting` | `parked_units_all_finish` |
+//! | shard | `park` does not look again | `parked_operations_all_finish` |
+//! | shard | `park` looks before it publishes `waiting` | `parked_operations_all_finish` |
 //! | shard | the look takes the lock and wakes nobody | `a_refused_newcomer_wakes_the_head` |
-//! | shard | the look wakes only the looker, if it is the head | `parked_units_all_finish` |
-//! | shard | a release of one shard wakes nobody | `parked_units_all_finish` |
+//! | shard | the look wakes only the looker, if it is the head | `parked_operations_all_finish` |
+//! | shard | a release of one shard wakes nobody | `parked_operations_all_finish` |
 //! | shard | a release of several shards wakes nobody | `transfers_conserve_the_sum` |
-//! | shard | parking again leaves the entry `woken` | `parked_units_all_finish` |
+//! | shard | parking again leaves the entry `woken` | `parked_operations_all_finish` |
 //! | shard | acquiring leaves the ticket in the FIFO | `workers_with_leases_serve_every_client` |
 //! | shard | `cancel` wakes nobody | `cancelled_tickets_hand_on_their_turn` |
 //! | shard | failing at another shard keeps the turn | `transfers_conserve_the_sum` |
@@ -29,22 +29,22 @@
 //! | gate | `enter` reads the flag before it sets its word | `the_world_excludes_everybody` |
 //! | gate | `leave` does not look; or reads the flag before it clears its word | `workers_let_the_world_in` |
 //! | gate | an `enter` that fails does not look | `workers_let_the_world_in` |
-//! | gate | `want_world` does not look; or looks before it raises the flag | `workers_let_the_world_in` |
-//! | gate | the world ignores running words; or another world | `the_world_excludes_everybody` |
-//! | gate | the world ignores passes; none are given; or only when the gate opens | `parked_units_run_between_world_units` |
+//! | gate | `want_global_lock` does not look; or looks before it raises the flag | `workers_let_the_world_in` |
+//! | gate | the global lock ignores running words; or another world | `the_world_excludes_everybody` |
+//! | gate | the global lock ignores passes; none are given; or only when the gate opens | `parked_operations_run_between_world_operations` |
 //! | gate | a pass is not used up at an open gate | `cancelled_tickets_open_the_gate` |
-//! | gate | `try_world` leaves the wish `woken` | `workers_let_the_world_in` |
+//! | gate | `try_global_lock` leaves the wish `woken` | `workers_let_the_world_in` |
 //! | gate | `park` reads the flag before it has the mutex | `background_threads_sleep_outside_the_gate` |
-//! | gate | the gate opens although a world unit is queued | `the_world_excludes_everybody` |
-//! | gate | it closes for who has come after a long unit; or stays open behind its end | `a_long_unit_keeps_only_the_world_out` |
+//! | gate | the gate opens although a global operation is queued | `the_world_excludes_everybody` |
+//! | gate | it closes for who has come after a long operation; or stays open behind its end | `a_long_operation_keeps_only_the_world_out` |
 //! | gate | `cancel` keeps the pass; or advances nothing | `cancelled_tickets_open_the_gate` |
-//! | control | the epoch does not move; or moves before the value | `no_unit_outlives_its_control` |
-//! | control | a reader takes the value before the epoch | `no_unit_outlives_its_control` |
+//! | control | the epoch does not move; or moves before the value | `no_operation_outlives_its_control` |
+//! | control | a reader takes the value before the epoch | `no_operation_outlives_its_control` |
 //! | control | a copy and what it is a copy of are loaded one after the other | `a_new_worker_sees_the_newest_control` |
 //! | shard | the end of a glance wakes nobody | `glances_wake_like_any_release` |
 //! | background | it sleeps while it is entered | `background_threads_sleep_outside_the_gate` |
 //! | background | it leaves before it releases | `the_world_finds_every_shard_free` |
-//! | driver | the check is made before entering | `no_unit_outlives_its_control` |
+//! | driver | the check is made before entering | `no_operation_outlives_its_control` |
 #![forbid(unsafe_code)]
 
 #[allow(dead_code)]
@@ -80,7 +80,7 @@ use std::sync::Arc;
 use sync::{AtomicBool, AtomicU32, Mutex, Ordering};
 use ticket::{Parking, Wake};
 
-/// Units that move money between two shards, and units that look at all of it: the sum is the same at every look.
+/// Operations that move money between two shards, and operations that look at all of it: the sum is the same at every look.
 #[test]
 fn transfers_conserve_the_sum() {
     explore(|| {
@@ -89,26 +89,28 @@ fn transfers_conserve_the_sum() {
         node.threads(3, move |node, me| {
             for round in 0..2 {
                 let set = moves[(usize::from(me.0) + round) % 3];
-                node.unit(me, set, |held| {
+                node.operation(me, set, |held| {
                     let mut values: Vec<&mut i64> = held.iter_mut().map(|(_, value)| value).collect();
                     *values[0] -= 10;
                     shuttle::thread::yield_now();
                     *values[1] += 10;
                 });
             }
-            node.unit(me, &[0, 1, 2, 3], |held| assert_eq!(held.iter_mut().map(|(_, value)| *value).sum::<i64>(), 400));
+            node.operation(me, &[0, 1, 2, 3], |held| {
+                assert_eq!(held.iter_mut().map(|(_, value)| *value).sum::<i64>(), 400)
+            });
         });
     });
 }
 
 /// Everybody wants the same shard, each several times: everybody gets it, and nothing is lost.
 #[test]
-fn parked_units_all_finish() {
+fn parked_operations_all_finish() {
     explore(|| {
         let node = Node::new(4, 1, 0);
         let done = node.threads(4, |node, me| {
             for _ in 0..3 {
-                node.patient_unit(me, &[0], |held| {
+                node.patient_operation(me, &[0], |held| {
                     let value = held.get_mut(ShardId(0)).unwrap();
                     let before = *value;
                     shuttle::thread::yield_now();
@@ -120,21 +122,21 @@ fn parked_units_all_finish() {
     });
 }
 
-/// Glances come between units that want the shard: whoever parks because of one is woken by its end.
+/// Glances come between operations that want the shard: whoever parks because of one is woken by its end.
 #[test]
 fn glances_wake_like_any_release() {
     explore(|| {
         let node = Node::new(2, 1, 0);
         let done = node.threads(2, |node, me| match me.0 {
             0 => (0..3).for_each(|_| node.shards.glance(ShardId(0), |_| shuttle::thread::yield_now())),
-            _ => node.patient_unit(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1),
+            _ => node.patient_operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1),
         });
         assert_eq!(done.value(0), 1);
     });
 }
 
-/// A worker serves several clients: it parks a unit that fails, goes on, and comes back when it is woken. It keeps its
-/// shards from one unit to the next while nobody else waits for them.
+/// A worker serves several clients: it parks an operation that fails, goes on, and comes back when it is woken. It keeps its
+/// shards from one operation to the next while nobody else waits for them.
 #[test]
 fn workers_with_leases_serve_every_client() {
     explore(|| {
@@ -144,16 +146,16 @@ fn workers_with_leases_serve_every_client() {
     });
 }
 
-/// The same, with world units in between.
+/// The same, with global operations in between.
 #[test]
-fn workers_let_the_world_in() {
+fn workers_let_the_global_lock_in() {
     explore(|| {
         let node = Node::new(3, 2, 0);
         let done = node.threads(3, |node, me| match me.0 {
             0 => {
                 for _ in 0..2 {
-                    node.world_unit(me, |node, world| {
-                        let mut held = node.shards.acquire_all(world);
+                    node.global_operation(me, |node, global| {
+                        let mut held = node.shards.acquire_all(global);
                         assert!(held.covers(&[ShardId(0), ShardId(1)]));
                         *held.get_mut(ShardId(1)).unwrap() += 100;
                     });
@@ -165,16 +167,16 @@ fn workers_let_the_world_in() {
     });
 }
 
-/// While one unit has the world nobody else runs, be it units, other world units, or background threads.
+/// While one operation has the global lock nobody else runs, be it operations, other global operations, or background threads.
 #[test]
-fn the_world_excludes_everybody() {
+fn the_global_lock_excludes_everybody() {
     explore(|| {
         let node = Node::new(4, 2, 0);
         let inside = Arc::new(AtomicU32::new(0));
         node.threads(4, move |node, me| match me.0 {
             0 | 1 => {
                 for _ in 0..2 {
-                    node.world_unit(me, |_, _| {
+                    node.global_operation(me, |_, _| {
                         assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "the world is mine alone");
                         shuttle::thread::yield_now();
                         assert_eq!(inside.fetch_sub(1, Ordering::SeqCst), 1, "nobody came in");
@@ -183,7 +185,7 @@ fn the_world_excludes_everybody() {
             }
             2 => {
                 for shard in [0, 1] {
-                    node.unit(me, &[shard], |_| {
+                    node.operation(me, &[shard], |_| {
                         inside.fetch_add(1, Ordering::SeqCst);
                         shuttle::thread::yield_now();
                         inside.fetch_sub(1, Ordering::SeqCst);
@@ -202,9 +204,9 @@ fn the_world_excludes_everybody() {
     });
 }
 
-/// One unit ends only when others have run that came after it, while somebody waits for the world, who gets it in the end.
+/// One operation ends only when others have run that came after it, while somebody waits for the global lock, who gets it in the end.
 #[test]
-fn a_long_unit_keeps_only_the_world_out() {
+fn a_long_operation_keeps_only_the_global_lock_out() {
     explore(|| {
         let node = Node::new(4, 2, 0);
         let ran = Arc::new(AtomicU32::new(0));
@@ -213,7 +215,7 @@ fn a_long_unit_keeps_only_the_world_out() {
                 let since = node.gate.wishes();
                 if !node.gate.enter(me, None) {
                     // It has come too late to be waited for.
-                    return node.unit(me, &[1], |held| *held.get_mut(ShardId(1)).unwrap() += 1);
+                    return node.operation(me, &[1], |held| *held.get_mut(ShardId(1)).unwrap() += 1);
                 }
                 node.gate.run_long(me, since);
                 while ran.load(Ordering::SeqCst) < 2 {
@@ -223,13 +225,13 @@ fn a_long_unit_keeps_only_the_world_out() {
                 node.gate.end_long(me);
                 node.gate.leave(me);
             }
-            1 => node.world_unit(me, |node, world| {
-                let mut held = node.shards.acquire_all(world);
+            1 => node.global_operation(me, |node, global| {
+                let mut held = node.shards.acquire_all(global);
                 assert!([0, 1].contains(held.get(ShardId(1)).unwrap()));
                 *held.get_mut(ShardId(1)).unwrap() += 10;
             }),
             _ => {
-                node.patient_unit(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1);
+                node.patient_operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1);
                 ran.fetch_add(1, Ordering::SeqCst);
             }
         });
@@ -237,20 +239,20 @@ fn a_long_unit_keeps_only_the_world_out() {
     });
 }
 
-/// A background thread waits for a shard behind a parked unit, which waits at the gate, which a world unit has closed.
+/// A background thread waits for a shard behind a parked operation, which waits at the gate, which a global operation has closed.
 #[test]
 fn background_threads_sleep_outside_the_gate() {
     explore(|| {
         let node = Node::new(4, 1, 0);
         let done = node.threads(4, |node, me| match me.0 {
-            0 => node.world_unit(me, |_, _| ()),
+            0 => node.global_operation(me, |_, _| ()),
             1 => {
                 let mut background = Background::new(&node.gate, &node.shards, me, node.ticket_id());
                 for _ in 0..2 {
                     *background.lock(ShardId(0)) += 1;
                 }
             }
-            _ => (0..2).for_each(|_| node.patient_unit(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
+            _ => (0..2).for_each(|_| node.patient_operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
         });
         assert_eq!(done.value(0), 6);
     });
@@ -365,13 +367,13 @@ fn cancelled_tickets_hand_on_their_turn() {
                     None => shuttle::thread::yield_now(),
                 }
             },
-            _ => (0..2).for_each(|_| node.patient_unit(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
+            _ => (0..2).for_each(|_| node.patient_operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
         });
         assert_eq!(done.value(0), 4);
     });
 }
 
-/// The same at the gate: a dead world unit, a dead parked unit, and a dead unit that had a pass.
+/// The same at the gate: a dead global operation, a dead parked operation, and a dead operation that had a pass.
 #[test]
 fn cancelled_tickets_open_the_gate() {
     explore(|| {
@@ -380,7 +382,7 @@ fn cancelled_tickets_open_the_gate() {
         let done = node.threads(5, move |node, me| match me.0 {
             0 => {
                 let id = node.ticket_id();
-                let _ = node.gate.want_world(ticket::Ticket { id, wake: Arc::new(Deaf) });
+                let _ = node.gate.want_global_lock(ticket::Ticket { id, wake: Arc::new(Deaf) });
                 dying.lock().push(id);
             }
             1 => {
@@ -406,24 +408,24 @@ fn cancelled_tickets_open_the_gate() {
                     }
                 }
             }
-            3 => node.world_unit(me, |_, _| ()),
-            _ => (0..2).for_each(|_| node.unit(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
+            3 => node.global_operation(me, |_, _| ()),
+            _ => (0..2).for_each(|_| node.operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1)),
         });
         assert_eq!(done.value(0), 2);
     });
 }
 
-/// World units come without end from two threads: a unit that parks at the gate waits for one batch, so for one of each thread.
+/// Global operations come without end from two threads: an operation that parks at the gate waits for one batch, so for one of each thread.
 #[test]
-fn parked_units_run_between_world_units() {
+fn parked_operations_run_between_global_operations() {
     explore(|| {
         let node = Node::new(3, 1, 0);
-        let worlds = Arc::new(AtomicU32::new(0));
+        let globals = Arc::new(AtomicU32::new(0));
         node.threads(3, move |node, me| {
             if me.0 != 0 {
                 (0..4).for_each(|_| {
-                    node.world_unit(me, |_, _| {
-                        worlds.fetch_add(1, Ordering::SeqCst);
+                    node.global_operation(me, |_, _| {
+                        globals.fetch_add(1, Ordering::SeqCst);
                     })
                 });
                 return;
@@ -434,41 +436,41 @@ fn parked_units_run_between_world_units() {
             while !node.gate.enter(me, pass) {
                 pass = Some(id);
                 if node.gate.park(ticket::Ticket { id, wake: sleeper.clone() }) == Parking::Parked {
-                    seen.get_or_insert_with(|| worlds.load(Ordering::SeqCst));
+                    seen.get_or_insert_with(|| globals.load(Ordering::SeqCst));
                     sleeper.sleep();
                 }
             }
             if let Some(seen) = seen {
-                assert!(worlds.load(Ordering::SeqCst) - seen <= 2, "a parked unit waits for one batch at most");
+                assert!(globals.load(Ordering::SeqCst) - seen <= 2, "a parked unit waits for one batch at most");
             }
             node.gate.leave(me);
         });
     });
 }
 
-/// Units come without end: once the world is wanted, each executor starts one more at most.
+/// Operations come without end: once the global lock is wanted, each executor starts one more at most.
 #[test]
-fn the_world_waits_for_running_units_only() {
+fn the_global_lock_waits_for_running_operations_only() {
     explore(|| {
         let node = Node::new(3, 2, 0);
         let started = Arc::new(AtomicU32::new(0));
         node.threads(3, move |node, me| {
             if me.0 != 0 {
                 (0..6).for_each(|_| {
-                    node.unit(me, &[me.0 - 1], |_| {
+                    node.operation(me, &[me.0 - 1], |_| {
                         started.fetch_add(1, Ordering::SeqCst);
                     })
                 });
                 return;
             }
             let (sleeper, id) = (background::Sleeper::new(), node.ticket_id());
-            let mut parking = node.gate.want_world(ticket::Ticket { id, wake: sleeper.clone() });
+            let mut parking = node.gate.want_global_lock(ticket::Ticket { id, wake: sleeper.clone() });
             let before = started.load(Ordering::SeqCst);
             loop {
                 if parking == Parking::Parked {
                     sleeper.sleep();
                 }
-                if let Some(_world) = node.gate.try_world(id) {
+                if let Some(_global) = node.gate.try_global_lock(id) {
                     break assert!(started.load(Ordering::SeqCst) - before <= 2, "no new unit passes the world");
                 }
                 parking = Parking::Parked;
@@ -477,13 +479,13 @@ fn the_world_waits_for_running_units_only() {
     });
 }
 
-/// A background thread lets go of its shard before it leaves, so a world unit finds everything free.
+/// A background thread lets go of its shard before it leaves, so a global operation finds everything free.
 #[test]
-fn the_world_finds_every_shard_free() {
+fn the_global_lock_finds_every_shard_free() {
     explore(|| {
         let node = Node::new(2, 2, 0);
         node.threads(2, |node, me| match me.0 {
-            0 => node.world_unit(me, |node, _| {
+            0 => node.global_operation(me, |node, _| {
                 assert!(node.shards.try_acquire(&[ShardId(0), ShardId(1)], None).is_ok());
             }),
             _ => {
@@ -494,22 +496,22 @@ fn the_world_finds_every_shard_free() {
     });
 }
 
-/// When the publication of a new control value has returned, no unit that was decided under the old one still runs.
+/// When the publication of a new control value has returned, no operation that was decided under the old one still runs.
 #[test]
-fn no_unit_outlives_its_control() {
+fn no_operation_outlives_its_control() {
     explore(|| {
         let node = Node::new(3, 2, 0);
         let writable = Arc::new(Published::new(true));
         let answered = Arc::new(AtomicBool::new(false));
         node.threads(3, move |node, me| {
             if me.0 == 0 {
-                node.world_unit(me, |_, world| writable.publish(world, Arc::new(false)));
+                node.global_operation(me, |_, global| writable.publish(global, Arc::new(false)));
                 answered.store(true, Ordering::SeqCst);
                 return;
             }
             let mut reader = writable.reader();
             for _ in 0..3 {
-                node.checked_unit(
+                node.checked_operation(
                     me,
                     &[me.0 - 1, 1][usize::from(me.0 == 2)..],
                     || **reader.get(&writable),
@@ -534,13 +536,13 @@ fn a_new_worker_sees_the_newest_control() {
         let answered = Arc::new(AtomicBool::new(false));
         node.threads(2, move |node, me| {
             if me.0 == 0 {
-                node.world_unit(me, |_, world| writable.publish(world, Arc::new(false)));
+                node.global_operation(me, |_, global| writable.publish(global, Arc::new(false)));
                 answered.store(true, Ordering::SeqCst);
                 return;
             }
             let mut copied = Copied::new(&writable);
             for _ in 0..2 {
-                node.checked_unit(
+                node.checked_operation(
                     me,
                     &[0],
                     || **copied.get(&writable),

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 const SHARDS: u16 = 4;
 const UNITS: u64 = 200_000;
 
-/// One unit that adds 1 to two shards, with all the waiting that it takes.
-fn unit(gate: &Gate, shards: &Shards<u64>, me: ExecutorId, id: u64, ids: &[ShardId], alone: &AtomicU32) {
+/// One operation that adds 1 to two shards, with all the waiting that it takes.
+fn operation(gate: &Gate, shards: &Shards<u64>, me: ExecutorId, id: u64, ids: &[ShardId], alone: &AtomicU32) {
     let sleeper = Sleeper::new();
     let ticket = || Ticket { id, wake: sleeper.clone() };
     let (mut turn, mut pass) = (None, None);
@@ -54,7 +54,7 @@ fn nothing_is_lost_on_real_threads() {
                 for round in 0..UNITS {
                     let first = (round % u64::from(SHARDS - 1)) as u16;
                     let ids = [ShardId(first), ShardId(first + 1)];
-                    unit(gate, shards, ExecutorId(me), u64::from(me), &ids, alone);
+                    operation(gate, shards, ExecutorId(me), u64::from(me), &ids, alone);
                 }
             });
         }
@@ -65,17 +65,17 @@ fn nothing_is_lost_on_real_threads() {
         scope.spawn(move || {
             let sleeper = Sleeper::new();
             for _ in 0..UNITS / 20 {
-                if gate.want_world(Ticket { id: 5, wake: sleeper.clone() }) == Parking::Parked {
+                if gate.want_global_lock(Ticket { id: 5, wake: sleeper.clone() }) == Parking::Parked {
                     sleeper.sleep();
                 }
-                let world = loop {
-                    match gate.try_world(5) {
-                        Some(world) => break world,
+                let global = loop {
+                    match gate.try_global_lock(5) {
+                        Some(global) => break global,
                         None => sleeper.sleep(),
                     }
                 };
                 alone.store(1, Ordering::SeqCst);
-                shards.acquire_all(&world).iter_mut().for_each(|(_, count)| *count += 1);
+                shards.acquire_all(&global).iter_mut().for_each(|(_, count)| *count += 1);
                 alone.store(0, Ordering::SeqCst);
             }
         });

@@ -77,7 +77,7 @@ fn listen(node: &mut Node<'_>, peer: Peer) -> bool {
         return false;
     }
     // A replica hears empty lines and files.
-    if node.client(peer).is_some_and(|client| client.card.is(session::Flag::Replica)) {
+    if node.client(peer).is_some_and(|client| client.info.is(session::Flag::Replica)) {
         return true;
     }
     let (mut decoder, mut rest) = (Decoder::new(Limits { depth: 2000, ..Limits::default() }), &bytes[..]);

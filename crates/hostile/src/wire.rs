@@ -169,7 +169,7 @@ fn heard(settings: &Settings, stream: &[u8], piece: usize) -> Heard {
         }
         while !heard.is_broken {
             match cutter.next_batch(3) {
-                Ok(Some(batch)) => heard.units.extend(batch.units().map(|unit| {
+                Ok(Some(batch)) => heard.units.extend(batch.operations().map(|unit| {
                     let words = unit.commands().flat_map(|args| args.iter().map(<[u8]>::to_vec).collect::<Vec<_>>());
                     (unit.size(), words.collect())
                 })),

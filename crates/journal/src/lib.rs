@@ -1,7 +1,7 @@
 //! The journal: the single ordered log of all writes, in replication stream format.
 //!
 //! ```text
-//!   units ──append──► [block][block][linked value][open block…]        offsets grow to the right, without end
+//!   operations ──append──► [block][block][linked value][open block…]        offsets grow to the right, without end
 //!                      ▲ start        ▲ a reader       ▲ end
 //!                      │              │                └ the applied offset
 //!                      │              └ replicas and the AOF writer are positions, not buffers
@@ -10,7 +10,7 @@
 //!
 //! A journal offset is a PSYNC offset. The AOF, the replication backlog, `WAIT` and `WAITAOF` all read this log.
 //!
-//! - [`mod@unit`]: what one atomic operation appends, and its `MULTI`/`EXEC` framing.
+//! - [`mod@operation`]: what one atomic operation appends, and its `MULTI`/`EXEC` framing.
 //! - `tail`: the bytes in memory and the operation boundaries in them.
 //! - `holds`: what readers still need, in memory or spilled to disk.
 //! - `log`: the interface: append, read, hold, sleep, wake.
@@ -28,10 +28,10 @@ mod holds;
 mod level;
 mod log;
 mod marks;
+pub mod operation;
 pub mod renames;
 mod sync;
 mod tail;
-pub mod unit;
 pub mod watermark;
 
 pub use history::{History, ReplId};
@@ -40,6 +40,6 @@ pub use level::{Level, Levels, Progress};
 pub use log::{Backlog, Hold, Journal, Reader};
 pub use marks::Mark;
 pub use newtypes::{DbIndex, ReplOffset};
+pub use operation::{Kind, Operation};
 pub use tail::{Boundary, Chunk, ReadError};
-pub use unit::{Kind, Unit};
 pub use watermark::{Reached, Watermark};

@@ -1,4 +1,4 @@
-//! The log as units, replicas, the AOF writer and snapshots see it.
+//! The log as operations, replicas, the AOF writer and snapshots see it.
 //!
 //! ```text
 //!   append ─► lock · MULTI SELECT … EXEC into the open block · unlock ─► applied level rises ─► sleepers on it are called
@@ -23,9 +23,9 @@ use crate::history::{History, ReplId};
 use crate::holds::{Holds, SpillWork};
 use crate::level::Level;
 use crate::marks::{Mark, Marks};
+use crate::operation::{Log, Operation, Out};
 use crate::renames::Renames;
 use crate::tail::{Boundary, Chunk, ReadError, Tail};
-use crate::unit::{Log, Out, Unit};
 use crate::watermark::{Reached, Watermark};
 use bytes::Bytes;
 use newtypes::{DbIndex, ReplOffset};
@@ -120,7 +120,7 @@ impl Journal {
         Journal { renames, ..self }
     }
 
-    /// Whether anything is kept; if not, a unit need not even be encoded. Changes only inside a world unit.
+    /// Whether anything is kept; if not, an operation need not even be encoded. Changes only inside a global operation.
     pub fn is_awake(&self) -> bool {
         self.awake.load(Ordering::Acquire)
     }
@@ -153,20 +153,20 @@ impl Journal {
         Level::ALL.into_iter().for_each(|level| self.watermark(level).wake_all());
     }
 
-    /// Appends one unit and returns where it begins and ends. While the journal sleeps, nothing happens.
-    pub fn append(&self, unit: &Unit) -> (ReplOffset, ReplOffset) {
-        let renamed = self.renames.apply(unit);
+    /// Appends one operation and returns where it begins and ends. While the journal sleeps, nothing happens.
+    pub fn append(&self, operation: &Operation) -> (ReplOffset, ReplOffset) {
+        let renamed = self.renames.apply(operation);
         self.write(|state| {
-            for unit in renamed.as_deref().unwrap_or(std::slice::from_ref(unit)) {
+            for operation in renamed.as_deref().unwrap_or(std::slice::from_ref(operation)) {
                 let before = state.tail.db();
                 let mut db = if state.select { None } else { before };
-                unit.write(&mut db, &mut InDb { tail: &mut state.tail, before });
+                operation.write(&mut db, &mut InDb { tail: &mut state.tail, before });
                 state.select &= db.is_none();
             }
         })
     }
 
-    /// Appends the primary's bytes as they came. `ends` tells where each unit in them ends, ascending up to the length of
+    /// Appends the primary's bytes as they came. `ends` tells where each operation in them ends, ascending up to the length of
     /// `bytes`, and in which database the stream is there.
     pub fn append_verbatim(&self, bytes: &Bytes, ends: &[(usize, Option<DbIndex>)]) -> (ReplOffset, ReplOffset) {
         debug_assert_eq!(ends.last().map_or(0, |&(end, _)| end), bytes.len(), "whole units only");
@@ -304,7 +304,7 @@ impl Journal {
         self.state.lock().holds.on_disk()
     }
 
-    /// Begins to keep what is appended, under a new name. Inside a world unit.
+    /// Begins to keep what is appended, under a new name. Inside a global operation.
     pub fn wake(&self, id: ReplId) {
         let mut state = self.state.lock();
         if !state.awake {
@@ -315,7 +315,7 @@ impl Journal {
         }
     }
 
-    /// Stops keeping anything; `false`, and without effect, while something is held. Inside a world unit.
+    /// Stops keeping anything; `false`, and without effect, while something is held. Inside a global operation.
     pub fn sleep(&self) -> bool {
         let mut state = self.state.lock();
         if !state.holds.is_empty() {
@@ -332,7 +332,7 @@ impl Journal {
     }
 
     /// Begins anew and awake at `at` of `history`: after a full sync (with the database that the primary's stream is in
-    /// there) or a recovery. Holds are void, and whoever waits for a level is called. Inside a world unit.
+    /// there) or a recovery. Holds are void, and whoever waits for a level is called. Inside a global operation.
     pub fn restart(&self, history: History, at: ReplOffset, db: Option<DbIndex>) {
         let old = {
             let mut state = self.state.lock();
@@ -400,7 +400,7 @@ impl Journal {
         self.state.lock().tail.db()
     }
 
-    /// The last place between two units at or before `offset` that memory knows; where an AOF increment may end.
+    /// The last place between two operations at or before `offset` that memory knows; where an AOF increment may end.
     pub fn boundary_at_or_before(&self, offset: ReplOffset) -> Option<Boundary> {
         self.state.lock().tail.boundary_at_or_before(offset)
     }
@@ -421,7 +421,7 @@ impl State {
     }
 }
 
-/// A unit that named no database leaves the stream in the one before.
+/// An operation that named no database leaves the stream in the one before.
 struct InDb<'a> {
     tail: &'a mut Tail,
     before: Option<DbIndex>,
@@ -504,7 +504,7 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::unit::Kind;
+    use crate::operation::Kind;
 
     fn id(byte: u8) -> ReplId {
         ReplId::from_entropy([byte; 20])
@@ -517,9 +517,9 @@ mod tests {
     }
 
     fn raw(journal: &Journal, bytes: &[u8]) -> (ReplOffset, ReplOffset) {
-        let mut unit = Unit::new();
-        unit.raw(None, Kind::Command, bytes);
-        journal.append(&unit)
+        let mut operation = Operation::new();
+        operation.raw(None, Kind::Command, bytes);
+        journal.append(&operation)
     }
 
     fn fill(journal: &Journal) {
@@ -609,9 +609,9 @@ mod tests {
         assert_eq!(journal.stream_db(), Some(DbIndex(3)));
         assert_eq!(journal.boundary_at_or_before(ReplOffset(106)), Some(Boundary { at: ReplOffset(104), db: None }));
         journal.change_id(id(2));
-        let mut unit = Unit::new();
-        unit.raw(Some(DbIndex(3)), Kind::Command, b"DEL");
-        let (start, end) = journal.append(&unit);
+        let mut operation = Operation::new();
+        operation.raw(Some(DbIndex(3)), Kind::Command, b"DEL");
+        let (start, end) = journal.append(&operation);
         assert_eq!(end.0 - start.0, 23 + 3);
     }
 
@@ -661,7 +661,7 @@ mod tests {
         );
     }
 
-    /// Several threads append, one reads on as it is told of new bytes: units stay whole and are in one order for all.
+    /// Several threads append, one reads on as it is told of new bytes: operations stay whole and are in one order for all.
     #[test]
     fn a_reader_follows_many_appenders() {
         struct Unpark(std::thread::Thread);
@@ -679,9 +679,9 @@ mod tests {
                 scope.spawn(move || {
                     for round in 0..UNITS {
                         let text = format!("{thread}:{round};").repeat(1 + usize::from(round % 40));
-                        let mut unit = Unit::new();
-                        unit.raw(None, Kind::Command, text.as_bytes());
-                        let (start, end) = journal.append(&unit);
+                        let mut operation = Operation::new();
+                        operation.raw(None, Kind::Command, text.as_bytes());
+                        let (start, end) = journal.append(&operation);
                         assert_eq!(end.0 - start.0, text.len() as u64);
                         assert!(journal.end() >= end);
                     }
@@ -714,7 +714,7 @@ mod tests {
         assert_eq!(next, [usize::from(UNITS); 3]);
     }
 
-    fn length_of(thread: u16, units: u16) -> usize {
-        (0..units).map(|round| format!("{thread}:{round};").len() * (1 + usize::from(round % 40))).sum()
+    fn length_of(thread: u16, operations: u16) -> usize {
+        (0..operations).map(|round| format!("{thread}:{round};").len() * (1 + usize::from(round % 40))).sum()
     }
 }

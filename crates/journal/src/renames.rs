@@ -11,7 +11,7 @@
 use resp::args::Args;
 use resp::encode;
 
-use crate::unit::{Kind, Unit};
+use crate::operation::{Kind, Operation};
 
 const MARKER: &[u8] = b"renamed-command:";
 
@@ -28,23 +28,23 @@ impl FromIterator<(Vec<u8>, Vec<u8>)> for Renames {
 }
 
 impl Renames {
-    /// What is appended in place of a unit; `None` if it has no renamed command.
+    /// What is appended in place of an operation; `None` if it has no renamed command.
     #[inline]
-    pub(crate) fn apply(&self, unit: &Unit) -> Option<Vec<Unit>> {
-        if self.0.is_empty() || unit.heads().all(|head| self.find(head).is_none()) {
+    pub(crate) fn apply(&self, operation: &Operation) -> Option<Vec<Operation>> {
+        if self.0.is_empty() || operation.heads().all(|head| self.find(head).is_none()) {
             return None;
         }
-        Some(self.rename(unit))
+        Some(self.rename(operation))
     }
 
     #[cold]
-    fn rename(&self, unit: &Unit) -> Vec<Unit> {
-        let mut units = Vec::new();
-        for (db, kind, bytes) in unit.iter() {
-            if unit.unframed || units.is_empty() {
-                units.push(Unit::new());
+    fn rename(&self, operation: &Operation) -> Vec<Operation> {
+        let mut operations = Vec::new();
+        for (db, kind, bytes) in operation.iter() {
+            if operation.unframed || operations.is_empty() {
+                operations.push(Operation::new());
             }
-            let out = units.last_mut().expect("there is one");
+            let out = operations.last_mut().expect("there is one");
             let Some(((original, new), count, rest)) = self.find(&bytes) else {
                 out.raw(db, kind, &bytes);
                 continue;
@@ -57,7 +57,7 @@ impl Renames {
             record.extend_from_slice(rest);
             out.raw(db, kind, &record);
         }
-        units
+        operations
     }
 
     /// For an encoded command that was renamed: its names, the bytes before its name, and those after it.
@@ -81,17 +81,17 @@ mod tests {
 
     use super::*;
 
-    /// The words of each unit that is appended for these commands.
+    /// The words of each operation that is appended for these commands.
     fn appended(commands: &[&[&[u8]]], unframed: bool) -> Option<Vec<String>> {
         let renames: Renames = [(b"del".to_vec(), b"drop".to_vec())].into_iter().collect();
-        let mut unit = Unit::new();
-        unit.unframed = unframed;
-        commands.iter().for_each(|words| unit.command(DbIndex(0), Kind::Command, words, None));
-        let words = |unit: &Unit| {
-            let text = String::from_utf8(unit.iter().flat_map(|(_, _, bytes)| bytes).collect()).unwrap();
+        let mut operation = Operation::new();
+        operation.unframed = unframed;
+        commands.iter().for_each(|words| operation.command(DbIndex(0), Kind::Command, words, None));
+        let words = |operation: &Operation| {
+            let text = String::from_utf8(operation.iter().flat_map(|(_, _, bytes)| bytes).collect()).unwrap();
             text.lines().filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
         };
-        Some(renames.apply(&unit)?.iter().map(words).collect())
+        Some(renames.apply(&operation)?.iter().map(words).collect())
     }
 
     #[test]

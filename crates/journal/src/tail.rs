@@ -3,17 +3,17 @@
 //! ```text
 //!   position   start                                                      open_start          end
 //!              │ block: Bytes    │ block: Bytes     │ block: linked value │ open: BytesMut    │
-//!   ends       │ 31 60 31 …      │ 44 44 44 …       │ (a unit's middle)   │ 44 …              │
+//!   ends       │ 31 60 31 …      │ 44 44 44 …       │ (an operation's middle)   │ 44 …              │
 //!   dbs        (start, db 0)            (p, db 3)                                   (q, db 0)
 //! ```
 //!
 //! Invariants:
 //!
 //! 1. Blocks are adjacent: each begins where the one before ends, and `open` begins where the last one ends. None is empty.
-//! 2. A position p in `start..=end` is a *unit boundary* iff a unit ended there, or the log began there. A boundary is
+//! 2. A position p in `start..=end` is a *operation boundary* iff an operation ended there, or the log began there. A boundary is
 //!    noted in the block that ends at or contains it, as the distance from the boundary before in the same block: one
-//!    byte for nearly every unit. Of a boundary at `start`, whose block is gone, `floor` is what remains.
-//! 3. `dbs` says in which database the stream is, at every unit boundary that is kept: from each position on, until the next.
+//!    byte for nearly every operation. Of a boundary at `start`, whose block is gone, `floor` is what remains.
+//! 3. `dbs` says in which database the stream is, at every operation boundary that is kept: from each position on, until the next.
 //! 4. Frozen blocks never change. Readers take references to them and are done with the lock; of the open block they
 //!    get a copy while it is small, otherwise what is written of it is frozen and the rest of its memory goes on being the
 //!    open block.
@@ -21,7 +21,7 @@
 //! Costs: appending copies once and allocates once per block; reading is O(log blocks) and a reference per block;
 //! finding a boundary decodes the distances of one block.
 
-use crate::unit::{Log, Out};
+use crate::operation::{Log, Out};
 use bytes::{Bytes, BytesMut};
 use newtypes::{DbIndex, ReplOffset};
 use smallvec::SmallVec;
@@ -59,7 +59,7 @@ pub enum ReadError {
     },
 }
 
-/// A place between two units.
+/// A place between two operations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Boundary {
     /// Where it is.
@@ -223,7 +223,7 @@ impl Tail {
         trimmed
     }
 
-    /// The last unit boundary at or before `offset` that is still known.
+    /// The last operation boundary at or before `offset` that is still known.
     pub(crate) fn boundary_at_or_before(&self, offset: ReplOffset) -> Option<Boundary> {
         let at = self.boundary(offset.0)?;
         let entry = self.dbs.partition_point(|&(from, _)| from <= at).checked_sub(1)?;

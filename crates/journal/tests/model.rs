@@ -1,7 +1,7 @@
-//! The journal against a flat log: one `Vec` of all bytes ever appended, and a list of where units ended.
+//! The journal against a flat log: one `Vec` of all bytes ever appended, and a list of where operations ended.
 
 use bytes::Bytes;
-use journal::{DbIndex, History, Hold, Journal, Kind, ReadError, ReplId, ReplOffset, Unit};
+use journal::{DbIndex, History, Hold, Journal, Kind, Operation, ReadError, ReplId, ReplOffset};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ fn op() -> impl Strategy<Value = Op> {
 /// The flat log. Position 0 of `bytes` is offset `ORIGIN`.
 struct Model {
     bytes: Vec<u8>,
-    /// Where units ended, and the database of the stream there.
+    /// Where operations ended, and the database of the stream there.
     ends: Vec<(usize, Option<u16>)>,
     select: bool,
     filler: u8,
@@ -115,7 +115,7 @@ impl Model {
 /// A record's database, whether it is stream-only, and what is in it.
 type EncodedRecord = (Option<u16>, bool, Encoded);
 
-/// What the unit is built from, and what the model writes down.
+/// What the operation is built from, and what the model writes down.
 #[derive(Clone, Debug)]
 enum Encoded {
     Raw(Vec<u8>),
@@ -147,12 +147,12 @@ fn run(ops: &[Op], mut backlog: u64) -> Result<(), TestCaseError> {
                         }
                     })
                     .collect();
-                let mut unit = Unit::new();
-                unit.unframed = *unframed;
+                let mut operation = Operation::new();
+                operation.unframed = *unframed;
                 for (db, stream_only, record) in &encoded {
                     let kind = if *stream_only { Kind::StreamOnly } else { Kind::Command };
                     match record {
-                        Encoded::Raw(bytes) => unit.raw(db.map(DbIndex), kind, bytes),
+                        Encoded::Raw(bytes) => operation.raw(db.map(DbIndex), kind, bytes),
                         Encoded::Command(words) => {
                             // All words in one piece of memory, in which they are found again.
                             let memory = Bytes::from(words.concat());
@@ -162,11 +162,11 @@ fn run(ops: &[Op], mut backlog: u64) -> Result<(), TestCaseError> {
                                 &memory[at - word.len()..at]
                             });
                             let words: Vec<&[u8]> = words.collect();
-                            unit.command(DbIndex(db.unwrap_or(0)), kind, &words, Some(&memory));
+                            operation.command(DbIndex(db.unwrap_or(0)), kind, &words, Some(&memory));
                         }
                     }
                 }
-                let range = journal.append(&unit);
+                let range = journal.append(&operation);
                 model.append(&encoded, *unframed);
                 prop_assert_eq!(range, (offset(end), offset(model.bytes.len())));
             }
@@ -236,9 +236,9 @@ fn run(ops: &[Op], mut backlog: u64) -> Result<(), TestCaseError> {
             Op::SleepAndWake => {
                 prop_assert_eq!(journal.sleep(), holds.is_empty());
                 if holds.is_empty() {
-                    let mut unit = Unit::new();
-                    unit.raw(Some(DbIndex(0)), Kind::Command, b"not kept");
-                    prop_assert_eq!(journal.append(&unit), (offset(end), offset(end)));
+                    let mut operation = Operation::new();
+                    operation.raw(Some(DbIndex(0)), Kind::Command, b"not kept");
+                    prop_assert_eq!(journal.append(&operation), (offset(end), offset(end)));
                     model.ids += 1;
                     journal.wake(id(model.ids));
                     model.ends = vec![(end, None)];

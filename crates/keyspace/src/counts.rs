@@ -1,8 +1,8 @@
 //! How many keys there are, for those who do not hold the shards: DBSIZE, INFO, the choice of a shard at random.
 //!
-//! Each shard keeps, per database, a few numbers that anybody may read. They are brought up to date when a unit lets go of
+//! Each shard keeps, per database, a few numbers that anybody may read. They are brought up to date when an operation lets go of
 //! its view of the shard, before its reply can leave; so whoever has seen the reply to a write sees it counted. A sum over
-//! shards read while other units run is not one moment's number, as no such sum could be without stopping them.
+//! shards read while other operations run is not one moment's number, as no such sum could be without stopping them.
 //!
 //! The memory of each changed database is declared in the [`Ledger`] at the same moment.
 //!

@@ -1,6 +1,6 @@
-//! Keys of a shard that a unit under way keeps, while others may have the shard.
+//! Keys of a shard that an operation under way keeps, while others may have the shard.
 //!
-//! A unit that runs for long lets go of its shards now and then. Its keys must stay as they are, and what it has written is nobody's to
+//! An operation that runs for long lets go of its shards now and then. Its keys must stay as they are, and what it has written is nobody's to
 //! see: so it notes their hashes here, under the lock, with who it is. Whoever has taken the shard looks here before it touches a
 //! key. A hash stands for the key in all databases, and for the rare other one that has the same.
 
@@ -50,7 +50,7 @@ impl Kept {
         self.keys.insert(hash, keeper);
     }
 
-    /// A unit is over, and keeps nothing any more.
+    /// An operation is over, and keeps nothing any more.
     pub fn release(&mut self, keeper: u64) {
         self.keys.retain(|_, of| *of != keeper);
         self.keys.shrink_to(0);

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An operation locks some shards and sees them as a [`Space`]. All reads go through `space.rs` and all writes through the
-//! mutation API in `door.rs`, so lazy expiration, snapshot copy-on-write, access tracking and statistics are each
+//! mutation API in `mutation.rs`, so lazy expiration, snapshot copy-on-write, access tracking and statistics are each
 //! implemented once.
 //!
 //! Invariants:
@@ -28,10 +28,10 @@ mod counts;
 mod databases;
 mod db;
 mod defrag;
-mod door;
 mod kept;
 mod key;
 mod ledger;
+mod mutation;
 mod offsets;
 mod rdb_features;
 mod sample;
@@ -50,10 +50,10 @@ mod watched;
 pub use counts::{Counts, Tally};
 pub use db::Db;
 pub use defrag::{DefragCounts, DefragCursor};
-pub use door::{Deletion, Removed};
 pub use kept::Kept;
 pub use key::{Key, ShardId, ShardMap};
 pub use ledger::{Account, Ledger};
+pub use mutation::{Deletion, Removed};
 pub use newtypes::{DbIndex, UnixMillis};
 pub use rdb_features::RdbFeatures;
 pub use sample::Among;

@@ -23,7 +23,7 @@ pub struct Shard {
     pub waiting: Waiting,
     /// Watched keys.
     pub watched: Watched,
-    /// Keys that a unit under way keeps though it has let go of the lock.
+    /// Keys that an operation under way keeps though it has let go of the lock.
     pub kept: Kept,
     /// Journal offset at the end of the newest change here; replies that read this shard are held until it is durable.
     pub last_offset: u64,

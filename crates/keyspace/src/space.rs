@@ -1,9 +1,9 @@
-//! The keyspace as one unit of execution sees it: the shards it holds, at one time, under one policy.
+//! The keyspace as one operation of execution sees it: the shards it holds, at one time, under one policy.
 //!
-//! A unit names its keys, the engine takes their shards, and the unit gets a [`Space`] over them. `now` is fixed for the
-//! whole unit (an EXEC and a script included), so that a key cannot expire between two commands that see each other; the
-//! clients that a unit serves when it is over have a time of their own. A key that has expired is deleted when a unit meets
-//! it, in front of the unit's own effects; on a replica it is only hidden, because the primary's DEL will come.
+//! An operation names its keys, the engine takes their shards, and the operation gets a [`Space`] over them. `now` is fixed for the
+//! whole operation (an EXEC and a script included), so that a key cannot expire between two commands that see each other; the
+//! clients that an operation serves when it is over have a time of their own. A key that has expired is deleted when an operation meets
+//! it, in front of the operation's own effects; on a replica it is only hidden, because the primary's DEL will come.
 
 use bytes::Bytes;
 use resp::error::{self, Error};
@@ -45,7 +45,7 @@ pub struct AccessClock {
     pub lfu: bool,
     /// Under an LRM policy the second is that of the last change, and other accesses leave it.
     pub lrm: bool,
-    /// The unit's second (LRU) or minute (LFU), cut to its field's width.
+    /// The operation's second (LRU) or minute (LFU), cut to its field's width.
     pub tick: u32,
     /// `lfu-log-factor`.
     pub log_factor: u32,
@@ -57,7 +57,7 @@ pub struct AccessClock {
 pub const LFU_INITIAL: u32 = 5;
 
 impl AccessClock {
-    /// The clock of a unit that runs at `now`.
+    /// The clock of an operation that runs at `now`.
     #[inline]
     pub fn at(now: UnixMillis, lfu: bool, log_factor: u32, decay_minutes: u32) -> Self {
         let seconds = now.0.max(0) / 1000;
@@ -120,7 +120,7 @@ pub enum Lookup {
     Peek,
 }
 
-/// Which notes a unit takes.
+/// Which notes an operation takes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Wanted {
     /// [`Note::New`].
@@ -138,7 +138,7 @@ pub enum Note {
     Miss,
 }
 
-/// What a unit has counted; summed into the thread's counters when it is over.
+/// What an operation has counted; summed into the thread's counters when it is over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceStats {
     /// Lookups that found a key.
@@ -204,7 +204,7 @@ impl<'s> View<'s> {
         self.0.key()
     }
 
-    /// Whether the key's time has come, for a unit that runs at `now`.
+    /// Whether the key's time has come, for an operation that runs at `now`.
     pub fn is_expired(&self, now: UnixMillis) -> bool {
         self.0.flag() && self.0.expire().is_some_and(|at| now.is_past(at))
     }
@@ -290,13 +290,13 @@ fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     }
 }
 
-/// The shards that a unit holds.
+/// The shards that an operation holds.
 pub struct Space<'a> {
     pub(crate) shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
     pub(crate) map: ShardMap,
     /// The selected database: every key below is looked up in it.
     pub db: DbIndex,
-    /// The unit's time.
+    /// The operation's time.
     pub now: UnixMillis,
     /// What happens to expired keys.
     pub on_expired: OnExpired,
@@ -307,13 +307,13 @@ pub struct Space<'a> {
     pub lookup: Lookup,
     /// How accesses are counted.
     pub clock: AccessClock,
-    /// Where the LFU counter's coins come from: drawn anew for each unit, else equal units would have equal luck.
+    /// Where the LFU counter's coins come from: drawn anew for each operation, else equal operations would have equal luck.
     pub coin: u32,
     /// The keys whose use has been counted before the command changed them; see [`Space::find_to_write`].
     pub(crate) counted: [u64; 2],
     /// What was counted.
     pub stats: SpaceStats,
-    /// Keys that were met after their time and deleted, in order; the engine propagates them in front of the unit.
+    /// Keys that were met after their time and deleted, in order; the engine propagates them in front of the operation.
     pub expired: Vec<(DbIndex, Box<[u8]>)>,
     /// Which notes are wanted: none, unless somebody listens to these events.
     pub wanted: Wanted,
@@ -327,7 +327,7 @@ pub struct Space<'a> {
     pub garbage: Vec<Value>,
     /// Whole databases that were emptied.
     pub detached: Vec<crate::Db>,
-    /// What is needed to take this unit's changes back, if that may be asked for.
+    /// What is needed to take this operation's changes back, if that may be asked for.
     pub undo: Option<Box<crate::Undo>>,
 }
 
@@ -395,7 +395,7 @@ impl<'a> Space<'a> {
         self.map
     }
 
-    /// Whether the unit holds the shard of this key.
+    /// Whether the operation holds the shard of this key.
     pub fn holds(&self, key: &Key<'_>) -> bool {
         self.position(self.map.of(key.hash)).is_some()
     }
@@ -413,7 +413,7 @@ impl<'a> Space<'a> {
         held[..=at].iter().rposition(|(held, _)| *held == id)
     }
 
-    /// The place of a key's shard among those held. A unit that touches a key outside the shards it planned for has a
+    /// The place of a key's shard among those held. An operation that touches a key outside the shards it planned for has a
     /// wrong key specification: that is our fault, and going on could corrupt what another thread is changing.
     #[inline(always)]
     fn position_of(&self, key: &Key<'_>) -> usize {
@@ -550,7 +550,7 @@ impl<'a> Space<'a> {
         self.find(key).map(|view| view.collection::<T>()).transpose()
     }
 
-    /// A collection that this unit has found under this key already. It needs no change of the keyspace, so that several can
+    /// A collection that this operation has found under this key already. It needs no change of the keyspace, so that several can
     /// be borrowed at once; what became of an expired key was settled when it was found to be absent.
     pub fn read_again<T: Typed>(&self, key: &Key<'_>) -> Option<&T> {
         let at = self.position_of(key);
@@ -572,7 +572,7 @@ impl<'a> Space<'a> {
             && self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).is_some()
     }
 
-    /// `None`: the key's time has come, and it is absent for this unit; then it is deleted if the policy says so.
+    /// `None`: the key's time has come, and it is absent for this operation; then it is deleted if the policy says so.
     #[inline(always)]
     pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
         self.drop_expired_at(self.position_of(key), key)

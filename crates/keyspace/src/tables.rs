@@ -12,13 +12,13 @@
 //!
 //! Invariants:
 //!
-//! 1. `occupied` has the bit of every place that has a table; a table that a unit has emptied goes when the unit settles.
+//! 1. `occupied` has the bit of every place that has a table; a table that an operation has emptied goes when the operation settles.
 //! 2. `len` and `flagged` are the sums over all tables as they were when last settled; `touched` names those that have
 //!    changed since, with what they had then.
 //! 3. Hidden places count in `len` and `flagged` and belong to snapshots, but scans, random keys and expiry skip them.
 //!
 //! Costs: outside of a cluster one comparison an access. In a cluster a table that holds keys takes about 200 bytes more
-//! than its entries, one that holds none a pointer's eight. The numbers of a database are sums kept up to date by the units
+//! than its entries, one that holds none a pointer's eight. The numbers of a database are sums kept up to date by the operations
 //! that change them. Valkey keeps a hash table for each slot, too, with a binary indexed tree over their sizes; here a
 //! random key costs a walk over the occupied places of one shard, which are few.
 
@@ -376,7 +376,7 @@ impl Slots {
         if self.touched.last().is_none_or(|last| last.place != place)
             && !self.touched.iter().any(|touched| touched.place == place)
         {
-            // A unit that goes over many slots (a load) settles now and then.
+            // An operation that goes over many slots (a load) settles now and then.
             if self.touched.len() >= 16 {
                 self.settle();
             }

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Invariant: a key is in it exactly when its value is a hash that has fields with a time. Values come and go through
-//! the door, which sees to it; a command that changes the times within a hash says so ([`Space::timed`],
+//! the mutation API, which sees to it; a command that changes the times within a hash says so ([`Space::timed`],
 //! [`Space::untimed`]).
 //!
 //! Costs: a hash without such fields costs nothing, one with them about 11 bytes and its key once more.
@@ -172,7 +172,7 @@ impl Shard {
 }
 
 impl Space<'_> {
-    /// Fields of hashes whose time came before this moment are not there for this unit.
+    /// Fields of hashes whose time came before this moment are not there for this operation.
     #[inline]
     pub fn moment(&self) -> i64 {
         if self.on_expired == OnExpired::Obey { i64::MIN } else { self.now.0 }

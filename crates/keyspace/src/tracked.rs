@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Both happen under the shard's lock, so no change falls between a read and its note. A copy has no database: a key's name is
-//! tracked as a whole, as in every Redis. What a unit has changed is gathered in its [`Changes`] and told when it commits.
+//! tracked as a whole, as in every Redis. What an operation has changed is gathered in its [`Changes`] and told when it commits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -174,7 +174,7 @@ pub struct Changed {
     pub by_itself: bool,
 }
 
-/// What clients with copies have to hear of a unit.
+/// What clients with copies have to hear of an operation.
 #[derive(Default, PartialEq, Eq, Debug)]
 pub struct Changes {
     /// Keys, in the order in which they have changed.

@@ -233,7 +233,7 @@ impl Space<'_> {
         self.undo.as_mut().map(|undo| undo.touched.push((db, key.bytes.into(), exists, by_itself))).is_some()
     }
 
-    /// Makes every key what it was when the space got its `Undo`. Returns that, empty, for another unit.
+    /// Makes every key what it was when the space got its `Undo`. Returns that, empty, for another operation.
     pub fn rollback(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
         let (selected, mut moved) = (self.db, None);
@@ -275,7 +275,7 @@ impl Space<'_> {
         Some(undo)
     }
 
-    /// Leaves every key as it is, and tells those who watch those that have changed. Returns the `Undo`, empty, for another unit.
+    /// Leaves every key as it is, and tells those who watch those that have changed. Returns the `Undo`, empty, for another operation.
     pub fn keep(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
         let selected = self.db;

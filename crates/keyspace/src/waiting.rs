@@ -1,7 +1,7 @@
 //! Blocked clients: who waits for which key, and who may answer them.
 //!
 //! A client that BLPOP, BLMOVE, BZMPOP … could not serve at once becomes a [`WaitEntry`], registered in the shard of each
-//! key that it names. Five parties may want to end the wait: the unit that makes a key ready, the timeout, CLIENT UNBLOCK,
+//! key that it names. Five parties may want to end the wait: the operation that makes a key ready, the timeout, CLIENT UNBLOCK,
 //! CLIENT KILL or a lost connection, and a change of role. Each must win one compare-exchange on the entry's state; only
 //! the winner replies. What the losers leave in other shards are tombstones, dropped by the next visitor and at the latest
 //! by the owner when it leaves the wait.
@@ -27,7 +27,7 @@ use crate::{DbIndex, ShardMap, UnixMillis};
 pub enum WaitState {
     /// Nobody yet.
     Waiting,
-    /// A unit that made one of its keys ready.
+    /// An operation that made one of its keys ready.
     Claimed,
     /// The clock.
     TimedOut,

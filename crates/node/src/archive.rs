@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ::archive::format::{Layout, Move, ONLY_SHARD, SITE_FLUSH};
 use ::archive::{Archiver, Error, Loaded, Refusal};
 use ::cluster::{Slot, SlotSet, View};
-use journal::{Journal, Kind, Unit};
+use journal::{Journal, Kind, Operation};
 use parking_lot::Mutex;
 use persistence::backlog::SpillStatus;
 use platform::{LogLevel, Platform};
@@ -85,10 +85,10 @@ impl Archive {
 
     /// Marks the deletions that follow, so that `archive list` can show them. The caller holds the global lock.
     pub(crate) fn note_site_flush(&self) {
-        let (mut bytes, mut unit) = (Vec::new(), Unit::new());
+        let (mut bytes, mut operation) = (Vec::new(), Operation::new());
         resp::encode::command(&mut bytes, &[&b"PING"[..], SITE_FLUSH]);
-        unit.raw(None, Kind::StreamOnly, &bytes);
-        self.journal.append(&unit);
+        operation.raw(None, Kind::StreamOnly, &bytes);
+        self.journal.append(&operation);
     }
 
     /// Notes a change of role or slots. The caller holds the global lock, so the time is ordered against all writes.

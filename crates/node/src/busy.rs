@@ -13,17 +13,17 @@ use resp::error::{self, Error};
 
 use crate::control::PRODUCT;
 
-/// Units of all threads that run for longer than `busy-reply-threshold`.
+/// Operations of all threads that run for longer than `busy-reply-threshold`.
 #[derive(Default)]
 pub struct Busy {
-    units: Mutex<Vec<Arc<LongUnit>>>,
+    operations: Mutex<Vec<Arc<LongOperation>>>,
     /// How many they are.
     count: AtomicUsize,
     /// The scripts that hold keys, which they do long before that, and the requests that wait.
     pub(crate) queue: Arc<WaitQueue>,
 }
 
-/// What a unit that runs for long does, for those who ask.
+/// What an operation that runs for long does, for those who ask.
 #[derive(Clone, Debug, Default)]
 pub struct About {
     /// What is called: a function's name, or a script's SHA1.
@@ -41,7 +41,7 @@ pub struct About {
 }
 
 /// One of them.
-pub struct LongUnit {
+pub struct LongOperation {
     /// What it does.
     pub about: About,
     /// When it began, on the engine's clock in ns.
@@ -55,12 +55,12 @@ pub struct LongUnit {
     fate: AtomicU8,
 }
 
-/// A unit may be killed until it is final, or become final until it is killed: whichever is first.
+/// An operation may be killed until it is final, or become final until it is killed: whichever is first.
 const OPEN: u8 = 0;
 const FINAL: u8 = 1;
 const KILLED: u8 = 2;
 
-impl LongUnit {
+impl LongOperation {
     /// It can no longer be rolled back, and so not be killed. False if it has been killed already.
     pub(crate) fn settle(&self) -> bool {
         self.decide(FINAL)
@@ -98,17 +98,17 @@ impl LongUnit {
 
 impl Busy {
     /// Registers the operation of `client`, which began at `began`. `makes_way`: others run beside it.
-    pub(crate) fn add(&self, about: About, began: u64, client: u64, makes_way: bool) -> Arc<LongUnit> {
+    pub(crate) fn add(&self, about: About, began: u64, client: u64, makes_way: bool) -> Arc<LongOperation> {
         let fate = AtomicU8::new(if about.is_final { FINAL } else { OPEN });
-        let unit = Arc::new(LongUnit { about, began, client, makes_way, shards: Mutex::default(), fate });
-        self.units.lock().push(unit.clone());
+        let operation = Arc::new(LongOperation { about, began, client, makes_way, shards: Mutex::default(), fate });
+        self.operations.lock().push(operation.clone());
         self.count.fetch_add(1, Ordering::AcqRel);
-        unit
+        operation
     }
 
     /// It has ended, and can no longer be found to be killed.
-    pub(crate) fn remove(&self, unit: &Arc<LongUnit>) {
-        self.units.lock().retain(|other| !Arc::ptr_eq(other, unit));
+    pub(crate) fn remove(&self, operation: &Arc<LongOperation>) {
+        self.operations.lock().retain(|other| !Arc::ptr_eq(other, operation));
         self.count.fetch_sub(1, Ordering::AcqRel);
     }
 
@@ -117,20 +117,22 @@ impl Busy {
         self.count.load(Ordering::Acquire) > 0
     }
 
-    /// Whether a parked unit waits for one of them.
+    /// Whether a parked operation waits for one of them.
     pub fn holds_up(&self, attempt: &Attempt) -> bool {
-        self.is_busy() && self.units.lock().iter().any(|unit| unit.holds_up(attempt))
+        self.is_busy() && self.operations.lock().iter().any(|operation| operation.holds_up(attempt))
     }
 
     /// The one that has run for longest.
-    pub fn first(&self) -> Option<Arc<LongUnit>> {
-        self.units.lock().first().cloned()
+    pub fn first(&self) -> Option<Arc<LongOperation>> {
+        self.operations.lock().first().cloned()
     }
 
     /// `SCRIPT KILL` or `FUNCTION KILL`: ends the script or function that has run for longest.
     pub fn kill(&self, functions: bool) -> Result<(), Error> {
-        let units = self.units.lock();
-        let first = units.iter().min_by_key(|unit| (unit.about.is_function != functions, unit.is_killed(), unit.began));
+        let operations = self.operations.lock();
+        let first = operations
+            .iter()
+            .min_by_key(|operation| (operation.about.is_function != functions, operation.is_killed(), operation.began));
         let first = first.ok_or(error::script::NOTBUSY)?;
         if first.about.is_obeyed {
             return Err(error::script::UNKILLABLE_PRIMARY);
@@ -146,11 +148,11 @@ impl Busy {
 
     /// The reply that other clients get meanwhile.
     pub fn refusal(&self) -> Error {
-        self.first().map_or_else(|| error::common::busy_script(PRODUCT), |unit| unit.refusal())
+        self.first().map_or_else(|| error::common::busy_script(PRODUCT), |operation| operation.refusal())
     }
 }
 
-impl LongUnit {
+impl LongOperation {
     fn refusal(&self) -> Error {
         match self.about.is_function {
             _ if self.about.is_loaded => error::common::loading(PRODUCT),

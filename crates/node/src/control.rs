@@ -1,7 +1,7 @@
 //! Everything that may forbid a command, as one immutable value.
 //!
 //! Role, pause, loading, users, the write gate and the configuration are read by every command on every thread and changed
-//! by few. They are one [`Control`], published whole while its publisher has the world (no unit runs), and read behind the
+//! by few. They are one [`Control`], published whole while its publisher has the global lock (no operation runs), and read behind the
 //! gate. So when the reply to REPLICAOF or CLIENT PAUSE leaves, no command that was decided under the old value can still
 //! run.
 
@@ -83,7 +83,7 @@ pub enum Guard {
     Stale,
 }
 
-/// A change of the control value that is to be made as soon as somebody has the world.
+/// A change of the control value that is to be made as soon as somebody has the global lock.
 pub struct Change(Box<dyn FnOnce(&mut Control) + Send>);
 
 impl Change {

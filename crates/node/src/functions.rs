@@ -10,7 +10,7 @@
 //! primary has may come from an engine that is not here: it is carried as it came, so that no data are lost, and the log says that
 //! its functions cannot be called.
 //!
-//! Invariant: the libraries change inside a world unit, which a snapshot's cut is as well, so a file has those of its cut.
+//! Invariant: the libraries change inside a global operation, which a snapshot's cut is as well, so a file has those of its cut.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

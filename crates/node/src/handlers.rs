@@ -61,7 +61,7 @@ impl Bound {
 pub struct Handlers {
     /// By row.
     pub bound: Box<[Bound]>,
-    /// The same for a command that is a unit of its own.
+    /// The same for a command that is an operation of its own.
     pub alone: Box<[Bound]>,
     /// Which rows this server has; of a container, whether it has any of its subcommands.
     has: Box<[bool]>,

@@ -1,7 +1,7 @@
 //! One complete server, without I/O.
 //!
 //! ```text
-//!   runtime ── bytes of a client ─► Worker ─ parse ─► admission ─► plan ─► engine unit ─► reply in the client's output
+//!   runtime ── bytes of a client ─► Worker ─ parse ─► admission ─► plan ─► engine operation ─► reply in the client's output
 //!                                     │                  │                    └─ journal, events, served waiters
 //!                                     │                  └─ Control: role, pause, loading, users, config (one value)
 //!                                     └─ commands/*.rs: the control commands, one file per container

@@ -20,7 +20,7 @@ use pubsub::PubSub;
 use replication::Replication;
 use replication::durability::Durability;
 use script::{Product, Scripts};
-use session::Letter;
+use session::Message;
 use site::Site;
 
 use self::files::{AofSync, Files};
@@ -90,11 +90,11 @@ pub struct Server {
     pub durability: Durability,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
-    /// Libraries of functions. They change only inside a world unit, or while a file is loaded.
+    /// Libraries of functions. They change only inside a global operation, or while a file is loaded.
     pub functions: Functions,
     /// The cache of scripts.
     pub scripts: Scripts,
-    /// Units that run for long.
+    /// Operations that run for long.
     pub busy: Busy,
     /// What the threads share to enforce `maxmemory`.
     pub pressure: Pressure,
@@ -281,7 +281,7 @@ impl Server {
 
     /// Tells every thread that what its clients wait for may have come.
     pub fn recheck(&self) {
-        self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::Recheck));
+        self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Recheck));
     }
 
     /// `CONFIG RESETSTAT`.

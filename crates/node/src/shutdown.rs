@@ -21,7 +21,7 @@
 //! world; here clients go on reading meanwhile, and writes wait, so that nothing is acknowledged that the snapshot does not
 //! hold.
 //!
-//! A primary that hands over (`SHUTDOWN FAILOVER`, `shutdown-on-sigterm failover`) looks for its heir and tells it in one unit
+//! A primary that hands over (`SHUTDOWN FAILOVER`, `shutdown-on-sigterm failover`) looks for its heir and tells it in one operation
 //! that is alone, and no write follows: what it has acknowledged is in the stream before the command. Redis sends the
 //! command and ends at once, whether it has left or not.
 
@@ -32,7 +32,7 @@ use engine::lease::Attempt;
 use engine::lease::Taken;
 use keyspace::UnixMillis;
 use resp::error;
-use session::Letter;
+use session::Message;
 
 use crate::control::{Change, Control, Pause, PauseReason};
 use crate::life::shutdown::{Progress, Stage, Waiter, Wish};
@@ -184,7 +184,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             }
             for (client, thread) in server.life.shutdown.cancel() {
                 let error = Some(error::server::SHUTDOWN_FAILED);
-                server.clients.mailboxes[thread].post(Letter::Answered { client, error, offset: 0 });
+                server.clients.mailboxes[thread].post(Message::Answered { client, error, offset: 0 });
             }
             server.durability.begin_final_snapshot(false);
             server.host.shutdown_aborted();
@@ -264,7 +264,7 @@ fn leave(server: &Server) {
 fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
     let server = executor.server;
     let mut attempt = attempt.unwrap_or_else(|| executor.new_attempt(OwnTask::Shutdown));
-    if executor.lease.take_world(&mut attempt) == Taken::Yes {
+    if executor.lease.take_global_lock(&mut attempt) == Taken::Yes {
         // What is acknowledged after the last look at the replicas would be lost.
         executor.publish_control(|control| {
             control.begin_pause(PauseReason::Shutdown, Pause::Writes, UnixMillis(i64::MAX));

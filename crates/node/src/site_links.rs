@@ -84,13 +84,15 @@ impl Keyspace for Shards<'_> {
             if !may_write {
                 return;
             }
-            let (mut notes, mut unit) = (Notes::new(), journal::Unit::new());
+            let (mut notes, mut operation) = (Notes::new(), journal::Operation::new());
             work(space, &mut notes);
             let changes = notes.iter().filter(|(_, note)| Note::parse(note).is_some_and(|it| it.key().is_some()));
             stats::add(&counters.changes, changes.count() as u64);
             if !notes.is_empty() && server.journal.is_awake() {
-                notes.iter().for_each(|(db, note)| unit.command(*db, journal::Kind::Command, &[b"PING", note], None));
-                server.journal.append(&unit);
+                notes
+                    .iter()
+                    .for_each(|(db, note)| operation.command(*db, journal::Kind::Command, &[b"PING", note], None));
+                server.journal.append(&operation);
             }
         });
         may_write

@@ -8,7 +8,7 @@ use config::directives::replication::Durability;
 use engine::lease::{Attempt, Taken};
 use resp::error::{self, Error};
 use roster::{Promotion, Reason};
-use session::{Flag, Letter};
+use session::{Flag, Message};
 
 use crate::cluster_bus::carry_out;
 use crate::control::{Gate, Role};
@@ -63,7 +63,7 @@ fn excuse_unserved_replicas(server: &Server) {
             server.durability.with(|state, _| state.excuse(replica.id()));
         }
         // An idle thread has to show that it is not busy.
-        server.clients.mailboxes[replica.card().thread].post(Letter::Progress);
+        server.clients.mailboxes[replica.info().thread].post(Message::Progress);
     }
 }
 
@@ -83,14 +83,14 @@ pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if !has_changed && !gate::wants_heartbeat(executor) {
         return attempt.reset();
     }
-    if !has_changed && !attempt.is_queued() && !server.engine.gate.world_wanted() {
+    if !has_changed && !attempt.is_queued() && !server.engine.gate.global_lock_wanted() {
         let mut in_passing = executor.new_attempt(OwnTask::InPassing);
         if executor.lease.enter(&mut in_passing) == Taken::Yes {
             gate::heartbeat(executor);
             return executor.lease.release();
         }
     }
-    if executor.lease.take_world(attempt) == Taken::Yes {
+    if executor.lease.take_global_lock(attempt) == Taken::Yes {
         apply(executor);
         executor.lease.release();
         attempt.reset();
@@ -129,9 +129,9 @@ fn promote(executor: &mut Executor<'_>) {
     }
     // A primary that hands over has been waiting in PSYNC FAILOVER.
     let psync = server.registry.by_fullname(b"psync");
-    for card in server.clients.cards.all() {
-        if card.is(Flag::Blocked) && psync == Some(RowId(card.last_command.load(Ordering::Relaxed) as u16)) {
-            server.unblock(&card, Some(error::client::UNBLOCKED_ROLE_CHANGE));
+    for info in server.clients.connected.all() {
+        if info.is(Flag::Blocked) && psync == Some(RowId(info.last_command.load(Ordering::Relaxed) as u16)) {
+            server.unblock(&info, Some(error::client::UNBLOCKED_ROLE_CHANGE));
         }
     }
 }

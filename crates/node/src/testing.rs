@@ -23,7 +23,7 @@ use journal::ReplId;
 use keyspace::{Db, UnixMillis};
 use parking_lot::Mutex;
 use resp::args::OwnedArgs;
-use session::{Client, ClientCard};
+use session::{Client, ClientInfo};
 use value::Value;
 
 use crate::cluster::ClusterNode;
@@ -328,12 +328,12 @@ impl<'s> Node<'s> {
         self.clock.1.store(millis, Ordering::Relaxed);
     }
 
-    /// Bytes that arrive while a unit runs that lets the loop make turns.
+    /// Bytes that arrive while an operation runs that lets the loop make turns.
     pub fn arrives(&mut self, who: Peer, bytes: &[u8]) {
         self.arrivals.push((who, bytes.to_vec()));
     }
 
-    /// A connection that ends while a unit runs, if that lets the loop make turns.
+    /// A connection that ends while an operation runs, if that lets the loop make turns.
     pub fn leaves(&mut self, who: Peer) {
         self.leavers.push(who);
     }
@@ -348,12 +348,12 @@ impl<'s> Node<'s> {
         let id = self.server.clients.next_id();
         let token = self.tokens;
         self.tokens += 1;
-        let mut card = ClientCard::new(id, thread, 8 + token as i32, self.server.engine.now().0);
+        let mut info = ClientInfo::new(id, thread, 8 + token as i32, self.server.engine.now().0);
         let from: SocketAddr = from.parse().expect("an address");
-        card.addr = Some(SocketAddr::new(from.ip(), from.port() + token as u16));
-        card.laddr = Some("127.0.0.1:6379".parse().expect("an address"));
-        card.line.open(card.fd);
-        self.worker(thread).accepted(token, card);
+        info.addr = Some(SocketAddr::new(from.ip(), from.port() + token as u16));
+        info.laddr = Some("127.0.0.1:6379".parse().expect("an address"));
+        info.line.open(info.fd);
+        self.worker(thread).accepted(token, info);
         self.settle();
         Peer { thread, token, id }
     }
@@ -416,8 +416,8 @@ impl<'s> Node<'s> {
 
     /// Lets one worker read its mailbox once.
     #[cfg(test)]
-    pub(crate) fn read_letters(&mut self, thread: usize) {
-        self.worker(thread).read_letters(&mut NoTurn);
+    pub(crate) fn read_mailbox(&mut self, thread: usize) {
+        self.worker(thread).read_mailbox(&mut NoTurn);
     }
 
     /// Ends the turn of one worker: what its commands have for others is to be with them then.
@@ -439,7 +439,7 @@ impl<'s> Node<'s> {
 
     /// What other threads have sent to a client by themselves since the last time.
     pub fn told(&mut self, who: Peer) -> String {
-        let socket = self.client(who).map_or(0, |client| client.card.fd);
+        let socket = self.client(who).map_or(0, |client| client.info.fd);
         let told = self.notes.sent.lock().as_mut().and_then(|sent| sent.remove(&socket)).unwrap_or_default();
         String::from_utf8_lossy(&told).into_owned()
     }
@@ -458,13 +458,13 @@ impl<'s> Node<'s> {
         String::from_utf8_lossy(&all).into_owned()
     }
 
-    /// Turns all workers until none has a letter left, then closes whom the server wants closed.
+    /// Turns all workers until none has a message left, then closes whom the server wants closed.
     pub fn settle(&mut self) {
         for _ in 0..100 {
             for thread in 0..self.workers.len() {
                 let Some(mut worker) = self.workers[thread].take() else { continue };
                 let _event_loop = platform::event_loop::enter();
-                worker.read_letters(&mut TestTurn { node: self, thread });
+                worker.read_mailbox(&mut TestTurn { node: self, thread });
                 worker.end_of_turn();
                 self.workers[thread] = Some(worker);
             }
@@ -513,7 +513,7 @@ impl<'s> Node<'s> {
     }
 }
 
-/// The loop of a worker whose unit runs: what arrives meanwhile reaches it and the others.
+/// The loop of a worker whose operation runs: what arrives meanwhile reaches it and the others.
 struct TestTurn<'n, 's> {
     node: &'n mut Node<'s>,
     thread: usize,
@@ -540,7 +540,7 @@ impl<'s> Turn<'s> for TestTurn<'_, 's> {
         }
         worker.end_of_turn_meanwhile();
         for other in self.node.workers.iter_mut().flatten() {
-            other.read_letters(&mut NoTurn);
+            other.read_mailbox(&mut NoTurn);
             other.end_of_turn();
         }
     }

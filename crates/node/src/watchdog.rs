@@ -81,7 +81,7 @@ impl Watchdog {
             |tickets: &[u64]| tickets.iter().take(8).map(|id| owner(server, *id)).collect::<Vec<_>>().join(", ");
         lines.push(format!(
             "global lock: {}, last granted {} ms ago; {} waiting for it [{}]; {} admitted before it [{}]; {} parked behind it",
-            if gate.world_runs { "held" } else { "free" },
+            if gate.global_runs { "held" } else { "free" },
             age(Subject::GlobalLock),
             gate.wishes.len(),
             owners(&gate.wishes),
@@ -139,8 +139,8 @@ fn owner(server: &Server, ticket: u64) -> String {
     if ticket >= EXECUTOR_TICKETS {
         return "a background task".to_owned();
     }
-    let command = server.clients.cards.get(ticket).and_then(|card| {
-        let row = card.last_command.load(Ordering::Relaxed) as usize;
+    let command = server.clients.connected.get(ticket).and_then(|info| {
+        let row = info.last_command.load(Ordering::Relaxed) as usize;
         (row < server.registry.id_count()).then(|| server.registry.row(RowId(row as u16)).fullname)
     });
     format!("client id={ticket} cmd={}", command.unwrap_or("NULL"))

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use platform::{Host, LogLevel};
 use sentinel::Hello;
 use sentinel::monitored::Monitored;
-use session::{ClientCard, Flag};
+use session::{ClientInfo, Flag};
 
 use crate::control::Control;
 
@@ -44,7 +44,7 @@ impl Watched {
     }
 
     /// A client publishes on the Sentinels' channel.
-    pub(crate) fn hear(&self, host: &dyn Host, control: &Control, now: i64, from: &ClientCard, message: &[u8]) {
+    pub(crate) fn hear(&self, host: &dyn Host, control: &Control, now: i64, from: &ClientInfo, message: &[u8]) {
         // Hellos in the replication stream are from the primary's Sentinels, which need not know this replica.
         let (false, Ok(hello)) = (from.is(Flag::Primary) || control.cluster.is_some(), Hello::parse(message)) else {
             return;
@@ -78,6 +78,6 @@ pub(crate) fn file_name(control: &Control) -> Vec<u8> {
 }
 
 /// Whether a client has the name that Sentinels give their connections.
-pub(crate) fn is_sentinel(card: &ClientCard) -> bool {
-    card.texts.lock().name.starts_with(b"sentinel-")
+pub(crate) fn is_sentinel(info: &ClientInfo) -> bool {
+    info.texts.lock().name.starts_with(b"sentinel-")
 }

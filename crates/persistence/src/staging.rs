@@ -22,7 +22,7 @@ impl Staging {
         Staging { map, shards: (0..map.shards()).map(|_| Shard::new(databases, map)).collect() }
     }
 
-    /// All of it, as a unit's view.
+    /// All of it, as an operation's view.
     pub fn space(&mut self, db: DbIndex, now: UnixMillis) -> Space<'_> {
         let shards = self.shards.iter_mut().enumerate().map(|(at, shard)| (ShardId(at as u16), shard)).collect();
         Space::new(self.map, shards, db, now)

@@ -42,7 +42,7 @@ pub struct Peer {
 
 /// What `CLIENT LIST` shows of a client.
 #[derive(Default)]
-pub(crate) struct Card {
+pub(crate) struct ClientInfo {
     pub peer: Peer,
     pub connected_at: u64,
     pub name: Vec<u8>,
@@ -57,7 +57,7 @@ pub(crate) struct Card {
     pub activity: Activity,
 }
 
-/// What changes with every request. Workers copy it to the card periodically, to keep the lock off the request path.
+/// What changes with every request. Workers copy it to the info periodically, to keep the lock off the request path.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Activity {
     pub at: u64,
@@ -86,7 +86,7 @@ pub struct Shared {
     pub(crate) cursors: Mutex<Cursors<16_384>>,
     pub(crate) totals: Totals,
     /// By client ID.
-    pub(crate) cards: Mutex<BTreeMap<u64, Card>>,
+    pub(crate) infos: Mutex<BTreeMap<u64, ClientInfo>>,
     pub(crate) last_id: AtomicU64,
     topology: Mutex<Arc<Topology>>,
     wants_refresh: AtomicBool,
@@ -110,7 +110,7 @@ impl Shared {
             cursors: Mutex::default(),
             has_logged_cross_slot: AtomicBool::new(false),
             totals: Totals::default(),
-            cards: Mutex::default(),
+            infos: Mutex::default(),
             last_id: AtomicU64::new(0),
             topology: Mutex::default(),
             wants_refresh: AtomicBool::new(false),

@@ -27,7 +27,7 @@ use crate::client::Client;
 use crate::link::End;
 use crate::pool::Profile;
 use crate::router::Router;
-use crate::shared::{Card, Peer, Shared};
+use crate::shared::{ClientInfo, Peer, Shared};
 use crate::slab::{Key, Slab};
 use crate::stats::Stat;
 
@@ -114,10 +114,10 @@ impl Worker {
         let pool = self.router.pools.get(Profile::default());
         let key = self.connections.insert(|key| Connection::new(Client::new(key, id, peer.is_local, pool), token, now));
         self.set_socket(token, Socket::Client(key));
-        shared
-            .cards
-            .lock()
-            .insert(id, Card { peer, connected_at: now, user: b"default".to_vec(), resp: 2, ..Card::default() });
+        shared.infos.lock().insert(
+            id,
+            ClientInfo { peer, connected_at: now, user: b"default".to_vec(), resp: 2, ..ClientInfo::default() },
+        );
         self.router.stats.add(Stat::Connections, 1);
         let is_too_many = shared.totals.add(Stat::Clients, 1) as u64 > shared.settings.max_clients;
         if is_too_many && let Some(connection) = self.connections.get_mut(key) {

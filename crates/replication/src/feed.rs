@@ -25,7 +25,7 @@ use persistence::Persistence;
 use persistence::export::Tail;
 use persistence::transfer::{FilePiece, Part, Transfer};
 use platform::{Host, LogLevel};
-use session::{Client, Flag, Letter, Mailbox};
+use session::{Client, Flag, Mailbox, Message};
 
 use crate::{Replica, Replication};
 
@@ -61,7 +61,7 @@ struct Wakeup(Arc<Mailbox>);
 
 impl Reached for Wakeup {
     fn reached(&self, _: u64) {
-        self.0.post(Letter::Stream);
+        self.0.post(Message::Stream);
     }
 }
 
@@ -297,7 +297,7 @@ impl Feeds {
     /// Gives a client its next piece. Returns false if there is none for now.
     pub fn pump(&mut self, source: &Source<'_>, client: &mut Client) -> bool {
         let feed = self.list.iter_mut().find(|feed| feed.replica.id() == client.id());
-        let Some(feed) = feed.filter(|_| !client.card.is(Flag::CloseAsap) && !client.close_asap) else { return false };
+        let Some(feed) = feed.filter(|_| !client.info.is(Flag::CloseAsap) && !client.close_asap) else { return false };
         let has_piece = feed.pump(source, client);
         client.close_asap |= has_piece.is_none();
         has_piece == Some(true)

@@ -17,7 +17,7 @@ use engine::Clock;
 use journal::{Journal, ReplId, ReplOffset};
 use platform::{Host, LogLevel};
 use resp::encode;
-use session::ClientCard;
+use session::ClientInfo;
 
 use self::backoff::Backoff;
 use self::dual_channel::Channel;
@@ -31,7 +31,7 @@ use crate::{LinkStage, NEWER_DATA, Replication, Target};
 pub const PATIENCE_MS: u64 = 50;
 /// The longest time between acknowledgements, in ms.
 const ACK_MS: u64 = 1000;
-/// How many units are parsed, and have their keys prefetched, before the first is applied.
+/// How many operations are parsed, and have their keys prefetched, before the first is applied.
 const BATCH: usize = 32;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
@@ -69,7 +69,7 @@ struct Session {
     streams_since: Option<u64>,
     heard_ms: u64,
     acked_ms: u64,
-    /// The units that a client pause has postponed.
+    /// The operations that a client pause has postponed.
     paused: Option<Batch>,
     /// Bytes that are received and wait for the end of that pause.
     held: usize,
@@ -126,11 +126,11 @@ impl<'s, L: Local> Follower<'s, L> {
         self.note(log_text::replica::connecting(&format!("{}:{}", target.host, target.port)));
     }
 
-    /// The connection is established, and becomes the client `card`.
-    pub fn connected(&mut self, target: &Target, card: ClientCard, line: &mut dyn Line) -> Result<(), LinkError> {
+    /// The connection is established, and becomes the client `info`.
+    pub fn connected(&mut self, target: &Target, info: ClientInfo, line: &mut dyn Line) -> Result<(), LinkError> {
         let config = self.local.config();
         let options = &config.replication;
-        let Introduction { node_id, probes, needs_full_sync } = self.local.attach(target.generation, card);
+        let Introduction { node_id, probes, needs_full_sync } = self.local.attach(target.generation, info);
         let is_stuck = self.needs_full_sync && options.propagation_error_behavior == PropagationErrorBehavior::Stop;
         let (history, end) = (self.journal.history(), self.journal.end());
         let (take_over, position) = self.replication.with(|state| {
@@ -311,7 +311,7 @@ impl<'s, L: Local> Follower<'s, L> {
         Ok(())
     }
 
-    /// Applies the complete units that have arrived.
+    /// Applies the complete operations that have arrived.
     fn apply_buffered(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         let session = self.session.as_mut().ok_or(LinkError::Lost)?;
         let mut is_asked = false;

@@ -7,7 +7,7 @@
 //!
 //!   bytes of the primary ─► Follower ─► Link ─┬─ handshake: PING, AUTH, REPLCONF, PSYNC
 //!                                             ├─ a snapshot ────────────────────────────┬─► Local: the server's data
-//!                                             └─ the stream ─► Cutter ─► atomic units ──┘
+//!                                             └─ the stream ─► Cutter ─► atomic operations ──┘
 //! ```
 //!
 //! - [`State`] is the state machine. It takes time and offsets as arguments. [`Replication`] shares it between threads.

@@ -1,12 +1,12 @@
-//! Splits a primary's command stream into atomic units, and hands them out in batches.
+//! Splits a primary's command stream into atomic operations, and hands them out in batches.
 //!
 //! ```text
 //!   SELECT 0 │ SET a 1 │ MULTI · SET b 2 · SET c 3 · EXEC │ PING │ SET d …
-//!   unit       unit      one unit                            unit   waits for the rest
+//!   operation       operation      one operation                            operation   waits for the rest
 //!   └──────────────────────── one batch ──────────────────────┘
 //! ```
 //!
-//! Offsets count bytes, so a unit is first of all a range of bytes. A connection that ends inside a unit leaves nothing of it behind.
+//! Offsets count bytes, so an operation is first of all a range of bytes. A connection that ends inside an operation leaves nothing of it behind.
 //! Memory is allocated per batch, not per command.
 
 use std::ops::Range;
@@ -23,33 +23,33 @@ struct Request {
     args: Range<usize>,
 }
 
-/// The end of a unit, in bytes and in commands.
+/// The end of an operation, in bytes and in commands.
 #[derive(Clone, Copy, Debug, Default)]
 struct End {
     bytes: usize,
     requests: usize,
 }
 
-/// Consecutive units of the stream, which are taken from the front.
+/// Consecutive operations of the stream, which are taken from the front.
 #[derive(Debug)]
 pub struct Batch {
     bytes: Bytes,
     ranges: Vec<ArgRange>,
     requests: Vec<Request>,
-    /// The start, then the end of each unit.
+    /// The start, then the end of each operation.
     bounds: Vec<End>,
     taken: usize,
 }
 
 /// What is applied completely or not at all: one command, a transaction, or an empty line.
 #[derive(Clone, Copy)]
-pub struct Unit<'b> {
+pub struct Operation<'b> {
     batch: &'b Batch,
     start: End,
     end: End,
 }
 
-impl<'b> Unit<'b> {
+impl<'b> Operation<'b> {
     /// Its length in bytes.
     pub fn size(&self) -> usize {
         self.end.bytes - self.start.bytes
@@ -67,10 +67,10 @@ impl<'b> Unit<'b> {
 }
 
 impl Batch {
-    /// The units that have not been taken.
+    /// The operations that have not been taken.
     #[inline]
-    pub fn units(&self) -> impl ExactSizeIterator<Item = Unit<'_>> {
-        self.bounds[self.taken..].windows(2).map(|pair| Unit { batch: self, start: pair[0], end: pair[1] })
+    pub fn operations(&self) -> impl ExactSizeIterator<Item = Operation<'_>> {
+        self.bounds[self.taken..].windows(2).map(|pair| Operation { batch: self, start: pair[0], end: pair[1] })
     }
 
     /// The bytes of the first `count` of them, as they came.
@@ -89,7 +89,7 @@ impl Batch {
     }
 }
 
-/// Buffers the stream until units are complete.
+/// Buffers the stream until operations are complete.
 #[derive(Debug, Default)]
 pub struct Cutter {
     buffer: BytesMut,
@@ -118,7 +118,7 @@ impl Cutter {
         self.buffer.is_empty()
     }
 
-    /// Up to `max` complete units. A malformed request is an error once the units before it have been returned.
+    /// Up to `max` complete operations. A malformed request is an error once the operations before it have been returned.
     pub fn next_batch(&mut self, max: usize) -> Result<Option<Batch>, Error> {
         let limits = RequestLimits { replicated: true, ..RequestLimits::default() };
         let mut bounds = Vec::with_capacity(max + 1);
@@ -169,36 +169,36 @@ mod tests {
         b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n\n*1\r\n$5\r\nmulti\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n\
         *1\r\n$4\r\nEXEC\r\n*1\r\n$4\r\nPING\r\n";
 
-    fn shown(unit: Unit<'_>) -> String {
+    fn shown(operation: Operation<'_>) -> String {
         let words = |args: Args<'_>| args.iter().map(|a| String::from_utf8_lossy(a).into_owned()).collect::<Vec<_>>();
-        unit.commands().map(|args| words(args).join(" ")).collect::<Vec<_>>().join(" | ")
+        operation.commands().map(|args| words(args).join(" ")).collect::<Vec<_>>().join(" | ")
     }
 
     #[test]
-    fn units_are_the_same_however_the_bytes_come() {
+    fn operations_are_the_same_however_the_bytes_come() {
         for (step, max) in (1..=STREAM.len()).flat_map(|step| [(step, 1), (step, 3), (step, 32)]) {
-            let (mut cutter, mut units, mut bytes) = (Cutter::default(), Vec::new(), Vec::new());
+            let (mut cutter, mut operations, mut bytes) = (Cutter::default(), Vec::new(), Vec::new());
             for chunk in STREAM.chunks(step) {
                 cutter.feed(chunk);
                 while let Some(mut batch) = cutter.next_batch(max).expect("a good stream") {
-                    assert!(batch.units().len() <= max);
-                    units.extend(batch.units().map(shown));
+                    assert!(batch.operations().len() <= max);
+                    operations.extend(batch.operations().map(shown));
                     while batch.size() > 0 {
                         bytes.extend(batch.bytes(1));
                         batch.take(1);
                     }
                 }
             }
-            assert_eq!(units, ["SELECT 0", "", "multi | SET a 1 | EXEC", "PING"], "{step} {max}");
+            assert_eq!(operations, ["SELECT 0", "", "multi | SET a 1 | EXEC", "PING"], "{step} {max}");
             assert_eq!(bytes, STREAM);
         }
     }
 
     #[test]
-    fn a_malformed_request_is_an_error_after_the_units_before_it() {
+    fn a_malformed_request_is_an_error_after_the_operations_before_it() {
         let mut cutter = Cutter::default();
         cutter.feed(b"*1\r\n$4\r\nPING\r\n*1\r\n#4\r\n");
-        assert!(cutter.next_batch(32).is_ok_and(|batch| batch.is_some_and(|batch| batch.units().len() == 1)));
+        assert!(cutter.next_batch(32).is_ok_and(|batch| batch.is_some_and(|batch| batch.operations().len() == 1)));
         assert!(cutter.next_batch(32).is_err());
     }
 }

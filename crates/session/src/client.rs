@@ -15,7 +15,7 @@ use resp::reply::{Proto, Reply};
 use resp::request::Parser;
 use structures::hash::Set;
 
-use crate::{ClientCard, Flag, Multi, ReplyQueue, Tracks, WatchSet};
+use crate::{ClientInfo, Flag, Multi, ReplyQueue, Tracks, WatchSet};
 
 /// CLIENT REPLY.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -119,7 +119,7 @@ pub struct FileRead {
 /// One client of one thread.
 pub struct Client {
     /// What others may know of it.
-    pub card: Arc<ClientCard>,
+    pub info: Arc<ClientInfo>,
     /// Bytes read and not consumed yet.
     pub input: Vec<u8>,
     /// How many of them have been counted as read.
@@ -223,10 +223,10 @@ pub type Fieldsets = BTreeMap<Box<[u8]>, Box<[Box<[u8]>]>>;
 
 impl Client {
     /// A client that has just connected.
-    pub fn new(card: Arc<ClientCard>, authenticated: bool) -> Self {
-        let card_id = card.id;
+    pub fn new(info: Arc<ClientInfo>, authenticated: bool) -> Self {
+        let client_id = info.id;
         Client {
-            card,
+            info,
             input: Vec::new(),
             counted: 0,
             owns_input: false,
@@ -255,7 +255,7 @@ impl Client {
             close_asap: false,
             asking: false,
             replicated: false,
-            attempt: Attempt::new(card_id),
+            attempt: Attempt::new(client_id),
             retry_at: None,
             is_postponed: false,
             throttled: None,
@@ -277,8 +277,8 @@ impl Client {
 
     /// The same as soon as its output has left.
     pub fn will_rest(&self) -> bool {
-        let expects = self.card.is(Flag::PubSub)
-            || self.card.is(Flag::Monitor)
+        let expects = self.info.is(Flag::PubSub)
+            || self.info.is(Flag::Monitor)
             || self.tracks.is_some()
             || matches!(self.waiting, Waiting::Keys(..));
         expects && self.reply_mode == ReplyMode::On && !self.close_after_reply && !self.close_asap
@@ -303,7 +303,7 @@ impl Client {
 
     /// The client's id.
     pub fn id(&self) -> u64 {
-        self.card.id
+        self.info.id
     }
 
     /// Whether further input may be looked at.
@@ -311,7 +311,7 @@ impl Client {
         matches!(self.waiting, Waiting::No)
             && !self.close_after_reply
             && !self.close_asap
-            && !self.card.is(Flag::CloseAsap)
+            && !self.info.is(Flag::CloseAsap)
     }
 
     /// Whether the client is blocked or paused, as it would be in Redis. Its input is then read but not executed, so that a disconnect is
@@ -319,7 +319,7 @@ impl Client {
     pub fn waits_long(&self) -> bool {
         match self.waiting {
             Waiting::No | Waiting::Reader(_) => false,
-            Waiting::Parked(_) => self.card.is(Flag::Paused) && (self.is_postponed || self.card.is(Flag::SlotImport)),
+            Waiting::Parked(_) => self.info.is(Flag::Paused) && (self.is_postponed || self.info.is(Flag::SlotImport)),
             Waiting::Action => self.input.is_empty(),
             _ => true,
         }
@@ -355,10 +355,10 @@ impl Client {
         self.out.raw(&std::mem::take(&mut self.pushed));
     }
 
-    /// Records in its card how much of its input buffer is in use, in bytes.
+    /// Records in its info how much of its input buffer is in use, in bytes.
     pub fn note_input(&self, used: usize, capacity: usize) {
-        self.card.query_used.store(used as u64, Ordering::Relaxed);
-        self.card.query_free.store(capacity.saturating_sub(used) as u64, Ordering::Relaxed);
+        self.info.query_used.store(used as u64, Ordering::Relaxed);
+        self.info.query_free.store(capacity.saturating_sub(used) as u64, Ordering::Relaxed);
     }
 
     /// How many subscriptions of all kinds there are.

@@ -1,7 +1,7 @@
 //! What other threads tell a thread about its clients.
 //!
 //! One-way: nobody waits for an answer. What is to reach a client before somebody else is answered goes into the client's
-//! line instead (`pubsub::Line`); a letter about it is for its thread. A letter is pushed under a small mutex and the thread is woken if it may sleep.
+//! line instead (`pubsub::Line`); a message about it is for its thread. A message is pushed under a small mutex and the thread is woken if it may sleep.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub trait Notify: Send + Sync {
 }
 
 /// One message to a thread.
-pub enum Letter {
+pub enum Message {
     /// There is something in a client's line, which nobody else could send.
     Post {
         /// The client.
@@ -80,26 +80,28 @@ pub enum Letter {
     Recheck,
 }
 
-impl Letter {
+impl Message {
     /// The client that it is about, if it is about one.
     pub fn client(&self) -> Option<u64> {
         match self {
-            Letter::Post { client }
-            | Letter::Answered { client, .. }
-            | Letter::Wake { client }
-            | Letter::Unblock { client, .. }
-            | Letter::Postponed { client }
-            | Letter::Kill { client }
-            | Letter::Output { client, .. }
-            | Letter::ShardLost { client, .. } => Some(*client),
-            Letter::Progress | Letter::Acknowledged | Letter::Stream | Letter::SignOfLife | Letter::Recheck => None,
+            Message::Post { client }
+            | Message::Answered { client, .. }
+            | Message::Wake { client }
+            | Message::Unblock { client, .. }
+            | Message::Postponed { client }
+            | Message::Kill { client }
+            | Message::Output { client, .. }
+            | Message::ShardLost { client, .. } => Some(*client),
+            Message::Progress | Message::Acknowledged | Message::Stream | Message::SignOfLife | Message::Recheck => {
+                None
+            }
         }
     }
 }
 
-/// A thread's incoming letters.
+/// A thread's incoming messages.
 pub struct Mailbox {
-    letters: Mutex<VecDeque<Letter>>,
+    messages: Mutex<VecDeque<Message>>,
     full: AtomicBool,
     expects_ack: AtomicBool,
     notify: Mutex<Option<Arc<dyn Notify>>>,
@@ -107,14 +109,14 @@ pub struct Mailbox {
 
 impl journal::Reached for Mailbox {
     fn reached(&self, _: u64) {
-        self.post(Letter::Progress);
+        self.post(Message::Progress);
     }
 }
 
 impl Default for Mailbox {
     fn default() -> Self {
         Mailbox {
-            letters: Mutex::default(),
+            messages: Mutex::default(),
             full: AtomicBool::new(false),
             expects_ack: AtomicBool::new(false),
             notify: Mutex::new(None),
@@ -123,14 +125,14 @@ impl Default for Mailbox {
 }
 
 impl Mailbox {
-    /// Names the waker; letters that came before are noticed at the first poll.
+    /// Names the waker; messages that came before are noticed at the first poll.
     pub fn attach(&self, notify: Arc<dyn Notify>) {
         *self.notify.lock() = Some(notify);
     }
 
-    /// Puts a letter in and wakes the thread if this is the first since it last looked.
-    pub fn post(&self, letter: Letter) {
-        self.letters.lock().push_back(letter);
+    /// Puts a message in and wakes the thread if this is the first since it last looked.
+    pub fn post(&self, message: Message) {
+        self.messages.lock().push_back(message);
         if !self.full.swap(true, Ordering::AcqRel)
             && let Some(notify) = &*self.notify.lock()
         {
@@ -138,7 +140,7 @@ impl Mailbox {
         }
     }
 
-    /// Asks for one [`Letter::Acknowledged`] at the next acknowledgement. Returns whether that was already asked for.
+    /// Asks for one [`Message::Acknowledged`] at the next acknowledgement. Returns whether that was already asked for.
     pub fn expect_ack(&self) -> bool {
         self.expects_ack.swap(true, Ordering::AcqRel)
     }
@@ -146,21 +148,21 @@ impl Mailbox {
     /// Reports an acknowledgement, if the thread expects one.
     pub fn acknowledged(&self) {
         if self.expects_ack.swap(false, Ordering::AcqRel) {
-            self.post(Letter::Acknowledged);
+            self.post(Message::Acknowledged);
         }
     }
 
-    /// Whether there may be letters; one load.
+    /// Whether there may be messages; one load.
     pub fn is_empty(&self) -> bool {
         !self.full.load(Ordering::Acquire)
     }
 
-    /// Takes all letters, in the order in which they came.
-    pub fn take(&self, into: &mut VecDeque<Letter>) {
+    /// Takes all messages, in the order in which they came.
+    pub fn take(&self, into: &mut VecDeque<Message>) {
         if self.full.swap(false, Ordering::AcqRel) {
-            let mut letters = self.letters.lock();
-            into.append(&mut letters);
-            letters.trim();
+            let mut messages = self.messages.lock();
+            into.append(&mut messages);
+            messages.trim();
         }
     }
 }

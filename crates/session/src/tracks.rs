@@ -15,7 +15,7 @@ pub enum Choice {
     NotNamed,
 }
 
-/// The state of a client that keeps copies. What its messages depend on is in its card, where other threads see it.
+/// The state of a client that keeps copies. What its messages depend on is in its info, where other threads see it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Tracks {
     /// OPTIN and OPTOUT.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aof::{Manifest, Names};
 use config::Config;
-use journal::{DbIndex, History, Journal, Kind, ReplId, ReplOffset, Unit};
+use journal::{DbIndex, History, Journal, Kind, Operation, ReplId, ReplOffset};
 use persistence::aof::resume::{Found, find};
 use persistence::aof::{Aof, AofError};
 use platform::disk::Disk;
@@ -78,13 +78,13 @@ impl Primary {
     }
 
     fn set(&self, db: u16, key: &str) -> Result<(), AofError> {
-        let mut unit = Unit::new();
+        let mut unit = Operation::new();
         unit.command(DbIndex(db), Kind::Command, &[b"SET", key.as_bytes(), b"1"], None);
         self.aof.flush(self.journal.append(&unit).1.0, &self.config)
     }
 
     fn publish(&self, message: &str) -> ReplOffset {
-        let mut unit = Unit::new();
+        let mut unit = Operation::new();
         unit.command(DbIndex(0), Kind::StreamOnly, &[b"PUBLISH", b"chat", message.as_bytes()], None);
         let end = self.journal.append(&unit).1;
         self.aof.flush(end.0, &self.config).expect("the disk works");

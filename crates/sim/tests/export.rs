@@ -169,7 +169,7 @@ impl World {
         let mut executor =
             Executor::with_wake(server, node::commands::table(), snapshot_thread(server), Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
-        assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
+        assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
         let request = Request { scope, form, metadata: Vec::new(), tail: true, may_sleep: false };
         let export = server.persistence.exports.begin(&mut executor.dataset(), request);
         executor.lease.release();

@@ -10,7 +10,7 @@ use archive::format::{BaseInfo, Layout, Move};
 use archive::plan::{Point, Scope, plan_for};
 use archive::read::Target;
 use archive::{Error, Situation};
-use journal::{DbIndex, History, Kind, ReplId, ReplOffset, Unit};
+use journal::{DbIndex, History, Kind, Operation, ReplId, ReplOffset};
 use proptest::prelude::*;
 
 use crate::parts::{Memory, Node, node};
@@ -42,9 +42,9 @@ impl Shard {
     }
 
     fn run(&mut self, command: &str, key: &str) {
-        let mut unit = Unit::new();
-        unit.command(DbIndex(0), Kind::Command, &[command.as_bytes(), key.as_bytes()], None);
-        self.node.journal.append(&unit);
+        let mut operation = Operation::new();
+        operation.command(DbIndex(0), Kind::Command, &[command.as_bytes(), key.as_bytes()], None);
+        self.node.journal.append(&operation);
         apply(&mut self.keys, command.as_bytes(), key);
     }
 

@@ -10,7 +10,7 @@ use archive::format::{BaseInfo, ONLY_SHARD};
 use archive::plan::{Point, plan};
 use archive::read::Target;
 use archive::{Error, Maintenance, Situation};
-use journal::{DbIndex, History, Kind, ReplId, ReplOffset, Unit};
+use journal::{DbIndex, History, Kind, Operation, ReplId, ReplOffset};
 use proptest::prelude::*;
 
 use crate::parts::{Health, Memory, Node, node};
@@ -56,9 +56,9 @@ impl World {
     }
 
     fn write(&mut self) {
-        let (mut unit, number) = (Unit::new(), self.writes.len().to_string());
-        unit.command(DbIndex(0), Kind::Command, &[&b"RPUSH"[..], b"list", number.as_bytes()], None);
-        let (start, end) = self.nodes[0].journal.append(&unit);
+        let (mut operation, number) = (Operation::new(), self.writes.len().to_string());
+        operation.command(DbIndex(0), Kind::Command, &[&b"RPUSH"[..], b"list", number.as_bytes()], None);
+        let (start, end) = self.nodes[0].journal.append(&operation);
         let bytes = self.nodes[0].journal.read(start, usize::MAX).expect("it is awake").pieces.concat();
         let ends = [(bytes.len(), Some(DbIndex(0)))];
         self.nodes[1].journal.append_verbatim(&bytes.into(), &ends);

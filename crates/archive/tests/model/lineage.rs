@@ -7,7 +7,7 @@ use archive::catalog::Catalog;
 use archive::format::{Fork, ONLY_SHARD, TICKET_FILE};
 use archive::plan::{Point, plan};
 use archive::{Error, Loaded, Maintenance, Refusal, Situation};
-use journal::{DbIndex, History, Kind, ReplId, ReplOffset, Unit};
+use journal::{DbIndex, History, Kind, Operation, ReplId, ReplOffset};
 
 use crate::parts::{Files, Memory, Node, started};
 
@@ -25,9 +25,9 @@ fn id(number: u8) -> ReplId {
 
 impl Server {
     fn append(&self, words: &[&[u8]]) {
-        let mut unit = Unit::new();
-        unit.command(DbIndex(0), Kind::Command, words, None);
-        self.node.journal.append(&unit);
+        let mut operation = Operation::new();
+        operation.command(DbIndex(0), Kind::Command, words, None);
+        self.node.journal.append(&operation);
     }
 
     fn write(&self) {

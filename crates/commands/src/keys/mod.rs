@@ -1,6 +1,6 @@
 //! Commands on keys of any type: whether they are there, what they are called, when they end, what they hold.
 
-use command::binding::{Binding, Class, keys, world};
+use command::binding::{Binding, Class, global, keys};
 use command::context::Context;
 use keyspace::DbIndex;
 use resp::error::{self, Error};
@@ -31,16 +31,16 @@ mod r#type;
 
 pub(crate) const TABLE: &[Binding] = &[
     keys("copy", copy::copy),
-    world("dbsize", dbsize::dbsize),
+    global("dbsize", dbsize::dbsize),
     keys("del", del::del),
     keys("dump", dump::dump),
     keys("exists", exists::exists),
     keys("expire", expire::expire),
     keys("expireat", expire::expireat),
     keys("expiretime", ttl::expiretime),
-    world("flushall", flush::flushall),
-    world("flushdb", flush::flushdb),
-    world("keys", keys::keys),
+    global("flushall", flush::flushall),
+    global("flushdb", flush::flushdb),
+    global("keys", keys::keys),
     keys("memory|usage", memory::usage),
     keys("move", r#move::r#move),
     keys("object|encoding", object::encoding),
@@ -61,7 +61,7 @@ pub(crate) const TABLE: &[Binding] = &[
     Binding { name: "scan", class: Class::Cursor, handler: scan::scan },
     Binding { name: "sort", class: Class::Patterns, handler: sort::sort },
     Binding { name: "sort_ro", class: Class::Patterns, handler: sort::sort_ro },
-    world("swapdb", swapdb::swapdb),
+    global("swapdb", swapdb::swapdb),
     keys("touch", exists::touch),
     keys("ttl", ttl::ttl),
     keys("type", r#type::r#type),

@@ -1,7 +1,7 @@
-//! What a server does with the engine's locks, in its smallest form: threads that run units, park them, and come back.
+//! What a server does with the engine's locks, in its smallest form: threads that run operations, park them, and come back.
 
 use crate::background::Sleeper;
-use crate::gate::{Gate, World};
+use crate::gate::{Gate, GlobalLock};
 use crate::id::{ExecutorId, ShardId};
 use crate::shard::{Held, Shards, Turn};
 use crate::sync::{AtomicU64, Mutex, Ordering};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Random schedules per test, and as many again of PCT.
 const SCHEDULES: usize = 3000;
 
-/// After this many parkings a unit asks for the world.
+/// After this many parkings an operation asks for the global lock.
 const PATIENCE: u32 = 3;
 
 /// Runs `scenario` under many schedules.
@@ -61,23 +61,23 @@ impl Node {
         held.ok().and_then(|held| held.get(ShardId(shard)).copied()).expect("every thread has ended")
     }
 
-    /// A number that no other unit has.
+    /// A number that no other operation has.
     pub fn ticket_id(&self) -> u64 {
         self.tickets.fetch_add(1, Ordering::SeqCst)
     }
 
-    /// One unit, by a thread that has nothing else to do; after some parkings it takes the world.
-    pub fn unit(&self, me: ExecutorId, shards: &[u16], run: impl FnOnce(&mut Held<'_, i64>)) {
+    /// One operation, by a thread that has nothing else to do; after some parkings it takes the global lock.
+    pub fn operation(&self, me: ExecutorId, shards: &[u16], run: impl FnOnce(&mut Held<'_, i64>)) {
         self.attempt(me, shards, PATIENCE, || true, run);
     }
 
-    /// One unit that never asks for the world.
-    pub fn patient_unit(&self, me: ExecutorId, shards: &[u16], run: impl FnOnce(&mut Held<'_, i64>)) {
+    /// One operation that never asks for the global lock.
+    pub fn patient_operation(&self, me: ExecutorId, shards: &[u16], run: impl FnOnce(&mut Held<'_, i64>)) {
         self.attempt(me, shards, u32::MAX, || true, run);
     }
 
-    /// One unit that runs only if `check`, made after each entry, allows it.
-    pub fn checked_unit(
+    /// One operation that runs only if `check`, made after each entry, allows it.
+    pub fn checked_operation(
         &self,
         me: ExecutorId,
         shards: &[u16],
@@ -102,7 +102,7 @@ impl Node {
         loop {
             if parkings > patience {
                 turn.into_iter().for_each(|turn| self.shards.cancel(turn));
-                return self.world_unit(me, |node, world| run(&mut node.shards.acquire_all(world)));
+                return self.global_operation(me, |node, global| run(&mut node.shards.acquire_all(global)));
             }
             if !self.gate.enter(me, pass) {
                 pass = Some(id);
@@ -135,23 +135,23 @@ impl Node {
         }
     }
 
-    /// One unit that has the world to itself.
-    pub fn world_unit(&self, _: ExecutorId, run: impl FnOnce(&Node, &World<'_>)) {
+    /// One operation that has the global lock to itself.
+    pub fn global_operation(&self, _: ExecutorId, run: impl FnOnce(&Node, &GlobalLock<'_>)) {
         let (sleeper, id) = (Sleeper::new(), self.ticket_id());
-        let mut parking = self.gate.want_world(Ticket { id, wake: sleeper.clone() });
+        let mut parking = self.gate.want_global_lock(Ticket { id, wake: sleeper.clone() });
         loop {
             if parking == Parking::Parked {
                 sleeper.sleep();
             }
-            if let Some(world) = self.gate.try_world(id) {
-                return run(self, &world);
+            if let Some(global) = self.gate.try_global_lock(id) {
+                return run(self, &global);
             }
             parking = Parking::Parked;
         }
     }
 
-    /// A worker: one client per set of shards, each with one unit that adds 1 to all of them. Between units it keeps
-    /// what it holds, unless somebody waits for it or for the world.
+    /// A worker: one client per set of shards, each with one operation that adds 1 to all of them. Between operations it keeps
+    /// what it holds, unless somebody waits for it or for the global lock.
     pub fn worker(&self, me: ExecutorId, clients: &[&[u16]]) {
         let inbox = Arc::new(Inbox { woken: Mutex::new(VecDeque::new()), sleeper: Sleeper::new() });
         let mut ready: VecDeque<Client> = clients
@@ -185,7 +185,7 @@ impl Node {
         let mut entered = false;
         let mut waits = Vec::new();
         while let Some(mut client) = ready.pop_front() {
-            if entered && (self.gate.world_wanted() || lease.as_ref().is_some_and(Held::contended)) {
+            if entered && (self.gate.global_lock_wanted() || lease.as_ref().is_some_and(Held::contended)) {
                 lease = None;
                 self.gate.leave(me);
                 entered = false;

@@ -1,13 +1,13 @@
 //! One client as a line of CLIENT LIST.
 //!
-//! Everything is read from its [`ClientCard`], so the line of a client of another thread costs that thread nothing. The
+//! Everything is read from its [`ClientInfo`], so the line of a client of another thread costs that thread nothing. The
 //! fields, their names and their order are those of Valkey 9.1; tools split the line at spaces.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use command::registry::Registry;
-use session::{ClientCard, Flag};
+use session::{ClientInfo, Flag};
 
 use crate::clients::memory;
 use crate::clients::memory::STATIC_OUTPUT;
@@ -36,68 +36,68 @@ const LETTERS: [(Flag, char); 19] = [
 ];
 
 /// The letters of a client's flags; `N` when there is none.
-pub fn flags(card: &ClientCard) -> String {
+pub fn flags(info: &ClientInfo) -> String {
     let mut letters = String::new();
-    add_flags(&mut letters, card);
+    add_flags(&mut letters, info);
     letters
 }
 
-fn add_flags(line: &mut String, card: &ClientCard) {
+fn add_flags(line: &mut String, info: &ClientInfo) {
     let before = line.len();
-    line.extend(LETTERS.iter().filter(|(flag, _)| card.is(*flag)).map(|(_, letter)| *letter));
+    line.extend(LETTERS.iter().filter(|(flag, _)| info.is(*flag)).map(|(_, letter)| *letter));
     if line.len() == before {
         line.push('N');
     }
 }
 
 /// The letters of what a client has claimed by CLIENT CAPA.
-pub fn capa(card: &ClientCard) -> &'static str {
-    if card.is(Flag::CapaRedirect) { "r" } else { "" }
+pub fn capa(info: &ClientInfo) -> &'static str {
+    if info.is(Flag::CapaRedirect) { "r" } else { "" }
 }
 
 /// Appends a client's line, without its end. `now` is in milliseconds.
-pub fn add_line(to: &mut String, registry: &Registry, now: i64, card: &ClientCard, hide_user_data: bool) {
+pub fn add_line(to: &mut String, registry: &Registry, now: i64, info: &ClientInfo, hide_user_data: bool) {
     let n = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-    let texts = card.texts.lock();
+    let texts = info.texts.lock();
     let text = String::from_utf8_lossy;
     let (name, user) = match hide_user_data {
         true => (Cow::from("*redacted*"), Cow::from("*redacted*")),
         false => (text(&texts.name), text(&texts.user)),
     };
     let seconds = |since: i64| (now - since).max(0) / 1000;
-    let sub = |kind: usize| card.subscriptions[kind].load(Ordering::Relaxed);
-    let last = card.last_command.load(Ordering::Relaxed) as usize;
+    let sub = |kind: usize| info.subscriptions[kind].load(Ordering::Relaxed);
+    let last = info.last_command.load(Ordering::Relaxed) as usize;
     let command = match last < registry.id_count() {
         true => registry.row(command::registry::RowId(last as u16)).fullname,
         false => "NULL",
     };
     // The output buffer is one piece; it is told as the peers' fixed part and what goes beyond it.
-    let output = n(&card.output) as usize;
+    let output = n(&info.output) as usize;
     let beyond = output.saturating_sub(STATIC_OUTPUT);
     let pieces = beyond.div_ceil(STATIC_OUTPUT);
-    let (query, query_free) = (n(&card.query_used), n(&card.query_free));
-    let args = n(&card.args_bytes);
-    let multi = n(&card.multi_bytes);
-    let total = memory::of(card);
-    let redirect = if card.is(Flag::Tracking) { n(&card.redirect) as i64 } else { -1 };
+    let (query, query_free) = (n(&info.query_used), n(&info.query_free));
+    let args = n(&info.args_bytes);
+    let multi = n(&info.multi_bytes);
+    let total = memory::of(info);
+    let redirect = if info.is(Flag::Tracking) { n(&info.redirect) as i64 } else { -1 };
     to.push_str("id=");
-    to.push_str(itoa::Buffer::new().format(card.id));
+    to.push_str(itoa::Buffer::new().format(info.id));
     let mut line = Line(to);
-    line.text("addr", &card.address());
-    line.text("laddr", &card.local_address());
-    line.number("fd", card.fd);
+    line.text("addr", &info.address());
+    line.text("laddr", &info.local_address());
+    line.number("fd", info.fd);
     line.text("name", &name);
-    line.number("age", seconds(card.created));
-    line.number("idle", seconds(card.last_seen.load(Ordering::Relaxed)));
+    line.number("age", seconds(info.created));
+    line.number("idle", seconds(info.last_seen.load(Ordering::Relaxed)));
     line.text("flags", "");
-    add_flags(line.0, card);
-    line.text("capa", capa(card));
-    line.number("db", card.db.load(Ordering::Relaxed));
+    add_flags(line.0, info);
+    line.text("capa", capa(info));
+    line.number("db", info.db.load(Ordering::Relaxed));
     line.number("sub", sub(0));
     line.number("psub", sub(1));
     line.number("ssub", sub(2));
-    line.number("multi", card.multi.load(Ordering::Relaxed));
-    line.number("watch", card.watched.load(Ordering::Relaxed));
+    line.number("multi", info.multi.load(Ordering::Relaxed));
+    line.number("watch", info.watched.load(Ordering::Relaxed));
     line.number("qbuf", query);
     line.number("qbuf-free", query_free);
     line.number("argv-mem", args);
@@ -112,12 +112,12 @@ pub fn add_line(to: &mut String, registry: &Registry, now: i64, card: &ClientCar
     line.text("cmd", command);
     line.text("user", &user);
     line.number("redir", redirect);
-    line.number("resp", card.resp.load(Ordering::Relaxed));
+    line.number("resp", info.resp.load(Ordering::Relaxed));
     line.text("lib-name", &text(&texts.lib_name));
     line.text("lib-ver", &text(&texts.lib_ver));
-    line.number("tot-net-in", n(&card.bytes_in));
-    line.number("tot-net-out", n(&card.bytes_out) + card.line.sent_by_others());
-    line.number("tot-cmds", n(&card.commands));
+    line.number("tot-net-in", n(&info.bytes_in));
+    line.number("tot-net-out", n(&info.bytes_out) + info.line.sent_by_others());
+    line.number("tot-cmds", n(&info.commands));
 }
 
 /// A line that has begun: `name=value name=value …`.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use config::Config;
 use keyspace::{Account, Ledger};
 use log_text::Complaint;
-use session::{Cards, Client, ClientCard, ClientKind, Flag};
+use session::{Client, ClientInfo, ClientKind, ClientRegistry, Flag};
 
 /// Output up to this counts for no limit.
 pub const STATIC_OUTPUT: usize = 16 * 1024;
@@ -67,32 +67,32 @@ impl ClientMemory {
 
 /// What a client takes, in bytes. An input buffer in which nothing is left does not count, nor what a former request has left free
 /// in it while a command runs: that is given back soon. Room for a request that is still arriving does.
-pub fn of(card: &ClientCard) -> u64 {
+pub fn of(info: &ClientInfo) -> u64 {
     let bytes = |part: &AtomicU64| part.load(Ordering::Relaxed);
-    let query = bytes(&card.query_used);
-    let query = match bytes(&card.query_free) {
+    let query = bytes(&info.query_used);
+    let query = match bytes(&info.query_free) {
         _ if query == 0 => 0,
-        free if bytes(&card.args_bytes) == 0 => query + free,
+        free if bytes(&info.args_bytes) == 0 => query + free,
         free => query + free.min(LARGE_INPUT as u64),
     };
-    let output = bytes(&card.output).saturating_sub(STATIC_OUTPUT as u64);
-    let parts = [&card.args_bytes, &card.multi_bytes, &card.registered];
-    let itself = size_of::<Client>() + size_of::<ClientCard>();
+    let output = bytes(&info.output).saturating_sub(STATIC_OUTPUT as u64);
+    let parts = [&info.args_bytes, &info.multi_bytes, &info.registered];
+    let itself = size_of::<Client>() + size_of::<ClientInfo>();
     parts.into_iter().map(bytes).sum::<u64>() + query + output + itself as u64
 }
 
 /// Whether a client counts for the limit. What is closed already does not.
-fn counts(card: &ClientCard) -> bool {
-    matches!(card.kind(), ClientKind::Normal | ClientKind::PubSub)
-        && !card.is(Flag::CloseAsap)
-        && !card.is(Flag::SlotImport)
-        && !card.is(Flag::SlotExport)
+fn counts(info: &ClientInfo) -> bool {
+    matches!(info.kind(), ClientKind::Normal | ClientKind::PubSub)
+        && !info.is(Flag::CloseAsap)
+        && !info.is(Flag::SlotImport)
+        && !info.is(Flag::SlotExport)
 }
 
 impl ClientMemory {
     /// Counts what a client takes now. Returns whether clients may have to be evicted.
     pub(crate) fn weigh(&self, ledger: &Ledger, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
-        let weight = if counts(&client.card) { of(&client.card) } else { 0 };
+        let weight = if counts(&client.info) { of(&client.info) } else { 0 };
         ledger.resize(Account::Clients, std::mem::replace(&mut client.weighed, weight) as usize, weight as usize);
         if !self.is_limited() {
             return false;
@@ -104,31 +104,36 @@ impl ClientMemory {
 
     /// A client has disconnected.
     pub(crate) fn forget(&self, ledger: &Ledger, client: &mut Client) {
-        let leaving = client.card.leaving.swap(-1, Ordering::Relaxed);
+        let leaving = client.info.leaving.swap(-1, Ordering::Relaxed);
         self.leaving.fetch_sub(leaving.max(0), Ordering::Relaxed);
         ledger.resize(Account::Clients, std::mem::take(&mut client.weighed) as usize, 0);
     }
 
     /// Evicts clients, the largest first, until the others are within the limit. `close` returns whether it has closed one.
     /// Returns false if the limit is still exceeded.
-    pub(crate) fn make_room(&self, cards: &Cards, now: i64, mut close: impl FnMut(&ClientCard) -> bool) -> bool {
+    pub(crate) fn make_room(
+        &self,
+        connected: &ClientRegistry,
+        now: i64,
+        mut close: impl FnMut(&ClientInfo) -> bool,
+    ) -> bool {
         let limit = self.limit.load(Ordering::Relaxed);
         if limit == 0 {
             return true;
         }
-        let all = cards.all().into_iter().filter(|card| counts(card)).map(|card| (of(&card), card));
-        let mut all: Vec<(u64, Arc<ClientCard>)> = all.collect();
+        let all = connected.all().into_iter().filter(|info| counts(info)).map(|info| (of(&info), info));
+        let mut all: Vec<(u64, Arc<ClientInfo>)> = all.collect();
         let mut total: u64 = all.iter().map(|(bytes, _)| bytes).sum();
         if total <= limit {
             return true;
         }
-        all.retain(|(_, card)| !card.is(Flag::NoEvict));
+        all.retain(|(_, info)| !info.is(Flag::NoEvict));
         all.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
-        for (bytes, card) in all {
-            if card.leaving.compare_exchange(0, bytes as i64, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
+        for (bytes, info) in all {
+            if info.leaving.compare_exchange(0, bytes as i64, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
                 self.leaving.fetch_add(bytes as i64, Ordering::Relaxed);
             }
-            if close(&card) {
+            if close(&info) {
                 total -= bytes;
             }
             if total <= limit {

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use acl::{AclLog, UserId};
 use parking_lot::Mutex;
-use session::{Cards, Client, Mailbox};
+use session::{Client, ClientRegistry, Mailbox};
 
 use self::memory::ClientMemory;
 use self::owed::Owed;
@@ -24,7 +24,7 @@ use stats::Counters;
 /// The clients of a server, of all its threads.
 pub struct Clients {
     /// What may be known of them.
-    pub cards: Cards,
+    pub connected: ClientRegistry,
     /// A mailbox for each I/O thread.
     pub mailboxes: Box<[Arc<Mailbox>]>,
     /// What they may take together.
@@ -49,7 +49,7 @@ impl Clients {
             owed: (0..executors)
                 .map(|executor| Owed::new((executor >= io_threads).then(|| mailboxes.clone())))
                 .collect(),
-            cards: Cards::default(),
+            connected: ClientRegistry::default(),
             mailboxes,
             memory: ClientMemory::default(),
             tracking: Tracking::default(),
@@ -88,7 +88,7 @@ impl Clients {
     /// Authenticates a client as another user.
     pub(crate) fn become_user(&self, client: &mut Client, user: UserId, name: &[u8]) {
         client.user = user;
-        self.cards.become_user(&client.card, name);
+        self.connected.become_user(&client.info, name);
     }
 
     /// Reads or changes the `ACL LOG`.
@@ -103,7 +103,7 @@ impl Clients {
     }
 }
 
-/// Adds to a counter in a client's card. Only the client's own thread writes those.
+/// Adds to a counter in a client's info. Only the client's own thread writes those.
 #[inline]
 pub(crate) fn count(counter: &AtomicU64, by: u64) {
     counter.store(counter.load(Ordering::Relaxed).wrapping_add(by), Ordering::Relaxed);

@@ -1,18 +1,18 @@
 //! What the commands of one thread have for other clients, until the turn ends.
 //!
 //! ```text
-//!   PUBLISH, LPUSH … ─► the other client's line ─► end of turn: durable ─► sent, or a letter to its thread ─► own replies leave
+//!   PUBLISH, LPUSH … ─► the other client's line ─► end of turn: durable ─► sent, or a message to its thread ─► own replies leave
 //! ```
 //!
 //! So a message is with the subscriber, and a reply with the blocked client that was served, before their cause is answered
-//! (`pubsub::Line`). Executors without connections end no turns: there nobody waits for an answer, and a letter is enough.
+//! (`pubsub::Line`). Executors without connections end no turns: there nobody waits for an answer, and a message is enough.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use pubsub::{PubSub, Subscriber, What};
-use session::{Letter, Mailbox};
+use session::Mailbox;
 
 /// The clients that one executor has posted to, and the keys whose changes it has not broadcast yet.
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl Owed {
     /// Something was put into a client's line.
     pub fn add(&self, who: &Subscriber) {
         if let Some(mailboxes) = &self.direct {
-            return mailboxes[who.thread].post(Letter::Post { client: who.client });
+            return mailboxes[who.thread].post(session::Message::Post { client: who.client });
         }
         let mut to = self.to.lock();
         if to.last() != Some(who) {
@@ -154,7 +154,7 @@ mod tests {
     fn who_is_killed_is_hung_up_at_once() {
         let (mut node, listener, actor) = two("");
         node.feed(actor, format!("CLIENT KILL ID {}\r\n", listener.id).as_bytes());
-        let socket = node.client(listener).map(|client| client.card.fd);
+        let socket = node.client(listener).map(|client| client.info.fd);
         assert_eq!(node.notes.hung_up.lock().last().copied(), socket);
     }
 }

@@ -5,7 +5,7 @@
 //!   BCAST ──► prefixes, here                                          ─┴─► the client's line ─► it, or who hears in its place
 //! ```
 //!
-//! A message is in the line of its reader before the unit that has caused it lets go of the key, and after the reply to whatever the
+//! A message is in the line of its reader before the operation that has caused it lets go of the key, and after the reply to whatever the
 //! reader has read before; so nobody keeps an old copy for good. The reader of a key whose own command changes it hears that behind
 //! the reply. Changes under prefixes are told once a turn, all keys together.
 //!
@@ -22,7 +22,7 @@ use keyspace::{Changes, Shard};
 use parking_lot::Mutex;
 use platform::Host;
 use pubsub::{Push, Unheard, What};
-use session::{Choice, Client, ClientCard, Flag};
+use session::{Choice, Client, ClientInfo, Flag};
 use structures::hash::Map;
 use structures::trim::Trim;
 
@@ -42,7 +42,7 @@ type Keys<'k> = Vec<(&'k [u8], u64)>;
 /// Who hears of which prefixes.
 #[derive(Default)]
 struct Prefixes {
-    clients: Map<Arc<[u8]>, Vec<Arc<ClientCard>>>,
+    clients: Map<Arc<[u8]>, Vec<Arc<ClientInfo>>>,
     /// How many prefixes there are of each length, so that a key is looked up once a length.
     lengths: BTreeMap<usize, usize>,
 }
@@ -85,7 +85,7 @@ impl Tracking {
         Push::all_changed(&self.unheard)
     }
 
-    fn join(&self, engine: &Engine, card: &Arc<ClientCard>, prefix: &[u8]) -> Arc<[u8]> {
+    fn join(&self, engine: &Engine, info: &Arc<ClientInfo>, prefix: &[u8]) -> Arc<[u8]> {
         let mut prefixes = self.prefixes.lock();
         let Prefixes { clients, lengths } = &mut *prefixes;
         let name = match clients.get_key_value(prefix) {
@@ -95,7 +95,7 @@ impl Tracking {
                 prefix.into()
             }
         };
-        clients.entry(name.clone()).or_default().push(card.clone());
+        clients.entry(name.clone()).or_default().push(info.clone());
         engine.tell_all(true);
         name
     }
@@ -104,7 +104,7 @@ impl Tracking {
         let mut prefixes = self.prefixes.lock();
         let Prefixes { clients, lengths } = &mut *prefixes;
         let Some(list) = clients.get_mut(prefix) else { return };
-        list.retain(|card| card.id != id);
+        list.retain(|info| info.id != id);
         if list.is_empty() {
             clients.remove(prefix);
             clients.trim();
@@ -147,26 +147,26 @@ pub(crate) struct Tracker<'s> {
 impl Tracker<'_> {
     /// Begins to tell a client, or changes what it is told.
     pub(crate) fn begin(&self, client: &mut Client, wish: Wish<'_>) {
-        let card = client.card.clone();
+        let info = client.info.clone();
         if client.tracks.is_none() {
             self.clients.tracking.clients.fetch_add(1, Ordering::SeqCst);
         }
         let tracks = client.tracks.get_or_insert_default();
         tracks.choice = wish.choice;
-        card.redirect.store(wish.redirect, Ordering::Relaxed);
+        info.redirect.store(wish.redirect, Ordering::Relaxed);
         for (flag, on) in
             [(Flag::BrokenRedirect, false), (Flag::NoLoop, wish.no_loop), (Flag::Broadcast, wish.broadcast)]
         {
-            card.set(flag, on);
+            info.set(flag, on);
         }
-        card.set(Flag::Tracking, true);
+        info.set(Flag::Tracking, true);
         if wish.broadcast {
             let known = tracks.prefixes.get_or_insert_default();
             let named = if wish.prefixes.is_empty() { vec![&b""[..]] } else { wish.prefixes };
             for prefix in named {
                 if !known.contains(prefix) {
-                    known.insert(self.clients.tracking.join(self.engine, &card, prefix));
-                    card.register(PREFIX_BYTES);
+                    known.insert(self.clients.tracking.join(self.engine, &info, prefix));
+                    info.register(PREFIX_BYTES);
                 }
             }
         }
@@ -177,11 +177,11 @@ impl Tracker<'_> {
         let Some(tracks) = client.tracks.take() else { return };
         self.clients.tracking.clients.fetch_sub(1, Ordering::SeqCst);
         for flag in [Flag::Tracking, Flag::Broadcast, Flag::BrokenRedirect, Flag::NoLoop, Flag::Remembers] {
-            client.card.set(flag, false);
+            client.info.set(flag, false);
         }
         for prefix in tracks.prefixes.iter().flatten() {
-            self.clients.tracking.leave(self.engine, client.card.id, prefix);
-            client.card.deregister(PREFIX_BYTES);
+            self.clients.tracking.leave(self.engine, client.info.id, prefix);
+            client.info.deregister(PREFIX_BYTES);
         }
     }
 
@@ -196,7 +196,7 @@ impl Tracker<'_> {
         gone: &mut Vec<keyspace::Changed>,
     ) {
         let tracked = &mut shard.watched.tracked;
-        tracked.add(name, reader, |id| self.clients.cards.get(id).is_some());
+        tracked.add(name, reader, |id| self.clients.connected.get(id).is_some());
         for _ in 0..EACH_READ {
             if max == 0 || tracked.total() as u64 <= max {
                 break;
@@ -206,13 +206,13 @@ impl Tracker<'_> {
     }
 
     /// Remembers what a blocked client has read that was served just now.
-    pub(crate) fn remember_served(&self, card: &ClientCard, name: &[u8], shard: &mut Shard, max: u64) {
+    pub(crate) fn remember_served(&self, info: &ClientInfo, name: &[u8], shard: &mut Shard, max: u64) {
         let mut gone = Vec::new();
-        self.note(shard, name, card.id, max, &mut || self.host.entropy(), &mut gone);
+        self.note(shard, name, info.id, max, &mut || self.host.entropy(), &mut gone);
         gone.iter().for_each(|changed| self.tell_readers(changed, 0, 0));
     }
 
-    /// Tells who has to hear of a unit's changes, which are in the journal up to `offset`. `actor`: the client that has made them, or 0.
+    /// Tells who has to hear of an operation's changes, which are in the journal up to `offset`. `actor`: the client that has made them, or 0.
     pub(crate) fn tell(&self, changes: Changes, offset: u64, actor: u64) {
         if changes.all {
             self.tell_all(offset);
@@ -234,10 +234,10 @@ impl Tracker<'_> {
         }
         let push = Push::changed(&[&changed.name], &self.clients.tracking.unheard);
         for id in &changed.readers {
-            let Some(card) = self.clients.cards.get(*id) else { continue };
-            let is_own = *id == actor && !changed.by_itself && card.is(Flag::NoLoop);
-            if card.is(Flag::Tracking) && !card.is(Flag::Broadcast) && !is_own {
-                self.send(&card, &push, offset);
+            let Some(info) = self.clients.connected.get(*id) else { continue };
+            let is_own = *id == actor && !changed.by_itself && info.is(Flag::NoLoop);
+            if info.is(Flag::Tracking) && !info.is(Flag::Broadcast) && !is_own {
+                self.send(&info, &push, offset);
             }
         }
     }
@@ -248,8 +248,8 @@ impl Tracker<'_> {
             return;
         }
         let push = self.clients.tracking.all_changed();
-        for card in self.clients.cards.all().iter().filter(|card| card.is(Flag::Tracking)) {
-            self.send(card, &push, offset);
+        for info in self.clients.connected.all().iter().filter(|info| info.is(Flag::Tracking)) {
+            self.send(info, &push, offset);
         }
     }
 
@@ -271,46 +271,46 @@ impl Tracker<'_> {
             let names: Vec<&[u8]> = keys.iter().map(|(name, _)| *name).collect();
             let actors: BTreeSet<u64> = keys.iter().map(|(_, actor)| *actor).collect();
             let push = Push::changed(&names, &self.clients.tracking.unheard);
-            for card in prefixes.clients.get(prefix).into_iter().flatten() {
-                let Some(user) = control.users.named(&card.texts.lock().user) else { continue };
-                let skips_own = card.is(Flag::NoLoop) && actors.contains(&card.id);
+            for info in prefixes.clients.get(prefix).into_iter().flatten() {
+                let Some(user) = control.users.named(&info.texts.lock().user) else { continue };
+                let skips_own = info.is(Flag::NoLoop) && actors.contains(&info.id);
                 if !skips_own && (user.is_free() || names.iter().all(|name| user.may_read(name))) {
-                    self.send(card, &push, offset);
+                    self.send(info, &push, offset);
                     continue;
                 }
                 let heard =
-                    keys.iter().filter(|(name, actor)| !(skips_own && *actor == card.id) && user.may_read(name));
+                    keys.iter().filter(|(name, actor)| !(skips_own && *actor == info.id) && user.may_read(name));
                 let others: Vec<&[u8]> = heard.map(|(name, _)| *name).collect();
                 if !others.is_empty() {
-                    self.send(card, &Push::changed(&others, &self.clients.tracking.unheard), offset);
+                    self.send(info, &Push::changed(&others, &self.clients.tracking.unheard), offset);
                 }
             }
         }
     }
 
     /// Puts a message into the line of a client, or of the one that hears in its place.
-    fn send(&self, card: &Arc<ClientCard>, push: &Arc<Push>, offset: u64) {
-        let speaks_resp3 = |card: &ClientCard| card.resp.load(Ordering::Relaxed) == 3;
-        let put = |card: &ClientCard, push: &Arc<Push>| {
-            card.line.put(What::Push(push.clone()), offset);
-            self.owed.add(&card.listener());
+    fn send(&self, info: &Arc<ClientInfo>, push: &Arc<Push>, offset: u64) {
+        let speaks_resp3 = |info: &ClientInfo| info.resp.load(Ordering::Relaxed) == 3;
+        let put = |info: &ClientInfo, push: &Arc<Push>| {
+            info.line.put(What::Push(push.clone()), offset);
+            self.owed.add(&info.listener());
         };
-        let redirect = card.redirect.load(Ordering::Relaxed);
+        let redirect = info.redirect.load(Ordering::Relaxed);
         if redirect == 0 {
             // RESP2 has no place for what is no reply.
-            if speaks_resp3(card) {
-                put(card, push);
+            if speaks_resp3(info) {
+                put(info, push);
             }
             return;
         }
-        let is_open = |card: &Arc<ClientCard>| !card.is(Flag::CloseAfterReply) && !card.is(Flag::CloseAsap);
-        match self.clients.cards.get(redirect).filter(is_open) {
+        let is_open = |info: &Arc<ClientInfo>| !info.is(Flag::CloseAfterReply) && !info.is(Flag::CloseAsap);
+        match self.clients.connected.get(redirect).filter(is_open) {
             Some(other) if speaks_resp3(&other) || other.is(Flag::PubSub) => put(&other, push),
             Some(_) => {}
             None => {
-                card.set(Flag::BrokenRedirect, true);
-                if speaks_resp3(card) {
-                    put(card, &Push::redirection_broken(redirect, &self.clients.tracking.unheard));
+                info.set(Flag::BrokenRedirect, true);
+                if speaks_resp3(info) {
+                    put(info, &Push::redirection_broken(redirect, &self.clients.tracking.unheard));
                 }
             }
         }

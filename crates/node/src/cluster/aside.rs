@@ -390,7 +390,7 @@ fn parse_field(text: &[u8]) -> BTreeMap<u16, (UnixMillis, Option<NodeId>)> {
 }
 
 impl Aside {
-    /// Reads what was set aside in an earlier life. The data are loaded, and the lease has the world.
+    /// Reads what was set aside in an earlier life. The data are loaded, and the lease has the global lock.
     pub(crate) fn load(&self, control: &Control, engine: &Engine, disk: &dyn Disk, host: &dyn Host) {
         let file = disk.open(disk::path(&file_name(control)));
         let file = file.and_then(|file| file.map(|mut file| disk::read_whole(&mut *file)).transpose());

@@ -5,19 +5,19 @@
 //!   CLUSTER … (any thread, alone)  ─► Cluster::meet … ─┴─► pending actions, in order
 //!                                                              │ carried out by whoever may
 //!          nodes.conf, log, messages ◄──── by anybody ─────────┤
-//!          role, view, keys of slots ◄──── who has the world ──┤
+//!          role, view, keys of slots ◄──── who has the global lock ──┤
 //!          links and packets ◄──────────── the bus ────────────┘
 //! ```
 //!
 //! The machine asks for actions, and their order is part of the protocol: what was promised is on disk before the packet
 //! that tells of it leaves, and the data plane decides by the new view before others hear of it. So there is one queue.
-//! Commands hold the world and carry out all of it before they answer; the control thread carries out what it may, and
-//! stops at the first action that needs the world until it has that.
+//! Commands hold the global lock and carry out all of it before they answer; the control thread carries out what it may, and
+//! stops at the first action that needs the global lock until it has that.
 //!
 //! Invariants
 //! 1. Actions are carried out one after the other, by one thread at a time, in the order in which the machine asked.
 //! 2. The view that routing decides by is part of [`Control`](crate::control::Control): it is exchanged by who is alone, so
-//!    when a CLUSTER command has answered, no unit that was admitted under the old view can still run.
+//!    when a CLUSTER command has answered, no operation that was admitted under the old view can still run.
 //! 3. The machine is never called while its actions are carried out by the same call: what an action causes (a pause that
 //!    holds, keys that were found) is told to it afterwards and appended.
 //!
@@ -204,7 +204,7 @@ impl ClusterNode {
         let done = loop {
             let next = {
                 let mut state = self.state.lock();
-                if state.pending.front().is_some_and(|action| needs(action) == Needs::World && !has_global_lock) {
+                if state.pending.front().is_some_and(|action| needs(action) == Needs::GlobalLock && !has_global_lock) {
                     break false;
                 }
                 state.pending.pop_front()
@@ -311,7 +311,7 @@ impl ClusterNode {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Needs {
     Nothing,
-    World,
+    GlobalLock,
     /// Whoever owns the sockets.
     Wire,
 }
@@ -324,7 +324,7 @@ fn needs(action: &Action) -> Needs {
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
         Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
-        Action::Migration(Task::Propagate(_)) => Needs::World,
+        Action::Migration(Task::Propagate(_)) => Needs::GlobalLock,
         Action::Migration(_) => Needs::Wire,
         Action::ViewChanged(_)
         | Action::Follow { .. }
@@ -334,12 +334,12 @@ fn needs(action: &Action) -> Needs {
         | Action::DropSlotKeys { .. }
         | Action::SetAside { .. }
         | Action::FlushAll
-        | Action::DropShardChannels { .. } => Needs::World,
+        | Action::DropShardChannels { .. } => Needs::GlobalLock,
     }
 }
 
 /// How a client came, as the machine wants to know it.
-pub(crate) fn asker(card: &session::ClientCard) -> Asker {
-    let ipv6 = card.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
-    Asker { tls: card.is(session::Flag::Tls), ipv6 }
+pub(crate) fn asker(info: &session::ClientInfo) -> Asker {
+    let ipv6 = info.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
+    Asker { tls: info.is(session::Flag::Tls), ipv6 }
 }

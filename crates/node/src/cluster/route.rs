@@ -50,7 +50,7 @@ enum Open {
 }
 
 fn open(view: &View, client: &Client, slot: Slot) -> Open {
-    if !view.has_open_slots() || !view.me().is_primary && !client.card.is(Flag::ReadOnly) {
+    if !view.has_open_slots() || !view.me().is_primary && !client.info.is(Flag::ReadOnly) {
         return Open::No;
     }
     match view.migrating_to(slot) {
@@ -113,11 +113,11 @@ pub fn route(
     if open == Open::Comes && (client.asking || row.has(Flags::ASKING)) {
         return Ok(());
     }
-    let reads_here = (client.card.is(Flag::ReadOnly) || shard_message) && !writes && !view.me().is_primary;
+    let reads_here = (client.info.is(Flag::ReadOnly) || shard_message) && !writes && !view.me().is_primary;
     if reads_here && view.is_my_shards(slot) || owner == view.my_index() {
         return Ok(());
     }
-    Err(redirect(error::cluster::moved, view, asker(&client.card), slot, owner))
+    Err(redirect(error::cluster::moved, view, asker(&client.info), slot, owner))
 }
 
 /// Whether a command that belongs here has to wait, because an atomic migration is handing its slot over.
@@ -225,7 +225,7 @@ pub fn open_slot(
     }
     match open {
         Open::Leaves(_) if missing && present => Err(error::cluster::TRYAGAIN),
-        Open::Leaves(target) if missing => Err(redirect(error::cluster::ask, view, asker(&client.card), slot, target)),
+        Open::Leaves(target) if missing => Err(redirect(error::cluster::ask, view, asker(&client.info), slot, target)),
         Open::Comes if missing && several && (client.asking || any(Flags::ASKING)) => Err(error::cluster::TRYAGAIN),
         _ => Ok(()),
     }
@@ -336,7 +336,7 @@ mod tests {
         for (command, (tls, port)) in commands.into_iter().flat_map(|c| [(c, (true, 7443)), (c, (false, 7000))]) {
             let mut node = restarted("");
             let [admin, blocked] = [node.connect(), node.connect()];
-            node.client(blocked).expect("it is connected").card.set(session::Flag::Tls, tls);
+            node.client(blocked).expect("it is connected").info.set(session::Flag::Tls, tls);
             assert_eq!(node.say(blocked, command), "");
             assert_eq!(node.say(admin, &format!("CLUSTER SETSLOT 7629 NODE {OTHER}")), "+OK\r\n");
             assert_eq!(node.heard(blocked), format!("-MOVED 7629 10.0.0.2:{port}\r\n"), "{command}");

@@ -7,7 +7,7 @@ use command::registry::Lookup;
 use command::row::Flags;
 use journal::History;
 use keyspace::UnixMillis;
-use session::{Flag, Letter};
+use session::{Flag, Message};
 
 use crate::cluster::notes::Note;
 use crate::cluster::{ClusterNode, route};
@@ -23,7 +23,7 @@ use platform::replication_id;
 pub fn carry_out(executor: &mut Executor<'_>) -> bool {
     let server = executor.server;
     let Some(node) = &server.cluster else { return true };
-    node.drain(executor.lease.world().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
+    node.drain(executor.lease.global().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
 }
 
 fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
@@ -89,7 +89,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));
             for (channel, who) in lost {
                 let channel = channel.clone();
-                server.clients.mailboxes[who.thread].post(Letter::ShardLost { client: who.client, channel });
+                server.clients.mailboxes[who.thread].post(Message::ShardLost { client: who.client, channel });
             }
         }
         Action::Connect { .. }
@@ -152,20 +152,20 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
         executor.bring_back(|slot| view.is_mine(slot));
     }
     node.stats.keep(|slot| view.is_my_shards(slot));
-    for card in server.clients.cards.all() {
-        if !card.is(Flag::Blocked) {
+    for info in server.clients.connected.all() {
+        if !info.is(Flag::Blocked) {
             continue;
         }
-        let Some(entry) = card.wait.lock().clone() else { continue };
+        let Some(entry) = info.wait.lock().clone() else { continue };
         let Some(key) = entry.keys.awaited().first() else { continue };
         let writes = match server.registry.lookup(&entry.args.as_args()) {
             Lookup::Found(id) => server.registry.row(id).has(Flags::WRITE),
             _ => true,
         };
         let waits =
-            route::Blocked { key, read_only: card.is(Flag::ReadOnly), writes, asker: crate::cluster::asker(&card) };
+            route::Blocked { key, read_only: info.is(Flag::ReadOnly), writes, asker: crate::cluster::asker(&info) };
         if let Some(error) = route::blocked(&view, &waits) {
-            server.unblock(&card, Some(error));
+            server.unblock(&info, Some(error));
         }
     }
 }
@@ -186,7 +186,7 @@ fn follow_migrations(executor: &mut Executor<'_>, view: &View) {
     executor.server.recheck();
 }
 
-/// The data are loaded: tells the machine in which slots there are keys. The lease has the world.
+/// The data are loaded: tells the machine in which slots there are keys. The lease has the global lock.
 pub(super) fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     let server = executor.server;
     let Some(node) = &server.cluster else { return };

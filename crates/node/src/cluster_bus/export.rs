@@ -12,7 +12,7 @@ use keyspace::{RdbFeatures, Shard};
 use persistence::export::{Closed, Export, ExportError, Request, Room, Scope, Sink, SlotFilter, Step};
 use persistence::records::Records;
 use resp::args::Args;
-use session::{ClientCard, Flag};
+use session::{ClientInfo, Flag};
 
 use crate::run::Executor;
 use crate::server::Server;
@@ -41,7 +41,7 @@ pub(super) struct Outgoing {
     export: Export,
     phase: Phase,
     /// Shows the connection in `CLIENT LIST`, where `CLIENT KILL` finds it.
-    card: Arc<ClientCard>,
+    info: Arc<ClientInfo>,
     /// Bytes that the socket has not taken yet.
     queued: u64,
     sent: u64,
@@ -77,7 +77,7 @@ impl Outgoing {
         link: LinkId,
         slots: SlotSet,
         to_valkey: bool,
-        card: ClientCard,
+        info: ClientInfo,
     ) -> Result<Outgoing, String> {
         let server = executor.server;
         let mut filter = SlotFilter::new(slots.clone());
@@ -89,16 +89,16 @@ impl Outgoing {
         let request = Request { scope, form, metadata: Vec::new(), tail: true, may_sleep: false };
         let export = server.persistence.exports.begin(&mut executor.dataset(), request).map_err(reason)?;
         server.replication.with(|state| state.backlog_created(server.engine.now().0));
-        let card = Arc::new(card);
-        card.set(Flag::SlotExport, true);
-        card.texts.lock().user = b"(superuser)".to_vec();
-        server.clients.cards.add(card.clone());
+        let info = Arc::new(info);
+        info.set(Flag::SlotExport, true);
+        info.texts.lock().user = b"(superuser)".to_vec();
+        server.clients.connected.add(info.clone());
         Ok(Outgoing {
             link,
             slots,
             export,
             phase: Phase::Snapshot,
-            card,
+            info,
             queued: 0,
             sent: 0,
             behind: 0,
@@ -111,7 +111,7 @@ impl Outgoing {
 
     /// Returns the export, which still has to be cancelled.
     pub fn end(self, server: &Server) -> Export {
-        server.clients.cards.remove(self.card.id);
+        server.clients.connected.remove(self.info.id);
         self.export
     }
 
@@ -126,7 +126,7 @@ impl Outgoing {
     pub fn note_sent(&mut self, bytes: u64) {
         self.queued = self.queued.saturating_sub(bytes);
         self.sent += bytes;
-        crate::clients::count(&self.card.bytes_out, bytes);
+        crate::clients::count(&self.info.bytes_out, bytes);
         if self.queued == 0 && (self.phase != Phase::Changes || self.reported.0 + self.behind > 0) {
             self.due = 0;
         }
@@ -145,7 +145,7 @@ impl Outgoing {
         let mut batch = Batch { bytes: Vec::new(), limit };
         match self.fill(server, config, shards, &mut batch) {
             Err(error) => server.report_migration(Report::ExportFailed { link, reason: &reason(error) }),
-            Ok(()) if self.card.is(Flag::CloseAsap) => server.report_migration(Report::Closed { link, error: None }),
+            Ok(()) if self.info.is(Flag::CloseAsap) => server.report_migration(Report::Closed { link, error: None }),
             Ok(()) if self.exceeds_limit(config, now) => {
                 let error = Some("the unsent changes exceed the client-output-buffer-limit of replicas");
                 server.report_migration(Report::Closed { link, error });

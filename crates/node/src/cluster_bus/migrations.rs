@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::background::Background;
 use keyspace::Shard;
 use persistence::export::Export;
-use session::ClientCard;
+use session::ClientInfo;
 
 use super::barrier::Wait;
 use super::export::Outgoing;
@@ -20,7 +20,7 @@ pub(super) struct Requested {
     pub link: LinkId,
     pub slots: SlotSet,
     pub to_valkey: bool,
-    pub card: ClientCard,
+    pub info: ClientInfo,
 }
 
 #[derive(Default)]
@@ -36,8 +36,8 @@ pub(super) struct Migrations {
 impl Migrations {
     /// The executor holds the global lock.
     pub fn begin_exports(&mut self, executor: &mut Executor<'_>) {
-        for Requested { link, slots, to_valkey, card } in self.requested.drain(..) {
-            match Outgoing::begin(executor, link, slots, to_valkey, card) {
+        for Requested { link, slots, to_valkey, info } in self.requested.drain(..) {
+            match Outgoing::begin(executor, link, slots, to_valkey, info) {
                 Ok(export) => drop(self.exports.insert(link, export)),
                 Err(reason) => executor.server.report_migration(Report::ExportFailed { link, reason: &reason }),
             }

@@ -24,7 +24,7 @@ use ::cluster::{Action, Event, LinkId, Report, Task};
 use bytes::Bytes;
 use engine::lease::{Attempt, Taken};
 use keyspace::UnixMillis;
-use session::{ClientCard, Letter};
+use session::{ClientInfo, Message};
 
 pub use self::actions::{carry_out, standing};
 use self::barrier::Wait;
@@ -194,22 +194,22 @@ impl Bus {
             }
             Task::Export { link, slots, to_valkey } => {
                 let id = server.clients.next_id();
-                let mut card = ClientCard::new(id, 0, -1, server.engine.now().0);
-                card.addr = self.tokens.get(&link).and_then(|token| self.links.get(token)).map(|link| link.peer);
-                self.migrations.requested.push(Requested { link, slots, to_valkey, card });
+                let mut info = ClientInfo::new(id, 0, -1, server.engine.now().0);
+                info.addr = self.tokens.get(&link).and_then(|token| self.links.get(token)).map(|link| link.peer);
+                self.migrations.requested.push(Requested { link, slots, to_valkey, info });
             }
             Task::Drain { link } => {
                 self.migrations.exports.get_mut(&link).into_iter().for_each(export::Outgoing::drain)
             }
             Task::AwaitReplicas { barrier, fsync } => self.migrations.waits.push(Wait::begin(executor, barrier, fsync)),
             Task::Reply { client, bytes } => {
-                if let Some(card) = server.clients.cards.get(client) {
-                    server.clients.mailboxes[card.thread].post(Letter::Output { client, bytes: bytes.into() });
+                if let Some(info) = server.clients.connected.get(client) {
+                    server.clients.mailboxes[info.thread].post(Message::Output { client, bytes: bytes.into() });
                 }
             }
             Task::Disconnect { client } => {
-                if let Some(card) = server.clients.cards.get(client) {
-                    server.kill(&card);
+                if let Some(info) = server.clients.connected.get(client) {
+                    server.kill(&info);
                 }
             }
             Task::Propagate(_) => {}
@@ -245,7 +245,7 @@ impl Bus {
         any
     }
 
-    /// Lets happen what the machine wants, and what follows from that. `attempt` is the place in the queue for the world.
+    /// Lets happen what the machine wants, and what follows from that. `attempt` is the place in the queue for the global lock.
     pub fn turn(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt, wire: &mut dyn Wire) {
         let server = executor.server;
         let Some(node) = &server.cluster else { return };
@@ -266,7 +266,7 @@ impl Bus {
                 || !carry_out(executor)
                 || !self.migrations.requested.is_empty()
             {
-                match executor.lease.take_world(attempt) {
+                match executor.lease.take_global_lock(attempt) {
                     Taken::Yes => {
                         if let Some(offset) = node.take_arrival() {
                             actions::data_loaded(executor, offset);
@@ -314,9 +314,9 @@ pub fn note_time(server: &Server) {
         && node.deadline().is_some_and(|at| at <= server.engine.now())
     {
         let view = node.view();
-        for card in view.jobs().iter().filter_map(|job| server.clients.cards.get(job.client?)) {
-            let at = UnixMillis(card.last_seen.load(Ordering::Relaxed));
-            server.report_migration(Report::Heard { client: card.id, at });
+        for info in view.jobs().iter().filter_map(|job| server.clients.connected.get(job.client?)) {
+            let at = UnixMillis(info.last_seen.load(Ordering::Relaxed));
+            server.report_migration(Report::Heard { client: info.id, at });
         }
         tell(server, Event::Timer);
     }

@@ -6,7 +6,7 @@ use ::cluster::{Event, View, ViewNode};
 use replication::Announced;
 use resp::error::{self, Error};
 use sentinel::dataset::{Dataset, Origin};
-use session::ClientCard;
+use session::ClientInfo;
 
 use crate::cluster_bus::standing;
 use crate::server::Server;
@@ -57,22 +57,22 @@ fn check_offset(server: &Server, offset: u64, uptime_ms: Option<i64>) -> Result<
 }
 
 /// Checks whether this node may send its data to a replica. Redis and Valkey replicas retry after these errors and keep theirs.
-pub fn may_serve_replica(server: &Server, card: &ClientCard, announced: &Announced) -> Result<(), Error> {
+pub fn may_serve_replica(server: &Server, info: &ClientInfo, announced: &Announced) -> Result<(), Error> {
     let Some(node) = &server.cluster else { return Ok(()) };
     let view = node.view();
     if view.is_recovering() {
         return Err(error::cluster::SYNC_WHILE_RECOVERING);
     }
     // A replica that verifies whom it has reached may know of a new primary before this node does.
-    if !announced.verifies_primary && belongs_elsewhere(&view, card, announced) {
+    if !announced.verifies_primary && belongs_elsewhere(&view, info, announced) {
         return Err(error::cluster::SYNC_OF_OTHER_SHARD);
     }
     Ok(())
 }
 
 /// Whether a replica belongs to another cluster or shard, and has reached this node at its primary's old address.
-fn belongs_elsewhere(view: &View, card: &ClientCard, announced: &Announced) -> bool {
-    let ip = card.addr.map(|addr| addr.ip().to_canonical().to_string()).unwrap_or_default();
+fn belongs_elsewhere(view: &View, info: &ClientInfo, announced: &Announced) -> bool {
+    let ip = info.addr.map(|addr| addr.ip().to_canonical().to_string()).unwrap_or_default();
     let is_caller = |node: &&ViewNode| match announced.node_id {
         Some(id) => *node.id.as_bytes() == id,
         None => announced.port != 0 && node.ip == ip.as_bytes() && [node.port, node.tls_port].contains(&announced.port),

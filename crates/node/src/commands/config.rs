@@ -9,7 +9,7 @@ use std::sync::Arc;
 use config::{Config, Effect, Origin, Reason, Refusal, SetError};
 use resp::error;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::control::Control;
 use crate::persistence::{config_file, moves, saving};
 use crate::run::Executor;
@@ -17,7 +17,7 @@ use crate::server::LogLevel;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
-    world("config|set", set),
+    global("config|set", set),
     free("config|rewrite", rewrite),
     free("config|resetstat", resetstat),
     free("config|help", super::help::help),
@@ -41,7 +41,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let pairs: Vec<(&[u8], &[u8])> =
         (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
-    let origin = Origin { local: call.client.card.is_local(), loading: control.loading || control.async_loading };
+    let origin = Origin { local: call.client.info.is_local(), loading: control.loading || control.async_loading };
     let mut update = config::set(&control.config, &pairs, origin).map_err(|e| match e {
         SetError::Loading => error::common::loading(crate::control::PRODUCT),
         SetError::Refused(refusal) => refusal.error(),
@@ -101,7 +101,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
 }
 
 /// Lets an effect happen that is the node's own; what it touches outside has happened before ([`Process::config_changed`]).
-/// The unit has the world.
+/// The operation has the global lock.
 ///
 /// [`Process::config_changed`]: platform::Process::config_changed
 fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {

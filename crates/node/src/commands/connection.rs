@@ -62,13 +62,13 @@ fn select(call: &mut Call<'_, '_>) -> Done {
 
 fn set_db(client: &mut Client, db: DbIndex) {
     client.db = db;
-    client.card.db.store(u32::from(db.0), Ordering::Relaxed);
+    client.info.db.store(u32::from(db.0), Ordering::Relaxed);
 }
 
 /// Lets a client in as a user, or says why not. `verb` is how it asked.
 fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], password: &[u8], verb: &[u8]) -> Done {
     match executor.control().users.authenticate(user, password) {
-        Some(_) if !limits::has_room(executor, &client.card, user) => Err(error::client::MAX_CLIENTS_OF_USER),
+        Some(_) if !limits::has_room(executor, &client.info, user) => Err(error::client::MAX_CLIENTS_OF_USER),
         Some(id) => {
             client.authenticated = true;
             client.known = true;
@@ -131,11 +131,11 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
         return Err(error::client::HELLO_NOAUTH);
     }
     if let Some(name) = name {
-        call.client.card.texts.lock().name = name.to_vec();
+        call.client.info.texts.lock().name = name.to_vec();
     }
     if let Some(proto) = proto {
         call.client.out.proto = proto;
-        call.client.card.resp.store(proto.number() as u32, Ordering::Relaxed);
+        call.client.info.resp.store(proto.number() as u32, Ordering::Relaxed);
     }
     let control = call.executor.control();
     let id = call.client.id();
@@ -176,7 +176,7 @@ pub(crate) fn check_name(name: &[u8]) -> Result<(), Error> {
 fn quit(call: &mut Call<'_, '_>) -> Done {
     call.client.out.ok();
     call.client.close_after_reply = true;
-    call.client.card.set(Flag::CloseAfterReply, true);
+    call.client.info.set(Flag::CloseAfterReply, true);
     Ok(())
 }
 
@@ -189,14 +189,14 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     executor.server.tracker(executor.counters).end(client);
     set_db(client, DbIndex(0));
     client.out.proto = Proto::Resp2;
-    client.card.resp.store(2, Ordering::Relaxed);
+    client.info.resp.store(2, Ordering::Relaxed);
     client.reply_mode = ReplyMode::On;
     client.replies.exempt = journal::Levels::NONE;
     client.fieldsets = None;
     for flag in [Flag::NoTouch, Flag::NoEvict, Flag::ReadOnly, Flag::ImportSource] {
-        client.card.set(flag, false);
+        client.info.set(flag, false);
     }
-    client.card.texts.lock().name.clear();
+    client.info.texts.lock().name.clear();
     executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
     client.authenticated = executor.control().users.open();
     client.out.status("RESET");

@@ -5,11 +5,11 @@ use std::str::FromStr;
 use resp::error::{self, Error};
 use roster::{Greeting, Record};
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::takeover;
 
 pub(super) const TABLE: &[ControlBinding] = &[
-    world("durability|force", force),
+    global("durability|force", force),
     free("durability|help", super::help::help),
     free("durability|status", status),
     free("durability|witness", witness),

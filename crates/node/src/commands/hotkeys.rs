@@ -188,7 +188,8 @@ fn get(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
         numbers.push(("total-net-bytes", bytes));
     }
     let tops = [("by-cpu-time-us", &session.by_time, 1000), ("by-net-bytes", &session.by_bytes, 1)];
-    let tops: Vec<_> = tops.into_iter().filter_map(|(name, top, unit)| Some((name, top.as_ref()?, unit))).collect();
+    let tops: Vec<_> =
+        tops.into_iter().filter_map(|(name, top, operation)| Some((name, top.as_ref()?, operation))).collect();
     let out = &mut call.client.out;
     out.array(1);
     out.map(numbers.len() + 1 + tops.len());
@@ -204,13 +205,13 @@ fn get(call: &mut Call<'_, '_>, current: &mut Option<Session>) -> Done {
             }
         }
     }
-    for (name, top, unit) in tops {
+    for (name, top, operation) in tops {
         out.bulk(name.as_bytes());
         let keys = top.first(session.shown);
         out.array(2 * keys.len());
         for (key, amount) in keys {
             out.bulk(key);
-            out.integer((amount / unit).cast_signed());
+            out.integer((amount / operation).cast_signed());
         }
     }
     Ok(())

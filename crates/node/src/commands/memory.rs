@@ -138,7 +138,7 @@ fn doctor(call: &mut Call<'_, '_>) -> Done {
         MaxmemoryPolicy::Noeviction => NO_EVICTION,
         _ => EVICTION,
     });
-    let text = diagnosis(&figures, server.clients.cards.len() as u64, limit);
+    let text = diagnosis(&figures, server.clients.connected.len() as u64, limit);
     call.client.out.verbatim(b"txt", text.as_bytes());
     Ok(())
 }

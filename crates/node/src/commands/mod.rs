@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use ::command::binding::Class;
 
 use crate::handlers::{Commands, ControlId};
-pub use crate::run::call::{Call, ControlBinding, ControlHandler, ControlTable, Done, cursor, free, keys, world};
+pub use crate::run::call::{Call, ControlBinding, ControlHandler, ControlTable, Done, cursor, free, global, keys};
 
 pub mod acl;
 mod archive;

@@ -1,18 +1,18 @@
 //! MONITOR.
 //!
-//! Every unit sends its lines before it runs, while it holds its locks, so the order in which monitors see commands is one
+//! Every operation sends its lines before it runs, while it holds its locks, so the order in which monitors see commands is one
 //! in which they took effect.
 
 use session::Flag;
 
-use super::{Call, ControlBinding, Done, world};
+use super::{Call, ControlBinding, Done, global};
 
-pub(super) const TABLE: &[ControlBinding] = &[world("monitor", monitor)];
+pub(super) const TABLE: &[ControlBinding] = &[global("monitor", monitor)];
 
 fn monitor(call: &mut Call<'_, '_>) -> Done {
-    if !call.client.card.is(Flag::Monitor) {
-        call.client.card.set(Flag::Monitor, true);
-        let me = call.client.card.listener();
+    if !call.client.info.is(Flag::Monitor) {
+        call.client.info.set(Flag::Monitor, true);
+        let me = call.client.info.listener();
         call.executor.publish_control(|control| {
             control.monitors = control.monitors.iter().cloned().chain([me]).collect();
         });

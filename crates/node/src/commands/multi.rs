@@ -21,8 +21,8 @@ fn multi(call: &mut Call<'_, '_>) -> Done {
         return Err(error::multi::not_in_multi(call.row.fullname));
     }
     call.client.multi = Some(Box::new(Multi::begin(call.client.db)));
-    call.client.card.set(Flag::Multi, true);
-    call.client.card.multi.store(0, Ordering::Relaxed);
+    call.client.info.set(Flag::Multi, true);
+    call.client.info.multi.store(0, Ordering::Relaxed);
     call.client.out.ok();
     Ok(())
 }

@@ -4,16 +4,16 @@ use persistence::save::{Kind, Waiter};
 use resp::error;
 use session::{Flag, Waiting};
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::life::shutdown::Wish;
 use crate::persistence::saving;
 use crate::server::LogLevel;
 use crate::shutdown;
 
 pub(super) const TABLE: &[ControlBinding] = &[
-    world("save", save),
-    world("bgsave", bgsave),
-    world("bgrewriteaof", bgrewriteaof),
+    global("save", save),
+    global("bgsave", bgsave),
+    global("bgrewriteaof", bgrewriteaof),
     free("lastsave", lastsave),
     free("shutdown", end),
 ];
@@ -134,16 +134,16 @@ fn end(call: &mut Call<'_, '_>) -> Done {
         return Err(server.busy.refusal());
     }
     if server.busy.is_busy() {
-        // The unit that runs would keep the world from whoever would go about it more carefully.
+        // The operation that runs would keep the global lock from whoever would go about it more carefully.
         server.host.log(LogLevel::Warning, log_text::shutdown::REQUESTED);
         server.stop(0);
         // Its connection ends with the process: who sees that may start another one.
         call.client.waiting = Waiting::Action;
         return Ok(());
     }
-    let who = call.executor.server.describe(&call.client.card);
+    let who = call.executor.server.describe(&call.client.info);
     call.client.waiting = Waiting::Action;
-    call.client.card.set(Flag::Blocked, true);
+    call.client.info.set(Flag::Blocked, true);
     shutdown::request(server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
     Ok(())
 }

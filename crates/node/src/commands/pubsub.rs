@@ -30,10 +30,10 @@ fn subscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
         return Err(error::common::SYNTAX);
     }
     send_queued(executor);
-    let who = client.card.listener();
+    let who = client.info.listener();
     for name in call.args.from(1).iter() {
         if client.subscriptions[index(kind)].insert(name.into()) {
-            client.card.register(bytes_of(name));
+            client.info.register(bytes_of(name));
             executor.server.pubsub.subscribe(kind, name, &who);
         }
         confirm(client, kind.subscribe_word(), Some(name), kind);
@@ -63,7 +63,7 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     }
     for name in names {
         if client.subscriptions[index(kind)].remove(&name) {
-            client.card.deregister(bytes_of(&name));
+            client.info.deregister(bytes_of(&name));
         }
         confirm(client, kind.unsubscribe_word(), Some(&name), kind);
     }

@@ -8,10 +8,10 @@ use keyspace::UnixMillis;
 use persistence::export::{Position, Tail};
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
-use session::{Flag, Letter, Mailbox, Waiting};
+use session::{Flag, Mailbox, Message, Waiting};
 use structures::number;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::control::{Gate, Role};
 use crate::replication::role::change_role;
 use crate::replication::{failover, primary, wait, watched};
@@ -26,11 +26,11 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("waitaof", waitaof),
     free("replconf", replconf),
     free("role", role),
-    world("failover", failover),
-    world("psync", psync),
-    world("replicaof", replicaof),
-    world("slaveof", replicaof),
-    world("sync", sync),
+    global("failover", failover),
+    global("psync", psync),
+    global("replicaof", replicaof),
+    global("slaveof", replicaof),
+    global("sync", sync),
 ];
 
 fn replconf(call: &mut Call<'_, '_>) -> Done {
@@ -153,11 +153,11 @@ fn psync(call: &mut Call<'_, '_>) -> Done {
     let Some(number) = number::parse_i64(call.args.at(2)) else {
         let server = call.executor.server;
         let port = server.replication.with(|state| state.announced(call.client.id()).port);
-        let ip = call.client.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
+        let ip = call.client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
         server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&format!("{ip}:{port}")));
         return Err(error::common::NOT_INTEGER);
     };
-    if call.client.card.is(Flag::Replica) {
+    if call.client.info.is(Flag::Replica) {
         return Ok(());
     }
     let wish = ReplId::parse(call.args.at(1)).zip(ReplOffset::before_byte(number));
@@ -175,7 +175,7 @@ struct CaughtUp(Arc<Mailbox>);
 
 impl Reached for CaughtUp {
     fn reached(&self, _: u64) {
-        self.0.post(Letter::Recheck);
+        self.0.post(Message::Recheck);
     }
 }
 
@@ -213,12 +213,12 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
     let has_waited = std::mem::take(&mut call.client.replicated);
     if let Some((_, from)) = wish.filter(|(_, from)| !has_waited && server.journal.end() < *from) {
         // It was not kept waiting for our acknowledgement (FORCE), and what we lack may be on its way, or stand in the link's socket.
-        let mailbox = server.clients.mailboxes[call.client.card.thread].clone();
+        let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
         server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
         call.client.waiting =
             Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline };
-        call.client.card.set(Flag::Blocked, true);
+        call.client.info.set(Flag::Blocked, true);
         return Ok(());
     }
     if !takeover::request(server, true)? {
@@ -227,11 +227,11 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let deadline = Some(UnixMillis(server.engine.now().0 + 5 * timeout));
         call.client.waiting =
             Waiting::Replicated { args: call.args.to_owned_args(), wanted: i64::MAX, offset: 0, deadline };
-        call.client.card.set(Flag::Blocked, true);
+        call.client.info.set(Flag::Blocked, true);
         return Ok(());
     }
     change_role(call.executor, Role::Primary);
-    let who = call.executor.server.describe(&call.client.card);
+    let who = call.executor.server.describe(&call.client.info);
     server.host.log(LogLevel::Notice, &log_text::failover::promoted(&who));
     Ok(())
 }
@@ -254,7 +254,7 @@ fn failover(call: &mut Call<'_, '_>) -> Done {
 fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     let server = call.executor.server;
     let client = &mut *call.client;
-    if client.card.is(Flag::Replica) {
+    if client.info.is(Flag::Replica) {
         return Ok(());
     }
     if server.replication.with(|state| state.is_failing_over()) {
@@ -269,21 +269,21 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
-    crate::cluster_bus::sync_checks::may_serve_replica(server, &client.card, &announced)?;
+    crate::cluster_bus::sync_checks::may_serve_replica(server, &client.info, &announced)?;
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }
     if call.executor.control().config.replication.repl_disable_tcp_nodelay {
-        server.host.gather_packets(client.card.fd);
+        server.host.gather_packets(client.info.fd);
     }
     if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
     let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
     let (resumes_at, mailbox) =
-        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.card.thread].clone());
+        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.info.thread].clone());
     if tail.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
-        let ip = client.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
+        let ip = client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
         let name = format!("{}:{}", announced.ip.unwrap_or(ip), announced.port);
         server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
         refuse_partial(call.executor, &name, wish);
@@ -292,8 +292,8 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         client.out.raw(b"+DUALCHANNELSYNC\r\n");
         return Ok(());
     }
-    client.card.set(Flag::Replica, true);
-    let replica = server.replication.with(|it| it.add_replica(client.card.clone(), resumes_at, server.engine.now().0));
+    client.info.set(Flag::Replica, true);
+    let replica = server.replication.with(|it| it.add_replica(client.info.clone(), resumes_at, server.engine.now().0));
     let name = replica.name();
     let notice = |text: &str| server.host.log(LogLevel::Notice, text);
     notice(&log_text::primary::asks(&name));
@@ -359,7 +359,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::REPLICAOF_FAILING_OVER);
     }
-    let who = call.executor.server.describe(&call.client.card);
+    let who = call.executor.server.describe(&call.client.info);
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
         // Its primary may have been a plain server.
         if server.site.is_some()
@@ -380,7 +380,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         call.client.out.ok();
         return Ok(());
     }
-    if call.client.card.is(Flag::Replica) {
+    if call.client.info.is(Flag::Replica) {
         return Err(error::replication::REPLICAOF_FROM_REPLICA);
     }
     let port = number::parse_i64(port).and_then(|n| u16::try_from(n).ok()).ok_or(error::replication::PRIMARY_PORT)?;
@@ -394,14 +394,14 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         server.replication.with(|state| state.set_retry_now(!is_up));
         if !is_up {
             server.watched.with(|monitored| monitored.order_repeated(server.engine.now().0));
-            watched::note_order(server, &call.client.card);
+            watched::note_order(server, &call.client.info);
         }
         call.client.out.status("OK Already connected to specified master");
         return Ok(());
     }
     let text = log_text::replica::following(&format!("{host}:{port}"), &who);
     change_role(call.executor, Role::Replica { host, port, online: false });
-    watched::note_order(server, &call.client.card);
+    watched::note_order(server, &call.client.info);
     server.host.log(LogLevel::Notice, &text);
     call.client.out.ok();
     Ok(())

@@ -1,20 +1,20 @@
 //! SITE: active-active replication. `SITE MERGE` is a data command, which crate `site` has.
 
 use ::site::Site;
-use engine::unit::Call as UnitCall;
+use engine::operation::Call as OperationCall;
 use keyspace::DbIndex;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::Waiting;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::handlers::Bound;
 use crate::replication::wait::is_over;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("site|beat", beat),
-    world("site|flush", flush),
+    global("site|flush", flush),
     free("site|hello", hello),
     free("site|help", super::help::help),
     free("site|resync", resync),
@@ -74,11 +74,11 @@ fn flush(call: &mut Call<'_, '_>) -> Done {
             names.extend(shard.db(db).visible(None).map(|view| view.key().into()));
         }
         for batch in names.chunks(FLUSH_BATCH) {
-            call.executor.within(&control, db, |unit| {
+            call.executor.within(&control, db, |operation| {
                 for name in batch {
                     let args = OwnedArgs::from_slices(&[&b"DEL"[..], name]);
-                    let del = UnitCall { row, handler, args: args.as_args(), env: &control.env_no_block };
-                    _ = unit.call(&del, &mut Reply::new(Proto::Resp2));
+                    let del = OperationCall { row, handler, args: args.as_args(), env: &control.env_no_block };
+                    _ = operation.call(&del, &mut Reply::new(Proto::Resp2));
                 }
             });
             let committed = call.executor.commit(DbIndex(0));

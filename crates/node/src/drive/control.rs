@@ -37,9 +37,9 @@ const EXPIRY_STEP_NANOS: u64 = 2_000_000;
 /// periodic work would rest when that is set back.
 pub struct ServerCron<'s> {
     server: &'s Server,
-    /// For the units of this thread.
+    /// For the operations of this thread.
     pub executor: Executor<'s>,
-    /// Its place in the queue for the world, for what the cluster wants done.
+    /// Its place in the queue for the global lock, for what the cluster wants done.
     pub cluster_attempt: Attempt,
     attempts: cron::Attempts,
     expirer: Expirer<'s>,
@@ -52,7 +52,7 @@ pub struct ServerCron<'s> {
 }
 
 impl<'s> ServerCron<'s> {
-    /// `first` and the number behind it are its executors; `wake` brings its parked units back.
+    /// `first` and the number behind it are its executors; `wake` brings its parked operations back.
     pub fn new(server: &'s Server, first: usize, wake: Arc<dyn Wake>) -> Self {
         let executor = Executor::with_wake(server, crate::commands::table(), first, wake);
         let mut cron = ServerCron {
@@ -98,7 +98,7 @@ impl<'s> ServerCron<'s> {
         let budget = EXPIRY_NANOS + (effort - 1) * EXPIRY_STEP_NANOS;
         let expiring = clock.nanos();
         self.expirer.cycle(budget);
-        if self.server.engine.gate.world_wanted() {
+        if self.server.engine.gate.global_lock_wanted() {
             self.expire_missed();
         }
         let expired = clock.nanos();
@@ -176,10 +176,10 @@ mod tests {
         let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
         let mut other = Executor::with_wake(node.server, crate::commands::table(), 0, Sleeper::new());
         let mut attempt = other.new_attempt(OwnTask::Apply);
-        assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
-        assert_eq!(cron.executor.lease.take_world(&mut cron.cluster_attempt), Taken::Parked);
+        assert_eq!(other.lease.take_global_lock(&mut attempt), Taken::Yes);
+        assert_eq!(cron.executor.lease.take_global_lock(&mut cron.cluster_attempt), Taken::Parked);
         other.lease.release();
         drop(cron);
-        assert_eq!(other.lease.take_world(&mut attempt), Taken::Yes);
+        assert_eq!(other.lease.take_global_lock(&mut attempt), Taken::Yes);
     }
 }

@@ -43,7 +43,7 @@ impl<'s> Restore<'s> {
     pub fn new(server: &'s Server) -> Self {
         let mut executor = Executor::new(server, commands::table(), 0);
         let mut attempt = executor.new_attempt(OwnTask::Load);
-        while executor.lease.take_world(&mut attempt) != Taken::Yes {}
+        while executor.lease.take_global_lock(&mut attempt) != Taken::Yes {}
         let loader = Loader::new(&Loading(server), Options { keep_expired: true, ..Options::default() });
         Restore {
             executor,

@@ -7,7 +7,7 @@ use engine::background::Background;
 use engine::id::ExecutorId;
 use keyspace::Shard;
 use persistence::save::{Job, Owner, SaveError, Saved};
-use session::Letter;
+use session::Message;
 
 use crate::persistence::saving;
 use crate::server::Server;
@@ -57,12 +57,12 @@ impl Owner for ServerOwner<'_> {
     }
 
     fn wake_replicas(&self) {
-        self.0.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::Stream));
+        self.0.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Stream));
     }
 
     fn disconnect(&self, client: u64) {
-        if let Some(card) = self.0.clients.cards.get(client) {
-            self.0.kill(&card);
+        if let Some(info) = self.0.clients.connected.get(client) {
+            self.0.kill(&info);
         }
     }
 

@@ -18,7 +18,7 @@ use command::context::Random;
 use engine::background::Background;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Taken};
-use engine::unit::{Call, Scratch, Unit};
+use engine::operation::{Call, Operation, Scratch};
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
@@ -171,34 +171,34 @@ impl Sweep {
         }
         let mut space = Space::new(server.engine.map, smallvec![(id, shard)], db, now);
         space.tells_all = server.engine.tells_all();
-        let mut unit = Unit::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
+        let mut operation = Operation::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
         // On a site each deletion must stay together with its tombstone.
         let del =
             server.site.as_ref().and_then(|_| server.registry.by_fullname(b"del")).map(|id| server.registry.row(id));
         if del.is_none() {
-            unit.unframed();
+            operation.unframed();
         }
         let mut left = FIELDS_PER_HOLD;
         let mut more = false;
         for key in &due {
-            let key = unit.space.key(key);
+            let key = operation.space.key(key);
             match what {
                 What::Keys => match del {
-                    None => _ = unit.expire(&key, &control.env),
+                    None => _ = operation.expire(&key, &control.env),
                     // A site expires the keys of a write before it calls the handler.
                     Some(row) => {
                         let args = OwnedArgs::from_slices(&[b"DEL", key.bytes]);
                         let call = Call { row, handler: |_| Ok(()), args: args.as_args(), env: &control.env };
-                        _ = unit.call(&call, &mut Reply::new(Proto::Resp2));
+                        _ = operation.call(&call, &mut Reply::new(Proto::Resp2));
                     }
                 },
-                What::Fields => more |= unit.expire_fields(&key, &control.env, &mut left),
+                What::Fields => more |= operation.expire_fields(&key, &control.env, &mut left),
             }
         }
         if !control.config.lazyfree.lazy_expire {
-            unit.space.garbage.clear();
+            operation.space.garbage.clear();
         }
-        unit.commit(&mut NodeHooks { server, control: &control, counters, actor: 0 });
+        operation.commit(&mut NodeHooks { server, control: &control, counters, actor: 0 });
         if more {
             self.at.cursor = cursor;
         }
@@ -274,10 +274,11 @@ impl<'s> Expirer<'s> {
             return true;
         }
         space.on_expired = OnExpired::Delete;
-        let mut unit = Unit::begin(space, &self.server.quiet, &mut self.sweep.scratch, &mut self.sweep.random);
-        unit.expire(key, &control.env);
+        let mut operation =
+            Operation::begin(space, &self.server.quiet, &mut self.sweep.scratch, &mut self.sweep.random);
+        operation.expire(key, &control.env);
         let counters = &self.server.stats.counters[self.me];
-        unit.commit(&mut NodeHooks { server: self.server, control: &control, counters, actor: 0 });
+        operation.commit(&mut NodeHooks { server: self.server, control: &control, counters, actor: 0 });
         false
     }
 }
@@ -344,13 +345,13 @@ mod tests {
         let mut lease = Lease::new(&node.server.engine, ExecutorId(0), Sleeper::new());
         let mut other = Executor::stand_in(node.server, crate::commands::table(), 0);
         let (mut first, mut second) = (Attempt::new(1 << 40), other.new_attempt(OwnTask::Apply));
-        assert_eq!(lease.take_world(&mut first), Taken::Yes);
-        assert_eq!(other.lease.take_world(&mut second), Taken::Parked);
+        assert_eq!(lease.take_global_lock(&mut first), Taken::Yes);
+        assert_eq!(other.lease.take_global_lock(&mut second), Taken::Parked);
         cron.tick();
         lease.release();
         cron.woken();
         assert_eq!(keys(&node), 0);
-        assert_eq!(other.lease.take_world(&mut second), Taken::Yes);
+        assert_eq!(other.lease.take_global_lock(&mut second), Taken::Yes);
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl<'c, 's> Files<'c, 's> {
 
     fn take_lock(&mut self) {
         if let Lock::PerPiece(sleeper, attempt) = &mut self.lock {
-            while self.executor.lease.take_world(attempt) != Taken::Yes {
+            while self.executor.lease.take_global_lock(attempt) != Taken::Yes {
                 sleeper.sleep();
             }
             attempt.reset();

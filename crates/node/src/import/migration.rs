@@ -10,7 +10,7 @@ use resp::args::Args;
 use session::{Client, Waiting};
 
 use super::resolve::Step;
-use super::{Event, Operation, Refused, Renamed, Source};
+use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::cluster::route;
 use crate::control::{Control, Pause};
 use crate::run::admission::asked;
@@ -42,8 +42,8 @@ pub(crate) fn execute<'a>(
         return 1;
     }
     let batch = Batch::new(server, args, following);
-    let result = lock(executor, client, &batch).and_then(|()| apply(executor, client, &batch.operation, meanwhile));
-    executor.lease.end_unit();
+    let result = lock(executor, client, &batch).and_then(|()| apply(executor, client, &batch.resolved, meanwhile));
+    executor.lease.end_operation();
     match result {
         Ok(()) => client.attempt.reset(),
         Err(Stop::Parked) => {
@@ -56,20 +56,20 @@ pub(crate) fn execute<'a>(
             server.report_migration(Report::ImportFailed { client: client.id(), reason: &reason });
         }
     }
-    batch.operation.steps.len()
+    batch.resolved.steps.len()
 }
 
 /// Consecutive commands of one slot, or any single request.
 struct Batch<'a> {
-    operation: Operation<'a>,
+    resolved: Resolved<'a>,
     /// `None` unless the commands are limited to one slot.
     slot: Option<Slot>,
 }
 
 impl<'a> Batch<'a> {
     fn new(server: &Server, first: Args<'a>, following: impl Iterator<Item = Args<'a>>) -> Self {
-        let slot_of_last = |operation: &Operation<'_>| {
-            let (id, args) = match operation.steps.last()? {
+        let slot_of_last = |resolved: &Resolved<'_>| {
+            let (id, args) = match resolved.steps.last()? {
                 (Step::Run(id), args) => (id, args),
                 (Step::Shadow(_), args) => return super::noted_key(args).map(Slot::of),
                 _ => return None,
@@ -77,19 +77,19 @@ impl<'a> Batch<'a> {
             let is_keyed = matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns);
             route::slot_of(server.registry.row(*id), args).ok()?.and_then(Slot::new).filter(|_| is_keyed)
         };
-        let mut operation = Operation::resolve(server, Source::Migration, &mut Renamed::default(), [first]);
-        let slot = slot_of_last(&operation);
+        let mut resolved = Resolved::resolve(server, Source::Migration, &mut Renamed::default(), [first]);
+        let slot = slot_of_last(&resolved);
         if slot.is_some() {
-            operation.steps.reserve(following.size_hint().1.unwrap_or(0));
+            resolved.steps.reserve(following.size_hint().1.unwrap_or(0));
             for args in following {
-                let before = operation.steps.len();
-                if !operation.join(server, std::iter::once(args)) || slot_of_last(&operation) != slot {
-                    operation.steps.truncate(before);
+                let before = resolved.steps.len();
+                if !resolved.join(server, std::iter::once(args)) || slot_of_last(&resolved) != slot {
+                    resolved.steps.truncate(before);
                     break;
                 }
             }
         }
-        Batch { operation, slot }
+        Batch { resolved, slot }
     }
 }
 
@@ -99,7 +99,7 @@ fn lock(executor: &mut Executor<'_>, client: &mut Client, batch: &Batch<'_>) -> 
             Taken::Yes => {
                 let control = executor.control();
                 admit(executor, client, &control, batch).inspect_err(|_| client.attempt.reset())?;
-                batch.operation.lock(executor, client)
+                batch.resolved.lock(executor, client)
             }
             other => other,
         };
@@ -120,9 +120,9 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     };
     let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));
     // An import can still fail, so it must not cost the target a key of its own.
-    let incoming: usize = batch.operation.steps.iter().flat_map(|(_, args)| args.iter()).map(<[u8]>::len).sum();
+    let incoming: usize = batch.resolved.steps.iter().flat_map(|(_, args)| args.iter()).map(<[u8]>::len).sum();
     let has_room = executor.has_spare_room(control, incoming as u64);
-    for &(ref step, args) in &batch.operation.steps {
+    for &(ref step, args) in &batch.resolved.steps {
         let (Step::Run(id) | Step::Shadow(id)) = *step else { continue };
         let row = server.registry.row(id);
         show_command(client, id, &args);
@@ -152,16 +152,16 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
 fn apply(
     executor: &mut Executor<'_>,
     client: &mut Client,
-    operation: &Operation<'_>,
+    resolved: &Resolved<'_>,
     meanwhile: &mut dyn Meanwhile,
 ) -> Result<(), Stop> {
     let mut result = Ok(());
-    operation.run(executor, client, meanwhile, |_, event| {
+    resolved.run(executor, client, meanwhile, |_, event| {
         if let (Ok(()), Event::Refused(args, Refused::Unknown(error) | Refused::Failed(error))) = (&result, event) {
             result = Err(failed(args, &error));
         }
     });
-    operation.commit(executor, client);
+    resolved.commit(executor, client);
     result
 }
 

@@ -1,7 +1,7 @@
 //! Importing: applies commands and snapshots that another server, or an earlier run of this one, has produced.
 //!
 //! ```text
-//!   commands ─► Operation::resolve ─► lock (the clients' lock planner; may park) ─► run ─► one commit
+//!   commands ─► Resolved::resolve ─► lock (the clients' lock planner; may park) ─► run ─► one commit
 //!   RDB bytes ─► Snapshot::feed (a staging keyspace, no lock) ─► finish ─► Staged::install (global lock)
 //! ```
 //!
@@ -59,12 +59,12 @@ pub enum Event<'a> {
 }
 
 /// Commands that are applied atomically: one command, or a transaction.
-pub struct Operation<'a> {
+pub struct Resolved<'a> {
     source: Source,
     steps: SmallVec<[(Step, Args<'a>); 1]>,
 }
 
-impl<'a> Operation<'a> {
+impl<'a> Resolved<'a> {
     /// Looks the commands up. `renamed` carries a note about a renamed command from one call to the next.
     pub fn resolve(
         server: &Server,
@@ -74,20 +74,20 @@ impl<'a> Operation<'a> {
     ) -> Self {
         let bound = |id: RowId| server.handlers.bound[id.index()];
         let resolve = |args| (resolve::resolve(&server.registry, bound, source, renamed, &args), args);
-        Operation { source, steps: commands.into_iter().map(resolve).collect() }
+        Resolved { source, steps: commands.into_iter().map(resolve).collect() }
     }
 
-    /// Starts an operation that consists of several units, for [`Operation::join`].
+    /// Starts an operation that consists of several operations, for [`Resolved::join`].
     pub fn with_capacity(source: Source, commands: usize) -> Self {
-        Operation { source, steps: SmallVec::with_capacity(commands) }
+        Resolved { source, steps: SmallVec::with_capacity(commands) }
     }
 
-    /// Adds a unit and returns true, if it has only data commands that touch nothing but the keys they name. Such units can share their
+    /// Adds an operation and returns true, if it has only data commands that touch nothing but the keys they name. Such operations can share their
     /// locks and their commit.
     #[inline]
-    pub fn join(&mut self, server: &Server, unit: impl Iterator<Item = Args<'a>>) -> bool {
+    pub fn join(&mut self, server: &Server, operation: impl Iterator<Item = Args<'a>>) -> bool {
         let before = self.steps.len();
-        for args in unit {
+        for args in operation {
             let step = match server.registry.lookup_logged(&args, None) {
                 Lookup::Found(id) if server.registry.row(id).accepts(args.len()) => {
                     match server.handlers.bound[id.index()] {
@@ -144,7 +144,7 @@ impl<'a> Operation<'a> {
                 }
                 _ => continue,
             };
-            let Some(planned) = planned else { return executor.lease.take_world(&mut client.attempt) };
+            let Some(planned) = planned else { return executor.lease.take_global_lock(&mut client.attempt) };
             shards.extend(planned);
         }
         shards.sort_unstable();
@@ -157,7 +157,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Runs the commands under the locks, discarding their replies. Except for a file, [`Operation::commit`] follows.
+    /// Runs the commands under the locks, discarding their replies. Except for a file, [`Resolved::commit`] follows.
     pub fn run(
         &self,
         executor: &mut Executor<'_>,
@@ -172,7 +172,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Starts the operation under its locks, for [`Operation::run_part`].
+    /// Starts the operation under its locks, for [`Resolved::run_part`].
     pub fn begin(&self, executor: &mut Executor<'_>) {
         executor.begin(match self.source {
             Source::Primary => Purpose::Stream,
@@ -288,7 +288,7 @@ mod tests {
     use journal::ReplId;
     pub use persistence::load::Refused;
     use resp::args::OwnedArgs;
-    use session::ClientCard;
+    use session::ClientInfo;
 
     use super::*;
     use crate::run::busy::Nobody;
@@ -300,18 +300,18 @@ mod tests {
         server.journal.wake(ReplId::NONE);
         let start = server.journal.end();
         let mut executor = Executor::new(server, crate::commands::table(), 1);
-        let mut client = Client::new(Arc::new(ClientCard::new(99, 0, -1, 0)), true);
+        let mut client = Client::new(Arc::new(ClientInfo::new(99, 0, -1, 0)), true);
         let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         let commands: Vec<_> = lines.iter().map(words).collect();
         let commands = commands.iter().map(OwnedArgs::as_args);
-        let operation = Operation::resolve(server, source, &mut Renamed::default(), commands);
-        assert_eq!(operation.lock(&mut executor, &mut client), Taken::Yes);
-        operation.run(&mut executor, &mut client, &mut Nobody, |_, event| {
+        let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
+        assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
+        resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
             if let Event::Refused(_, refusal) = event {
                 refusals.push(refusal);
             }
         });
-        operation.commit(&mut executor, &mut client);
+        resolved.commit(&mut executor, &mut client);
         executor.lease.release();
         assert!(client.out.is_empty());
         let journaled = server.journal.read(start, usize::MAX).expect("it is awake").pieces.concat();

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use command::registry::Registry;
 use resp::args::Args;
-use session::{Client, ClientCard};
+use session::{Client, ClientInfo};
 
 use super::resolve::{Step, resolve};
-use super::{Event, Operation, Refused, Renamed, Source};
+use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::handlers::Commands;
 use crate::handlers::bind;
 use crate::run::Executor;
@@ -24,7 +24,7 @@ pub struct Replay {
 
 impl Default for Replay {
     fn default() -> Self {
-        let client = Box::new(Client::new(Arc::new(ClientCard::new(0, 0, -1, 0)), true));
+        let client = Box::new(Client::new(Arc::new(ClientInfo::new(0, 0, -1, 0)), true));
         Replay { client, renamed: Renamed::default(), commands: 0 }
     }
 }
@@ -48,9 +48,9 @@ impl Replay {
         meanwhile: &mut dyn Meanwhile,
     ) -> Result<(), Refused> {
         let server = executor.server;
-        let operation = Operation::resolve(server, Source::File, &mut self.renamed, [args]);
+        let resolved = Resolved::resolve(server, Source::File, &mut self.renamed, [args]);
         let mut result = Ok(None);
-        operation.run(executor, &mut self.client, meanwhile, |_, event| match event {
+        resolved.run(executor, &mut self.client, meanwhile, |_, event| match event {
             Event::Ran(id, _) => (result, self.commands) = (Ok(Some(id)), self.commands + 1),
             Event::Refused(_, refusal) => result = Err(refusal),
         });

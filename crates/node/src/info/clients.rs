@@ -1,4 +1,4 @@
-//! `# Clients`: who is connected, and what they wait for. Counted over the clients' cards.
+//! `# Clients`: who is connected, and what they wait for. Counted over the clients' info.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -10,13 +10,13 @@ use crate::control::{Pause, PauseReason};
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
-    let cards = server.clients.cards.all();
-    let count = |flag: Flag| cards.iter().filter(|card| card.is(flag)).count();
-    let max = |f: fn(&session::ClientCard) -> u64| cards.iter().map(|card| f(card)).max().unwrap_or(0);
+    let connected = server.clients.connected.all();
+    let count = |flag: Flag| connected.iter().filter(|info| info.is(flag)).count();
+    let max = |f: fn(&session::ClientInfo) -> u64| connected.iter().map(|info| f(info)).max().unwrap_or(0);
     let (mut awaited, mut awaited_if_gone) = (BTreeSet::new(), BTreeSet::new());
     let mut deadlines = 0;
-    for card in &cards {
-        if let Some(wait) = card.wait.lock().as_ref().filter(|wait| wait.is_waiting()) {
+    for info in &connected {
+        if let Some(wait) = info.wait.lock().as_ref().filter(|wait| wait.is_waiting()) {
             let keys = wait.keys.awaited().iter().map(|key| (wait.db.0, key.clone()));
             // Readers in a group are told when it is gone with its stream.
             if wait.args.as_args().at(0).eq_ignore_ascii_case(b"xreadgroup") {
@@ -26,18 +26,18 @@ pub(super) fn write(page: &mut Page<'_>) {
             deadlines += usize::from(wait.deadline.is_some());
         }
     }
-    page.field("connected_clients", cards.len() - count(Flag::Replica));
+    page.field("connected_clients", connected.len() - count(Flag::Replica));
     let links = page.server.cluster.as_ref().map_or(0, |node| node.ask(|machine| machine.links().len()));
     page.field("cluster_connections", links);
     let maxclients = page.control.config.clients.maxclients;
     page.field("maxclients", maxclients);
     let recent = server.stats.recent_buffers();
-    page.field("client_recent_max_input_buffer", recent.input.max(max(|card| card.query_used.load(Ordering::Relaxed))));
-    page.field("client_recent_max_output_buffer", recent.output.max(max(|card| card.output.load(Ordering::Relaxed))));
+    page.field("client_recent_max_input_buffer", recent.input.max(max(|info| info.query_used.load(Ordering::Relaxed))));
+    page.field("client_recent_max_output_buffer", recent.output.max(max(|info| info.output.load(Ordering::Relaxed))));
     page.field("blocked_clients", count(Flag::Blocked));
     page.field("tracking_clients", count(Flag::Tracking));
     page.field("pubsub_clients", count(Flag::PubSub));
-    page.field("watching_clients", cards.iter().filter(|card| card.watched.load(Ordering::Relaxed) > 0).count());
+    page.field("watching_clients", connected.iter().filter(|info| info.watched.load(Ordering::Relaxed) > 0).count());
     page.field("clients_in_timeout_table", deadlines);
     page.field("total_watched_keys", server.engine.watched_keys());
     page.field("total_blocking_keys", awaited.len());

@@ -24,7 +24,7 @@ enum Kind {
 
 use Kind::{Counter, Gauge};
 
-/// In which unit INFO has it, beside the metric's.
+/// In which operation INFO has it, beside the metric's.
 #[derive(Clone, Copy)]
 enum Is {
     /// The same number.

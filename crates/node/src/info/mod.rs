@@ -2,7 +2,7 @@
 //!
 //! A section writes `name:value` lines into a [`Page`]. Fields and their order are Valkey 9.1's, since tools look for them
 //! by name: what we do not have is told as zero (`absent.rs`), and what only we have stands at the end of its section. Values come from
-//! counters that are summed when read, from cards of clients, and from what machines tell of themselves; no section takes
+//! counters that are summed when read, from info of clients, and from what machines tell of themselves; no section takes
 //! a lock of the keyspace or waits for another thread.
 //!
 //! | asked for | shown |
@@ -119,19 +119,19 @@ impl Page<'_> {
     }
 }
 
-/// A number of bytes with a unit, as people read it.
+/// A number of bytes with an operation, as people read it.
 pub fn human(bytes: u64) -> String {
     const UNITS: [char; 5] = ['K', 'M', 'G', 'T', 'P'];
     if bytes < 1024 {
         return format!("{bytes}B");
     }
     let mut value = bytes as f64 / 1024.0;
-    let mut unit = 0;
-    while value >= 1024.0 && unit + 1 < UNITS.len() {
+    let mut operation = 0;
+    while value >= 1024.0 && operation + 1 < UNITS.len() {
         value /= 1024.0;
-        unit += 1;
+        operation += 1;
     }
-    format!("{value:.2}{}", UNITS[unit])
+    format!("{value:.2}{}", UNITS[operation])
 }
 
 /// The page for the sections that `names` (the arguments behind INFO) ask for.

@@ -16,8 +16,8 @@ pub fn write(server: &Server, out: &mut dyn Write) {
     let hide = server.control.load().config.general.hide_user_data_from_log;
     let _ = write!(out, "{}{}", process::INFO_OUTPUT, info::everything(server));
     let _ = out.write_str(process::CLIENT_LIST_OUTPUT);
-    for card in server.clients.cards.all() {
-        let _ = writeln!(out, "{}", server.client_line(&card, hide));
+    for info in server.clients.connected.all() {
+        let _ = writeln!(out, "{}", server.client_line(&info, hide));
     }
 }
 

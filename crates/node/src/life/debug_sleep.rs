@@ -1,6 +1,6 @@
 //! DEBUG SLEEP: for a time the whole server does nothing.
 //!
-//! Whoever sleeps has the world, so no unit runs meanwhile; but other threads would still read, acknowledge, answer PING
+//! Whoever sleeps has the global lock, so no operation runs meanwhile; but other threads would still read, acknowledge, answer PING
 //! and look at the clock. A test that stops a server wants to see what its peers do about one that hangs. So every loop asks
 //! here before its next event, and stops while somebody sleeps.
 //!
@@ -22,7 +22,7 @@ pub struct DebugSleep {
 }
 
 impl DebugSleep {
-    /// Runs `sleep`; until it returns, whoever asks waits. Only one thread at a time can have the world, and so call this.
+    /// Runs `sleep`; until it returns, whoever asks waits. Only one thread at a time can have the global lock, and so call this.
     pub fn hold(&self, sleep: impl FnOnce()) {
         *self.asleep.lock() = true;
         self.on.store(true, Ordering::Release);

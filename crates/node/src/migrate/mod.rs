@@ -3,16 +3,16 @@
 //! ```text
 //!   command: values encoded, keys frozen ─► Sockets::migrate_later ─► a thread of the host talks to the target
 //!                      │                                                │
-//!        units that name a frozen key                                   ▼
+//!        operations that name a frozen key                                   ▼
 //!        wait; all others go on                   end of a turn: what was acknowledged is deleted (DEL in
 //!                                                 the journal), keys thawed, the client answered
 //! ```
 //!
 //! Redis stands still for as long as the target takes. Here nothing is held while the bytes travel: no shard, no gate, no
 //! I/O thread; so two servers that migrate into each other serve each other's RESTORE. What must not happen is that a write
-//! falls between the value that was sent and its deletion. Therefore the keys are *frozen*: a unit that names one is put
-//! aside like one that meets a pause, and so is a unit that may write without naming keys (FLUSHALL, SWAPDB, a transaction
-//! with one of these). Other units that take the world only read, and find the keys as they were.
+//! falls between the value that was sent and its deletion. Therefore the keys are *frozen*: an operation that names one is put
+//! aside like one that meets a pause, and so is an operation that may write without naming keys (FLUSHALL, SWAPDB, a transaction
+//! with one of these). Other operations that take the global lock only read, and find the keys as they were.
 //!
 //! Invariants
 //! 1. A key is frozen and looked for under the lock of its shard. So whoever has the shard and finds the key thawed may go
@@ -23,21 +23,21 @@
 //!
 //! Inside a transaction there is no later: EXEC sends and waits, as Redis does.
 //!
-//! Costs: a unit that migrates nothing pays one load of a word that is seldom written.
+//! Costs: an operation that migrates nothing pays one load of a word that is seldom written.
 
 pub mod conversation;
 
 use std::sync::{Arc, OnceLock};
 
 use engine::lease::Taken;
-use engine::unit::Call as UnitCall;
+use engine::operation::Call as OperationCall;
 use journal::ReplOffset;
 use keyspace::DbIndex;
 use keyspace::shadow::Note;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
-use session::Letter;
+use session::Message;
 
 use crate::control::{Gate, Pause};
 use crate::frozen::{Migration, Uncommitted};
@@ -58,7 +58,7 @@ pub(crate) struct Prepared {
     pub(crate) stays_in_site: bool,
 }
 
-/// Begins a migration for a client, who waits. The unit has the shards of the keys.
+/// Begins a migration for a client, who waits. The operation has the shards of the keys.
 pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIndex, prepared: Prepared) {
     let Prepared { order, names, copies, stays_in_site } = prepared;
     if !copies {
@@ -99,8 +99,8 @@ fn send(executor: &Executor<'_>, migration: Arc<Migration>, order: Order) {
         order,
         Box::new(move |sent| {
             let _ = migration.sent.set(sent);
-            // Any letter makes the thread turn, and look at its migrations at the end.
-            mailbox.post(Letter::Progress);
+            // Any message makes the thread turn, and look at its migrations at the end.
+            mailbox.post(Message::Progress);
         }),
     );
 }
@@ -168,8 +168,8 @@ fn end_migration(executor: &mut Executor<'_>, migration: &Migration, sent: &Sent
         }
         executor.server.frozen.thaw(migration.db, &migration.names);
     }
-    let letter = Letter::Answered { client: migration.client, error: result.err(), offset };
-    executor.server.clients.mailboxes[executor.me].post(letter);
+    let message = Message::Answered { client: migration.client, error: result.err(), offset };
+    executor.server.clients.mailboxes[executor.me].post(message);
 }
 
 /// Sends keys and waits for the target: a transaction has nothing else to do meanwhile.
@@ -181,7 +181,7 @@ pub(crate) fn migrate_now(executor: &mut Executor<'_>, db: DbIndex, prepared: &P
     sent.result
 }
 
-/// Deletes the keys that the target has acknowledged as DEL does, as part of the unit in progress.
+/// Deletes the keys that the target has acknowledged as DEL does, as part of the operation in progress.
 fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &Sent, stays_in_site: bool) {
     let (server, names) = (executor.server, acknowledged(names, sent));
     let Some(id) = server.registry.by_fullname(b"del") else { return };
@@ -197,11 +197,11 @@ fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &
     let args = OwnedArgs::from_slices(&words);
     // That environment has no interceptor.
     let env = if stays_in_site { &control.env_obeying } else { &control.env_no_block };
-    let call = UnitCall { row: server.registry.row(id), handler, args: args.as_args(), env };
-    let blocked = executor.within(&control, db, |unit| unit.call(&call, &mut Reply::new(Proto::Resp2)));
+    let call = OperationCall { row: server.registry.row(id), handler, args: args.as_args(), env };
+    let blocked = executor.within(&control, db, |operation| operation.call(&call, &mut Reply::new(Proto::Resp2)));
     debug_assert!(blocked.is_ok(), "DEL waits for nothing");
     for name in names.iter().filter(|_| stays_in_site) {
-        executor.within(&control, db, |unit| unit.space.apply_note(&Note::Remove(name), &env.limits));
+        executor.within(&control, db, |operation| operation.space.apply_note(&Note::Remove(name), &env.limits));
         executor.log(db, &[b"PING", &Note::removal(name)], false);
     }
 }

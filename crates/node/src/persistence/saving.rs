@@ -3,7 +3,7 @@
 use engine::lease::{Attempt, Taken};
 use persistence::save::Waiter;
 use resp::error::{self, Error};
-use session::Letter;
+use session::Message;
 
 use crate::control::Change;
 use crate::run::Executor;
@@ -34,7 +34,7 @@ pub(crate) fn note_started(server: &Server) {
 pub(crate) fn answer(server: &Server, waiters: Vec<Waiter>, succeeded: bool) {
     for Waiter { client, thread } in waiters {
         let error = (!succeeded).then_some(error::common::BARE);
-        server.clients.mailboxes[thread].post(Letter::Answered { client, error, offset: 0 });
+        server.clients.mailboxes[thread].post(Message::Answered { client, error, offset: 0 });
     }
 }
 
@@ -49,7 +49,7 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt, may_rewrite: boo
     let has_data = !control.loading && !server.is_emptied();
     let due = has_data.then(|| server.persistence.due(&control.config, server.stats.changes(), may_rewrite));
     if let Some(due) = due.flatten() {
-        if executor.lease.take_world(attempt) != Taken::Yes {
+        if executor.lease.take_global_lock(attempt) != Taken::Yes {
             return;
         }
         if server.persistence.begin_due(due, &mut executor.dataset()) {

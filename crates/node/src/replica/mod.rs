@@ -4,7 +4,7 @@
 //!
 //! Invariants
 //! 1. Nothing is applied or journaled unless, under its locks, the link's generation is still current.
-//! 2. A unit's bytes are journaled under the locks of its commands, so the journal ends where the applied stream ends.
+//! 2. An operation's bytes are journaled under the locks of its commands, so the journal ends where the applied stream ends.
 //! 3. A snapshot is loaded without a lock, and replaces the data in one step. Until then clients get `LOADING`, or are served from the
 //!    old data (`Control::async_loading`).
 
@@ -23,7 +23,7 @@ use platform::process::Crash;
 use replication::LinkStage;
 use replication::follower::{Introduction, LinkError, Load, Local};
 use replication::stream::Batch;
-use session::{Client, ClientCard, Flag};
+use session::{Client, ClientInfo, Flag};
 
 use self::load::Incoming;
 use self::verify::Check;
@@ -63,8 +63,8 @@ pub struct Applier<'s> {
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     incoming: Option<Incoming>,
-    /// How many more units are applied one by one.
-    units_alone: usize,
+    /// How many more operations are applied one by one.
+    operations_alone: usize,
     /// Scratch space for prefetching.
     hashes: Vec<u64>,
     /// When the primary announced the current full sync, in monotonic ns.
@@ -77,7 +77,7 @@ impl<'s> Applier<'s> {
     fn new(server: &'s Server, controls: ControlTable, me: usize) -> Self {
         let sleeper = Sleeper::new();
         let executor = Executor::with_wake(server, controls, me, sleeper.clone());
-        let client = Box::new(primary_client(&executor, Arc::new(ClientCard::new(0, 0, -1, 0))));
+        let client = Box::new(primary_client(&executor, Arc::new(ClientInfo::new(0, 0, -1, 0))));
         let check = Check::None;
         Applier {
             server,
@@ -88,7 +88,7 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             incoming: None,
-            units_alone: 0,
+            operations_alone: 0,
             hashes: Vec::new(),
             sync_began: 0,
             complained: 0,
@@ -140,7 +140,7 @@ impl<'s> Applier<'s> {
     }
 
     fn wait_for_global_lock(&mut self) {
-        self.wait_for(|executor, client| executor.lease.take_world(&mut client.attempt));
+        self.wait_for(|executor, client| executor.lease.take_global_lock(&mut client.attempt));
     }
 
     /// Takes the global lock, unless the link is over.
@@ -162,7 +162,7 @@ impl<'s> Applier<'s> {
     /// requests for the global lock wait.
     fn sleep(&mut self) {
         self.sleeper.sleep();
-        if self.executor.waits_for_world() {
+        if self.executor.waits_for_global_lock() {
             self.executor.make_changes();
         }
     }
@@ -200,12 +200,12 @@ impl Local for Applier<'_> {
         ack.or_else(|| durability.leaving())
     }
 
-    fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction {
-        let card = Arc::new(card);
-        card.set(Flag::Primary, true);
-        card.texts.lock().user = b"(superuser)".to_vec();
-        self.server.clients.cards.add(card.clone());
-        *self.client = primary_client(&self.executor, card);
+    fn attach(&mut self, generation: u64, info: ClientInfo) -> Introduction {
+        let info = Arc::new(info);
+        info.set(Flag::Primary, true);
+        info.texts.lock().user = b"(superuser)".to_vec();
+        self.server.clients.connected.add(info.clone());
+        *self.client = primary_client(&self.executor, info);
         self.client.db = self.server.journal.stream_db().unwrap_or_default();
         (self.generation, self.check) = (generation, Check::of(self.server));
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
@@ -227,7 +227,7 @@ impl Local for Applier<'_> {
     }
 
     fn detach(&mut self, is_cut_off: bool) {
-        self.server.clients.cards.remove(self.client.id());
+        self.server.clients.connected.remove(self.client.id());
         self.give_up_snapshot(is_cut_off);
         // The buffer of a dual-channel sync has been freed on this thread, where no client waits for it.
         add(
@@ -251,14 +251,14 @@ impl Local for Applier<'_> {
     }
 
     fn is_current(&self) -> bool {
-        self.follows() && !self.client.card.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
+        self.follows() && !self.client.info.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
     }
 
     fn received(&mut self, bytes: usize) {
         let now = self.server.engine.now().0;
         self.server.replication.with(|state| state.link_received(now));
-        self.client.card.last_seen.store(now, Ordering::Relaxed);
-        crate::clients::count(&self.client.card.bytes_in, bytes as u64);
+        self.client.info.last_seen.store(now, Ordering::Relaxed);
+        crate::clients::count(&self.client.info.bytes_in, bytes as u64);
         add(&self.executor.counters.repl_bytes_in, bytes as u64);
     }
 
@@ -335,15 +335,15 @@ impl Local for Applier<'_> {
         self.executor.begin_run();
         self.executor.make_changes();
         // This thread reads its socket next, and would not notice its turn at the global lock.
-        while self.executor.waits_for_world() {
+        while self.executor.waits_for_global_lock() {
             self.sleep();
         }
         self.check_disk();
     }
 }
 
-fn primary_client(executor: &Executor<'_>, card: Arc<ClientCard>) -> Client {
-    let mut client = Client::new(card, true);
+fn primary_client(executor: &Executor<'_>, info: Arc<ClientInfo>) -> Client {
+    let mut client = Client::new(info, true);
     client.attempt = executor.new_attempt(OwnTask::Apply);
     client
 }
@@ -365,7 +365,7 @@ mod tests {
 
     fn attached(node: &Node<'static>) -> Applier<'static> {
         let mut applier = Applier::new(node.server, crate::commands::table(), 1);
-        applier.attach(node.server.replication.generation(), ClientCard::new(9, 1, -1, 0));
+        applier.attach(node.server.replication.generation(), ClientInfo::new(9, 1, -1, 0));
         applier
     }
 
@@ -405,8 +405,8 @@ mod tests {
             let mut applier = attached(&node);
             let mut cutter = Cutter::default();
             cutter.feed(b"*4\r\n$6\r\nCONFIG\r\n$3\r\nSET\r\n$4\r\nnone\r\n$1\r\n0\r\n");
-            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
-            let went = applier.apply(&mut unit);
+            let mut operation = cutter.next_batch(1).ok().flatten().expect("a unit");
+            let went = applier.apply(&mut operation);
             applier.rest();
             assert_eq!(matches!(went, Err(LinkError::Refused(_))), ends, "{config}: {went:?}");
             // Nobody may go on from data that were never the primary's.
@@ -414,8 +414,8 @@ mod tests {
             assert!(node.say(client, "INFO stats").contains("unexpected_error_replies:1\r\n"));
             assert_eq!(node.say(client, "INFO replication").contains("master_commands_missed:config=1"), !ends);
             cutter.feed(b"SELECT 16\r\n");
-            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
-            let went = applier.apply(&mut unit);
+            let mut operation = cutter.next_batch(1).ok().flatten().expect("a unit");
+            let went = applier.apply(&mut operation);
             assert!(matches!(went, Err(LinkError::Refused(_))), "what follows is not for the present database");
         }
     }
@@ -431,11 +431,11 @@ mod tests {
         assert_eq!(node.say(waiter, "BLPOP a b c d q 0"), "");
         let mut cutter = Cutter::default();
         cutter.feed(b"LPUSH q v\r\n");
-        let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
+        let mut operation = cutter.next_batch(1).ok().flatten().expect("a unit");
         node.say(client, "CLIENT PAUSE 1000 WRITE");
-        assert!(applier.apply(&mut unit).is_ok() && unit.size() > 0);
+        assert!(applier.apply(&mut operation).is_ok() && operation.size() > 0);
         node.say(client, "CLIENT UNPAUSE");
-        assert!(applier.apply(&mut unit).is_ok() && unit.size() == 0);
+        assert!(applier.apply(&mut operation).is_ok() && operation.size() == 0);
         applier.rest();
         node.settle();
         assert_eq!(node.heard(waiter), "*2\r\n$1\r\nq\r\n$1\r\nv\r\n");
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_cannot_be_told_from_units_one_by_one() {
+    fn a_run_cannot_be_told_from_operations_one_by_one() {
         let stream = [
             "SET a 1",
             "INCR a",
@@ -502,8 +502,8 @@ mod tests {
         let mut cutter = Cutter::default();
         for _ in 0..2 {
             cutter.feed(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n");
-            let mut unit = cutter.next_batch(1).ok().flatten().expect("a unit");
-            assert!(applier.apply(&mut unit).is_ok());
+            let mut operation = cutter.next_batch(1).ok().flatten().expect("a unit");
+            assert!(applier.apply(&mut operation).is_ok());
             applier.rest();
             node.pass(5000);
         }

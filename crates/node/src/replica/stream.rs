@@ -5,9 +5,9 @@
 //!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
 //! ```
 //!
-//! A *run* of plain data commands takes its shards once, prefetches its keys, and has one journal append and one commit. Units are
+//! A *run* of plain data commands takes its shards once, prefetches its keys, and has one journal append and one commit. Operations are
 //! applied alone where a run could be noticed or would get in the way: while clients are blocked on keys of its shards, which must be
-//! served after each unit, and while its shards are contended.
+//! served after each operation, and while its shards are contended.
 
 use ::cluster::Slot;
 use command::registry::RowId;
@@ -24,14 +24,14 @@ use smallvec::SmallVec;
 use super::Applier;
 use crate::cluster::route;
 use crate::control::{Control, Pause, PauseReason};
-use crate::import::{self, Event, Operation, Refused, Renamed, Source};
+use crate::import::{self, Event, Refused, Renamed, Resolved, Source};
 use crate::replication::gate;
 use crate::run::Executor;
 use crate::run::busy::Nobody;
 use crate::server::LogLevel;
 use stats::add;
 
-/// After a run could not be used, this many units are applied alone.
+/// After a run could not be used, this many operations are applied alone.
 const UNITS_ALONE: usize = 256;
 
 impl Applier<'_> {
@@ -39,58 +39,59 @@ impl Applier<'_> {
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let mut asks = false;
         while batch.size() > 0 {
-            let (operation, units) = match self.lock_run(batch) {
+            let (resolved, operations) = match self.lock_run(batch) {
                 Some(run) => run,
                 None => (self.lock_first(batch)?, 1),
             };
-            if !self.apply_locked(batch, &operation, units)? {
+            if !self.apply_locked(batch, &resolved, operations)? {
                 break;
             }
-            asks |= units == 1 && operation.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
-            drop(operation);
-            batch.take(units);
+            asks |=
+                operations == 1 && resolved.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
+            drop(resolved);
+            batch.take(operations);
         }
         Ok(asks)
     }
 
-    /// Locks the run at the start of the batch, if there is one, and returns it with its number of units.
-    fn lock_run<'b>(&mut self, batch: &'b Batch) -> Option<(Operation<'b>, usize)> {
-        if self.units_alone > 0 || batch.units().len() < 2 {
-            self.units_alone = self.units_alone.saturating_sub(1);
+    /// Locks the run at the start of the batch, if there is one, and returns it with its number of operations.
+    fn lock_run<'b>(&mut self, batch: &'b Batch) -> Option<(Resolved<'b>, usize)> {
+        if self.operations_alone > 0 || batch.operations().len() < 2 {
+            self.operations_alone = self.operations_alone.saturating_sub(1);
             return None;
         }
-        let mut run = Operation::with_capacity(Source::Primary, batch.units().len());
-        let units = batch.units().take_while(|unit| run.join(self.server, unit.commands())).count();
-        if units < 2 {
+        let mut run = Resolved::with_capacity(Source::Primary, batch.operations().len());
+        let operations = batch.operations().take_while(|operation| run.join(self.server, operation.commands())).count();
+        if operations < 2 {
             return None;
         }
         match run.lock(&mut self.executor, &mut self.client) {
             Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
                 self.client.attempt.reset();
                 run.prefetch(&mut self.executor, &self.client, &mut self.hashes);
-                return Some((run, units));
+                return Some((run, operations));
             }
             Taken::Parked => self.sleep(),
             Taken::Yes | Taken::Again => {}
         }
-        self.units_alone = UNITS_ALONE;
+        self.operations_alone = UNITS_ALONE;
         None
     }
 
-    /// Locks the first unit of the batch.
-    fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Operation<'b>, LinkError> {
-        let commands = batch.units().take(1).flat_map(|unit| unit.commands());
-        let operation = Operation::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
-        if let Some(why) = obstacle(self.executor.present(), &operation) {
+    /// Locks the first operation of the batch.
+    fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Resolved<'b>, LinkError> {
+        let commands = batch.operations().take(1).flat_map(|operation| operation.commands());
+        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
+        if let Some(why) = obstacle(self.executor.present(), &resolved) {
             add(&self.executor.counters.unexpected_errors, 1);
             return Err(LinkError::Refused(why));
         }
-        self.wait_for(|executor, client| operation.lock(executor, client));
-        Ok(operation)
+        self.wait_for(|executor, client| resolved.lock(executor, client));
+        Ok(resolved)
     }
 
-    /// Applies and journals the first `units` of the batch. Returns false if clients are paused.
-    fn apply_locked(&mut self, batch: &Batch, operation: &Operation<'_>, units: usize) -> Result<bool, LinkError> {
+    /// Applies and journals the first `operations` of the batch. Returns false if clients are paused.
+    fn apply_locked(&mut self, batch: &Batch, resolved: &Resolved<'_>, operations: usize) -> Result<bool, LinkError> {
         let server = self.server;
         self.check_current()?;
         let control = self.executor.control();
@@ -100,12 +101,16 @@ impl Applier<'_> {
         }
         let (mut refusal, mut size, mut next) = (None, 0, 0);
         let mut ends = SmallVec::<[_; 32]>::new();
-        operation.begin(&mut self.executor);
-        for unit in batch.units().take(units) {
-            let (commands, mut slot) = (next..next + unit.commands().len(), None);
-            (next, size) = (commands.end, size + unit.size());
-            operation.run_part(commands, &mut self.executor, &mut self.client, &mut Nobody, |executor, event| {
-                match event {
+        resolved.begin(&mut self.executor);
+        for operation in batch.operations().take(operations) {
+            let (commands, mut slot) = (next..next + operation.commands().len(), None);
+            (next, size) = (commands.end, size + operation.size());
+            resolved.run_part(
+                commands,
+                &mut self.executor,
+                &mut self.client,
+                &mut Nobody,
+                |executor, event| match event {
                     Event::Ran(id, args) if control.config.cluster.slot_stats_enabled => {
                         charge(executor, id, &args, &mut slot)
                     }
@@ -114,8 +119,8 @@ impl Applier<'_> {
                         let why = note_failure(executor, &control, args.at(0), &refused);
                         refusal = refusal.take().or(why);
                     }
-                }
-            });
+                },
+            );
             ends.push((size, Some(self.client.db)));
             if refusal.is_some() {
                 break;
@@ -123,14 +128,14 @@ impl Applier<'_> {
         }
         let (_, end) = server.journal.append_verbatim(&batch.bytes(ends.len()), &ends);
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
-        let is_keepalive = operation.commands().all(|args| changes_no_data(&args));
+        let is_keepalive = resolved.commands().all(|args| changes_no_data(&args));
         let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
         server.replication.set_keepalive_bytes(keepalive);
-        operation.commit(&mut self.executor, &mut self.client);
-        if is_keepalive && let Some(roster) = operation.commands().find_map(|args| gate::announced(&args)) {
+        resolved.commit(&mut self.executor, &mut self.client);
+        if is_keepalive && let Some(roster) = resolved.commands().find_map(|args| gate::announced(&args)) {
             server.durability.with(|state, at| state.member.announced(at, &roster));
         }
-        if self.executor.lease.world().is_some() || refusal.is_some() {
+        if self.executor.lease.global().is_some() || refusal.is_some() {
             self.executor.lease.release();
         }
         if let Some(why) = refusal {
@@ -154,14 +159,14 @@ fn changes_no_data(args: &Args<'_>) -> bool {
 }
 
 /// Why the link ends before this operation, while the data are still the primary's.
-fn obstacle(control: &Control, operation: &Operation<'_>) -> Option<String> {
+fn obstacle(control: &Control, resolved: &Resolved<'_>) -> Option<String> {
     // The commands after a failed SELECT would go to the wrong database.
-    let mut selected = operation.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
+    let mut selected = resolved.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
     if let Some(db) = selected.find(|db| import::database(control, db).is_none()) {
         return Some(log_text::replica::no_database(&db.escape_ascii().to_string()));
     }
     let unknown =
-        operation.unknown().filter(|_| control.config.replication.propagation_error_behavior == Behavior::Stop);
+        resolved.unknown().filter(|_| control.config.replication.propagation_error_behavior == Behavior::Stop);
     unknown.map(|args| log_text::replica::stops_before(&args.at(0).escape_ascii().to_string()))
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn succeed(executor: &mut Executor<'_>) {
 pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if next_step(executor.server) == FailoverStep::Wait {
         attempt.reset();
-    } else if executor.lease.take_world(attempt) == Taken::Yes {
+    } else if executor.lease.take_global_lock(attempt) == Taken::Yes {
         carry_out(executor);
         executor.lease.release();
         attempt.reset();

@@ -17,9 +17,9 @@ const ANNOUNCEMENT: &str = "durability ";
 /// Closes the connections whose replies or pushes wait for a commit. Their commands have run, so an error would be wrong too.
 pub(crate) fn abandon_replies(server: &Server) {
     let committed = server.journal.committed.get().0;
-    let mut cards = server.clients.cards.all();
-    cards.retain(|card| card.line.first_after(committed).is_some() && server.kill(card));
-    server.durability.abandon(cards.len() + server.clients.held());
+    let mut connected = server.clients.connected.all();
+    connected.retain(|info| info.line.first_after(committed).is_some() && server.kill(info));
+    server.durability.abandon(connected.len() + server.clients.held());
 }
 
 /// The gate that the roster asks for.
@@ -72,10 +72,10 @@ pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
     executor.server.durability.with(|state, at| {
         let text = state.member.heartbeat(at).map(|roster| format!("{ANNOUNCEMENT}{roster}"));
         let words: Vec<&str> = ["PING"].into_iter().chain(text.as_deref()).collect();
-        let (mut bytes, mut unit) = (Vec::new(), journal::Unit::new());
+        let (mut bytes, mut operation) = (Vec::new(), journal::Operation::new());
         encode::command(&mut bytes, &words);
-        unit.raw(None, Kind::StreamOnly, &bytes);
-        journal.append(&unit);
+        operation.raw(None, Kind::StreamOnly, &bytes);
+        journal.append(&operation);
     });
 }
 

@@ -11,7 +11,7 @@ use persistence::transfer::Transfer;
 use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
 use resp::encode;
-use session::{Client, Flag, Letter};
+use session::{Client, Flag, Message};
 
 use crate::control::{Control, Pause, PauseReason};
 use crate::persistence::saving;
@@ -67,7 +67,7 @@ pub fn send_part(executor: &mut Executor<'_>, replica: &Replica) {
     if replica.announced().rdb_only {
         transfer.release_journal();
     }
-    server.clients.mailboxes[replica.card().thread].post(Letter::Stream);
+    server.clients.mailboxes[replica.info().thread].post(Message::Stream);
 }
 
 fn reads(replica: &Replica) -> ReplicaReads {
@@ -105,7 +105,7 @@ fn readers(server: &Server, features: RdbFeatures) -> Vec<Replica> {
     waiting.retain(|replica| {
         let Some(lacked) = replica.announced().lacks(features) else { return true };
         server.host.log(LogLevel::Warning, &log_text::primary::without_type(&replica.name(), lacked));
-        server.kill(replica.card());
+        server.kill(replica.info());
         false
     });
     waiting
@@ -138,7 +138,7 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
         return true;
     }
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
-    if server.engine.gate.world_wanted() || executor.lease.enter(&mut attempt) != Taken::Yes {
+    if server.engine.gate.global_lock_wanted() || executor.lease.enter(&mut attempt) != Taken::Yes {
         return false;
     }
     if !executor.control().is_replica() && !frozen(&executor.control()) {
@@ -148,19 +148,19 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
 }
 
 fn append_raw(server: &Server, bytes: &[u8]) {
-    let mut unit = journal::Unit::new();
-    unit.raw(None, Kind::StreamOnly, bytes);
-    server.journal.append(&unit);
+    let mut operation = journal::Operation::new();
+    operation.raw(None, Kind::StreamOnly, bytes);
+    server.journal.append(&operation);
 }
 
 const GET_ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
-/// Asks the replicas how far they are. The caller has the world, and this server is a primary.
+/// Asks the replicas how far they are. The caller has the global lock, and this server is a primary.
 pub(crate) fn append_get_ack(server: &Server) {
     append_raw(server, GET_ACK);
 }
 
-/// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the world, and this
+/// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
 pub(crate) fn append_take_over(server: &Server, heir: &[u8]) {
     let mut bytes = Vec::new();
@@ -178,7 +178,7 @@ pub fn ask_for_acks(executor: &mut Executor<'_>) {
 
 /// A client has sent an empty line, which is a replica's keepalive while it loads its snapshot.
 pub fn heard(server: &Server, client: &Client) {
-    if client.card.is(Flag::Replica) {
+    if client.info.is(Flag::Replica) {
         server.replication.with(|state| state.keepalive_received(client.id(), server.engine.now().0));
     }
 }
@@ -190,7 +190,7 @@ pub fn acknowledged(server: &Server, client: &Client, offset: u64, fsynced: u64)
         .replication
         .with(|state| (state.acknowledged(client.id(), offset, fsynced, now), state.is_failing_over()));
     if is_first {
-        server.clients.mailboxes[client.card.thread].post(Letter::Stream);
+        server.clients.mailboxes[client.info.thread].post(Message::Stream);
     }
     if has_advanced {
         server.clients.acknowledged();
@@ -220,7 +220,7 @@ impl ReplicationCron {
         let server = executor.server;
         let control = executor.control();
         let now = server.engine.now().0;
-        self.world_work(executor, &control, now);
+        self.global_work(executor, &control, now);
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
         let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);
         for action in server.replication.tick(&Tick { config: &control.config, now, monotonic_ms, end, spill }) {
@@ -229,18 +229,18 @@ impl ReplicationCron {
                     append_notice(executor, b"*1\r\n$4\r\nPING\r\n");
                     executor.lease.release();
                 }
-                Action::KeepAlive => server.clients.mailboxes.iter().for_each(|it| it.post(Letter::SignOfLife)),
+                Action::KeepAlive => server.clients.mailboxes.iter().for_each(|it| it.post(Message::SignOfLife)),
                 Action::Log(level, text) => server.host.log(level, &text),
-                Action::Disconnect(card, why) => {
+                Action::Disconnect(info, why) => {
                     server.host.log(LogLevel::Warning, &why);
-                    server.kill(&card);
+                    server.kill(&info);
                 }
             }
         }
     }
 
     /// A cut for whoever waits; the end of a backlog that nobody has come back for.
-    fn world_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
+    fn global_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
         let server = executor.server;
         let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
         let forget = is_unused && !can_be_replaced(server) && !server.durability.is_on();
@@ -250,7 +250,7 @@ impl ReplicationCron {
             return;
         }
         let mut attempt = self.attempt.take().unwrap_or_else(|| executor.new_attempt(OwnTask::Sync));
-        if executor.lease.take_world(&mut attempt) != Taken::Yes {
+        if executor.lease.take_global_lock(&mut attempt) != Taken::Yes {
             self.attempt = Some(attempt);
             return;
         }

@@ -74,7 +74,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
 }
 
 /// The append-only file of a replica holds what came from the primary. What else has become of the data, a promoted replica
-/// must write itself. The lease has the world.
+/// must write itself. The lease has the global lock.
 fn take_log_over(server: &Server, config: &config::Config) {
     if server.is_emptied() {
         server.host.log(LogLevel::Warning, log_text::replica::PROMOTED_EMPTY);
@@ -100,22 +100,22 @@ fn take_log_over(server: &Server, config: &config::Config) {
 /// Tells all clients that wait for keys or replicas that this server is a replica now. Who only reads, and has said so, goes on
 /// waiting; who can go elsewhere is told where; the others are disconnected, so that they look for the primary.
 pub(crate) fn unblock_all(server: &Server, control: &Control) {
-    for card in server.clients.cards.all() {
-        if !card.is(Flag::Blocked) || card.is(Flag::Paused) {
+    for info in server.clients.connected.all() {
+        if !info.is(Flag::Blocked) || info.is(Flag::Paused) {
             continue;
         }
-        let last = RowId(card.last_command.load(Ordering::Relaxed) as u16);
+        let last = RowId(info.last_command.load(Ordering::Relaxed) as u16);
         let writes = last.index() >= server.registry.id_count() || server.registry.row(last).has(Flags::WRITE);
-        if card.is(Flag::ReadOnly) && !writes {
+        if info.is(Flag::ReadOnly) && !writes {
             continue;
         }
-        let waits_for_keys = card.wait.lock().is_some();
+        let waits_for_keys = info.wait.lock().is_some();
         match &control.role {
-            Role::Replica { host, port, .. } if waits_for_keys && card.is(Flag::CapaRedirect) => {
-                server.unblock(&card, Some(error::common::redirect(host.as_bytes(), *port)));
+            Role::Replica { host, port, .. } if waits_for_keys && info.is(Flag::CapaRedirect) => {
+                server.unblock(&info, Some(error::common::redirect(host.as_bytes(), *port)));
             }
             _ => {
-                server.unblock(&card, Some(error::client::UNBLOCKED_ROLE_CHANGE));
+                server.unblock(&info, Some(error::client::UNBLOCKED_ROLE_CHANGE));
             }
         }
     }
@@ -138,7 +138,7 @@ mod tests {
         let mut executor = Executor::with_wake(node.server, crate::commands::table(), 1, Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::Load);
         for recovering in [true, false] {
-            assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
+            assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
             executor.publish_control(|control| (control.loading, control.recovering) = (true, recovering));
             change_role(&mut executor, Role::Replica { host: "127.0.0.1".to_owned(), port: 7000, online: false });
             assert_eq!(executor.control().loading, recovering);

@@ -61,7 +61,7 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
         _ => return false,
     }
     client.waiting = Waiting::No;
-    client.card.set(Flag::Blocked, false);
+    client.info.set(Flag::Blocked, false);
     client.finish_reply(start);
     true
 }

@@ -36,8 +36,8 @@ pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)
 }
 
 /// Records who has sent `REPLICAOF`: a Sentinel's order authorizes less than an operator's.
-pub(crate) fn note_order(server: &Server, card: &session::ClientCard) {
-    if crate::watched::is_sentinel(card) {
+pub(crate) fn note_order(server: &Server, info: &session::ClientInfo) {
+    if crate::watched::is_sentinel(info) {
         server.watched.with(|monitored| monitored.ordered_by_sentinel());
     }
 }

@@ -218,7 +218,7 @@ impl Executor<'_> {
             self.scripts.withheld.count(id, tally);
         } else {
             tally.add_to(self.counters, id);
-            crate::clients::count(&client.card.commands, 1);
+            crate::clients::count(&client.info.commands, 1);
         }
         let reply = client.out.len().saturating_sub(from);
         if !self.in_exec() {
@@ -251,8 +251,8 @@ impl Executor<'_> {
                 at: self.server.engine.now().0,
                 value,
                 args: commandlog::trimmed(redact::shown(row, &args), args.len(), config),
-                peer: client.card.address(),
-                name: client.card.texts.lock().name.clone(),
+                peer: client.info.address(),
+                name: client.info.texts.lock().name.clone(),
             };
             let bytes = entry.args.iter().map(Vec::len).sum::<usize>() + SMALL_REPORT;
             self.report(bytes, move |executor| executor.server.stats.command_logs.add(kind, entry, max));
@@ -272,15 +272,15 @@ impl Executor<'_> {
         self.report(args.heap_bytes(), move |executor| count(executor.server, &args.as_args()));
     }
 
-    /// A client that waited for a key has its reply. How long that took was part of the unit that served it.
+    /// A client that waited for a key has its reply. How long that took was part of the operation that served it.
     pub(crate) fn note_served(&mut self, client: &Client, args: Args<'_>, reply: usize) {
-        let id = RowId(client.card.last_command.load(Ordering::Relaxed) as u16);
+        let id = RowId(client.info.last_command.load(Ordering::Relaxed) as u16);
         self.log_if_large(id, 0, reply, client, &args);
     }
 
     /// What a client sent is no request: the log shows a piece of it, unless it is to show nothing of users.
     pub(crate) fn tell_protocol_error(&mut self, client: &Client, e: &Error, input: &[u8]) {
-        let who = self.server.describe(&client.card);
+        let who = self.server.describe(&client.info);
         let shown = match self.control().config.general.hide_user_data_from_log {
             true => None,
             false => Some(input),
@@ -294,7 +294,7 @@ impl Executor<'_> {
     /// [`Executor::send_monitored`] if the script never starts.
     pub(crate) fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
         if !self.present().monitors.is_empty() {
-            self.scripts.withheld.monitored.push(client.db, &client.card.address(), row, args);
+            self.scripts.withheld.monitored.push(client.db, &client.info.address(), row, args);
         }
     }
 
@@ -303,7 +303,7 @@ impl Executor<'_> {
         if !row.flags.contains(Flags::SKIP_MONITOR) && !row.flags.contains(Flags::ADMIN) {
             let from = match self.op.purpose {
                 Purpose::Script { .. } => "lua".into(),
-                _ => client.card.address(),
+                _ => client.info.address(),
             };
             self.scripts.withheld.monitored.push(client.db, &from, row, args);
             if !self.scripts.withheld.is_on {

@@ -77,7 +77,7 @@ pub fn narrowed(
 
 /// Whether a client may use DEBUG with these arguments.
 fn may_debug(control: &Control, client: &Client, args: &Args<'_>) -> Result<(), Error> {
-    let local = client.card.is_local();
+    let local = client.info.is_local();
     let allowed = match control.config.security.enable_debug_command {
         DebugCommand::No => false,
         DebugCommand::Yes => true,
@@ -142,8 +142,8 @@ pub fn judge(
     let exec_writes = is_exec(row) && queue_has(client, Flags::WRITE);
     // Who can go elsewhere is sent to the primary. While it is not certain who that is, it waits.
     if let Role::Replica { host, port, .. } = &control.role
-        && client.card.is(Flag::CapaRedirect)
-        && (has(Flags::WRITE) || has(Flags::READONLY) && !client.card.is(Flag::ReadOnly))
+        && client.info.is(Flag::CapaRedirect)
+        && (has(Flags::WRITE) || has(Flags::READONLY) && !client.info.is(Flag::ReadOnly))
     {
         let failing_over = control.pauses[PauseReason::Failover as usize].what != Pause::None;
         return if failing_over { Admission::Pause } else { Refuse(error::common::redirect(host.as_bytes(), *port)) };
@@ -168,7 +168,7 @@ pub fn judge(
         Err(Refusal::ReadOnlyReplica) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }
-    if control.guard == Some(Guard::Stale) && row.is(Traits::TELLS_HEALTH) && watched::is_sentinel(&client.card) {
+    if control.guard == Some(Guard::Stale) && row.is(Traits::TELLS_HEALTH) && watched::is_sentinel(&client.info) {
         return Refuse(error::replication::STALE_PRIMARY);
     }
     if client.is_subscribed() && client.out.proto == Proto::Resp2 && !row.is(Traits::WHILE_SUBSCRIBED) {
@@ -184,10 +184,10 @@ pub fn judge(
         return Refuse(error::common::loading(PRODUCT));
     }
     // A pause must not be got round by calling oneself a replica, whom it does not concern.
-    if client.card.is(Flag::Replica) && (has(Flags::WRITE) || has(Flags::MAY_REPLICATE) || has(Flags::READONLY)) {
+    if client.info.is(Flag::Replica) && (has(Flags::WRITE) || has(Flags::MAY_REPLICATE) || has(Flags::READONLY)) {
         return Refuse(error::replication::REPLICA_KEYSPACE);
     }
-    if control.pause != Pause::None && !how.in_exec && !client.card.is(Flag::Replica) && !client.debugs {
+    if control.pause != Pause::None && !how.in_exec && !client.info.is(Flag::Replica) && !client.debugs {
         let waits = control.pause == Pause::All
             || writes
             || flags.contains(Flags::MAY_REPLICATE)
@@ -264,7 +264,7 @@ fn starts_to_write(client: &Client, row: &Row, flags: Flags) -> bool {
 
 /// Whether the writes of a client wait for the end of a pause.
 fn is_held(control: &Control, client: &Client) -> bool {
-    control.pause != Pause::None && !client.card.is(Flag::Replica)
+    control.pause != Pause::None && !client.info.is(Flag::Replica)
 }
 
 fn is_exec(row: &Row) -> bool {

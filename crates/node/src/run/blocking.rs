@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use command::context::Block;
 use command::row::{Group, Row};
-use engine::unit::{Committed, Hooks, Unit};
+use engine::operation::{Committed, Hooks, Operation};
 use keyspace::{Lane, ShardMap, Space, WaitEntry, WaitKeys};
 use resp::args::{Args, OwnedArgs};
 use session::{Client, Flag, Waiting};
@@ -53,18 +53,18 @@ fn shared_lane(map: ShardMap, row: &Row, args: Args<'_>, block: &Block) -> Optio
     }
 }
 
-/// Commits the unit of a command that has to wait for keys.
+/// Commits the operation of a command that has to wait for keys.
 #[inline(never)]
 pub(super) fn begin_wait(
     client: &mut Client,
     entry: Arc<WaitEntry>,
-    unit: &mut Unit<'_>,
+    operation: &mut Operation<'_>,
     hooks: &mut dyn Hooks,
 ) -> Committed {
-    unit.wait(&entry);
-    let committed = unit.commit_in_place(hooks);
-    *client.card.wait.lock() = Some(entry.clone());
+    operation.wait(&entry);
+    let committed = operation.commit_in_place(hooks);
+    *client.info.wait.lock() = Some(entry.clone());
     client.waiting = Waiting::Keys(entry);
-    client.card.set(Flag::Blocked, true);
+    client.info.set(Flag::Blocked, true);
     committed
 }

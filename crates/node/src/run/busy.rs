@@ -1,8 +1,8 @@
-//! A unit that runs for long, and what others get meanwhile.
+//! An operation that runs for long, and what others get meanwhile.
 //!
 //! ```text
 //!   thread A                                             thread B
-//!   unit runs … looks at its stopwatch                   commands park: the unit holds what they need
+//!   operation runs … looks at its stopwatch                   commands park: the operation holds what they need
 //!        │ busy-reply-threshold is over                       │
 //!        ├─ it enters itself ──── Recheck ───────────────────►├─ parked commands are answered: BUSY
 //!        └─ serve_others: one turn of the loop for            └─ commands that may run meanwhile run without the gate
@@ -13,15 +13,15 @@
 //! the loop, and the worker, with a spare executor, can serve a turn within the turn. A spare executor never enters the gate and
 //! never takes a shard: what it may run are control commands that need neither, and that the table marks as allowed
 //! (AUTH, HELLO, QUIT, RESET, MULTI, DISCARD, CLIENT …, SCRIPT KILL, SHUTDOWN). Everything else is answered with BUSY at
-//! once, and aborts an open transaction. Threads whose commands need nothing of what the unit holds go on as ever.
+//! once, and aborts an open transaction. Threads whose commands need nothing of what the operation holds go on as ever.
 //!
-//! That is so for a unit that has the world. A long script that keeps its keys only (`script/keeping.rs`) lets the others of its
+//! That is so for an operation that has the global lock. A long script that keeps its keys only (`script/keeping.rs`) lets the others of its
 //! thread run all commands from the first milliseconds on; after the threshold those are answered BUSY that wait for it.
 //!
 //! Replies that earlier commands of the turn have left behind go out with the turn within the turn; so what they promise is
 //! made durable first, as at the end of any turn.
 //!
-//! Redis allows WATCH as well, which needs its key's shard: it is answered with BUSY here if the unit has that.
+//! Redis allows WATCH as well, which needs its key's shard: it is answered with BUSY here if the operation has that.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ use resp::args::Args;
 use resp::error;
 use session::Client;
 
-use crate::busy::{About, LongUnit};
+use crate::busy::{About, LongOperation};
 use crate::handlers::Bound;
 use crate::life::shutdown::Stage;
 use crate::run::admission::{Admission, Circumstances, judge};
@@ -39,22 +39,22 @@ use crate::run::call::Call;
 use crate::run::{Executor, Pending};
 use crate::server::{LogLevel, Server};
 
-/// The steps in which a unit's length is counted, and the longest that a busy one runs between two turns of the others.
+/// The steps in which an operation's length is counted, and the longest that a busy one runs between two turns of the others.
 const STEP_NANOS: u64 = 500_000;
 
 /// The shortest: a turn in which nobody wants anything takes a few microseconds.
 const SPELL_NANOS: u64 = 100_000;
 
-/// What a running unit may let happen for others.
+/// What a running operation may let happen for others.
 pub trait Meanwhile {
-    /// Serves every other connection of this thread once, without waiting: with what may run beside a unit that has everything.
+    /// Serves every other connection of this thread once, without waiting: with what may run beside an operation that has everything.
     fn serve_others(&mut self);
-    /// The same with all commands: the unit of `client` has let go of what it does not need. The thread's pending work
+    /// The same with all commands: the operation of `client` has let go of what it does not need. The thread's pending work
     /// goes with them, and is returned.
     fn run_others(&mut self, client: u64, pending: Pending) -> Pending;
 }
 
-/// For units of threads that have no connections.
+/// For operations of threads that have no connections.
 pub struct Nobody;
 
 impl Meanwhile for Nobody {
@@ -64,7 +64,7 @@ impl Meanwhile for Nobody {
     }
 }
 
-/// Watches over a unit that may run for long.
+/// Watches over an operation that may run for long.
 pub struct Stopwatch<'s> {
     server: &'s Server,
     began: u64,
@@ -78,7 +78,7 @@ pub struct Stopwatch<'s> {
     makes_way: bool,
     threshold: u64,
     /// What others know of it, once it has run for long.
-    unit: Option<Arc<LongUnit>>,
+    operation: Option<Arc<LongOperation>>,
 }
 
 impl<'s> Stopwatch<'s> {
@@ -95,11 +95,11 @@ impl<'s> Stopwatch<'s> {
             stepped: began,
             makes_way: false,
             threshold,
-            unit: None,
+            operation: None,
         }
     }
 
-    /// For how many half milliseconds or more the unit has run.
+    /// For how many half milliseconds or more the operation has run.
     pub fn steps(&self) -> u32 {
         self.steps
     }
@@ -109,7 +109,7 @@ impl<'s> Stopwatch<'s> {
         self.looked.saturating_sub(self.began) / 1_000_000
     }
 
-    /// From now on others run beside the unit.
+    /// From now on others run beside the operation.
     pub fn make_way(&mut self) {
         self.makes_way = true;
     }
@@ -124,7 +124,7 @@ impl<'s> Stopwatch<'s> {
         self.threshold > 0 && now.saturating_sub(self.began) > self.threshold
     }
 
-    /// The unit calls this every so often, and at least a few thousand times a second. False: it is to end, because somebody has
+    /// The operation calls this every so often, and at least a few thousand times a second. False: it is to end, because somebody has
     /// killed it or the server ends.
     pub fn look(
         &mut self,
@@ -135,21 +135,21 @@ impl<'s> Stopwatch<'s> {
         let server = self.server;
         let (is_long, now) = (self.measure(), self.looked);
         if (is_long || self.makes_way) && now >= self.next_turn {
-            if is_long && self.unit.is_none() {
+            if is_long && self.operation.is_none() {
                 let about = about();
                 let millis = (now - self.began) / 1_000_000;
                 server
                     .host
                     .log(LogLevel::Warning, &log_text::process::slow_script(millis, about.is_function, &about.name));
-                self.unit = Some(server.busy.add(about, self.began, executor.op.actor, self.makes_way));
+                self.operation = Some(server.busy.add(about, self.began, executor.op.actor, self.makes_way));
                 server.recheck();
                 executor.start_flush(0);
             }
-            if let Some(unit) = &self.unit {
-                if self.makes_way && unit.set_shards(executor.lease.shards().collect()) {
+            if let Some(operation) = &self.operation {
+                if self.makes_way && operation.set_shards(executor.lease.shards().collect()) {
                     server.recheck();
                 }
-                if delays_shutdown(server) && !unit.is_killed() && unit.kill() {
+                if delays_shutdown(server) && !operation.is_killed() && operation.kill() {
                     server.host.log(
                         LogLevel::Warning,
                         "Killing a slow script that delays the shutdown. Its writes are rolled back.",
@@ -168,7 +168,7 @@ impl<'s> Stopwatch<'s> {
         } else {
             meanwhile.serve_others();
         }
-        // The unit has as much time as the others took: the less they ask, the less they wait.
+        // The operation has as much time as the others took: the less they ask, the less they wait.
         let now = self.server.engine.clock().nanos();
         self.next_turn = now + now.saturating_sub(self.looked).clamp(SPELL_NANOS, STEP_NANOS);
     }
@@ -178,20 +178,20 @@ impl<'s> Stopwatch<'s> {
         now.saturating_sub(self.looked) >= SPELL_NANOS
     }
 
-    /// What the unit does cannot be taken back from now on, so it cannot be killed. False: it was killed before.
+    /// What the operation does cannot be taken back from now on, so it cannot be killed. False: it was killed before.
     pub fn settles(&self) -> bool {
-        self.unit.as_ref().is_none_or(|unit| unit.settle())
+        self.operation.as_ref().is_none_or(|operation| operation.settle())
     }
 
-    /// The unit runs no more, and nobody finds it to kill from now on. False: it was killed before.
+    /// The operation runs no more, and nobody finds it to kill from now on. False: it was killed before.
     pub fn withdraw(&mut self) -> bool {
-        let Some(unit) = self.unit.take() else { return true };
-        self.server.busy.remove(&unit);
-        !unit.is_killed()
+        let Some(operation) = self.operation.take() else { return true };
+        self.server.busy.remove(&operation);
+        !operation.is_killed()
     }
 
     fn is_killed(&self) -> bool {
-        self.unit.as_ref().is_some_and(|unit| unit.is_killed())
+        self.operation.as_ref().is_some_and(|operation| operation.is_killed())
     }
 }
 
@@ -206,7 +206,7 @@ fn delays_shutdown(server: &Server) -> bool {
     server.life.shutdown.progress().is_some_and(|it| matches!(it.stage, Stage::Save | Stage::Saves | Stage::HandOver))
 }
 
-/// Answers a request while a unit runs for long. `executor` is a spare one.
+/// Answers a request while an operation runs for long. `executor` is a spare one.
 pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) {
     let server = executor.server;
     let id = match executor.find(&args) {
@@ -256,7 +256,7 @@ mod tests {
     const SLOW: &str = "enable-debug-command yes\nbusy-reply-threshold 100";
 
     #[test]
-    fn others_of_the_same_thread_are_answered_while_a_unit_spins() {
+    fn others_of_the_same_thread_are_answered_while_an_operation_spins() {
         let mut node = Node::start(SLOW);
         let (a, b, c) = (node.connect(), node.connect(), node.connect());
         node.looks_take(10);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_unit_disturbs_nobody() {
+    fn a_short_operation_disturbs_nobody() {
         let mut node = Node::start("enable-debug-command yes\nbusy-reply-threshold 5000");
         let (a, b) = (node.connect(), node.connect());
         node.looks_take(10);
@@ -342,7 +342,7 @@ mod tests {
         node.leaves(a);
         node.pass(1000);
         assert!(node.client(a).is_none());
-        assert!(node.server.clients.cards.get(a.id).is_none());
+        assert!(node.server.clients.connected.get(a.id).is_none());
         assert_eq!(node.say(b, "PING"), "+PONG\r\n");
     }
 }

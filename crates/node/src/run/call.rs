@@ -75,6 +75,6 @@ pub const fn cursor(name: &'static str, handler: ControlHandler) -> ControlBindi
 }
 
 /// A command that runs alone.
-pub const fn world(name: &'static str, handler: ControlHandler) -> ControlBinding {
-    ControlBinding { name, class: Class::World, handler }
+pub const fn global(name: &'static str, handler: ControlHandler) -> ControlBinding {
+    ControlBinding { name, class: Class::Global, handler }
 }

@@ -37,7 +37,7 @@ impl Executor<'_> {
         let named = client.fieldsets.as_deref().and_then(|known| super::fieldsets::with_names(known, &args));
         let args = named.as_ref().map_or(args, OwnedArgs::as_args);
         let start = client.out.len();
-        let was_replica = client.card.is(Flag::Replica);
+        let was_replica = client.info.is(Flag::Replica);
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
@@ -61,7 +61,7 @@ impl Executor<'_> {
         }
         if asked && client.multi.is_none() {
             // ASKING is said for one command, or for one transaction.
-            let last = client.card.last_command.load(Ordering::Relaxed) as usize;
+            let last = client.info.last_command.load(Ordering::Relaxed) as usize;
             client.asking = self.server.registry.row(RowId(last as u16)).name() == "asking";
         }
         if was_replica && client.out.len() > start {
@@ -88,8 +88,8 @@ impl Executor<'_> {
         }
         client.out.bytes.cut(start);
         client.close_asap = true;
-        client.card.set(Flag::CloseAsap, true);
-        let who = self.server.describe(&client.card);
+        client.info.set(Flag::CloseAsap, true);
+        let who = self.server.describe(&client.info);
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
@@ -111,16 +111,16 @@ impl Executor<'_> {
         loop {
             let class = match () {
                 () if queues => Class::Free,
-                () if client.rerun.as_ref().is_some_and(|rerun| rerun.alone) => Class::World,
-                () if runs_queue && self.exec_needs_global_lock(client) => Class::World,
-                () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::World,
+                () if client.rerun.as_ref().is_some_and(|rerun| rerun.alone) => Class::Global,
+                () if runs_queue && self.exec_needs_global_lock(client) => Class::Global,
+                () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::Global,
                 () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
                 () => commands::class_of(ready.bound.class(), &args),
             };
             // Opening a transaction and queueing its commands take no time, and so do not end a batch.
             let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
-            let taken = if class == Class::World || stays {
-                self.lease.take_world(&mut client.attempt)
+            let taken = if class == Class::Global || stays {
+                self.lease.take_global_lock(&mut client.attempt)
             } else {
                 self.lease.enter(&mut client.attempt)
             };
@@ -137,14 +137,14 @@ impl Executor<'_> {
                 self.server.durability.is_on() && !super::admission::is_on_data(self.server, client, row);
             if queues {
                 self.enqueue(client, &control, &ready);
-                self.lease.end_unit();
+                self.lease.end_operation();
                 return Outcome::Done;
             }
             if !self.is_unpacked(client, row, &args, &control.env)
-                || class == Class::World && !self.has_file_input(client, row, &args)
+                || class == Class::Global && !self.has_file_input(client, row, &args)
             {
                 client.attempt.reset();
-                self.lease.end_unit();
+                self.lease.end_operation();
                 return Outcome::Parked;
             }
             let done = match ready.bound {
@@ -159,17 +159,17 @@ impl Executor<'_> {
         }
     }
 
-    /// Ends the unit of a request, or its attempt to become one.
+    /// Ends the operation of a request, or its attempt to become one.
     #[inline(always)]
     pub(super) fn end_request(&mut self, client: &mut Client, outcome: Outcome) {
-        self.lease.end_unit();
+        self.lease.end_operation();
         if outcome == Outcome::Done {
             // One that was parked and has ended without what it had waited for gives its place up.
             client.attempt.reset();
         }
     }
 
-    /// What serves a command. DBSIZE, when it is a unit of its own, locks the shards instead of taking the global lock.
+    /// What serves a command. DBSIZE, when it is an operation of its own, locks the shards instead of taking the global lock.
     fn bound(&self, id: RowId) -> Bound {
         let table =
             if self.op.purpose == Purpose::Client { &self.server.handlers.alone } else { &self.server.handlers.bound };
@@ -205,7 +205,7 @@ impl Executor<'_> {
         if !row.accepts(args.len()) {
             return Err(self.refuse(client, Some(id), error::common::wrong_arity(row.fullname)));
         }
-        if client.card.is(Flag::Surplus) && !limits::may_stay(self, &client.card, row) {
+        if client.info.is(Flag::Surplus) && !limits::may_stay(self, &client.info, row) {
             client.close_after_reply = true;
             return Err(self.refuse(client, Some(id), error::client::MAX_CLIENTS));
         }
@@ -231,7 +231,7 @@ impl Executor<'_> {
         }
         match judge(self.server, control, client, id, row, args, &how) {
             Admission::Run if self.waits_for_memory(room, client, row, how.flags) => {
-                self.lease.end_unit();
+                self.lease.end_operation();
                 Err(Outcome::Parked)
             }
             Admission::Run if !super::throttle::delays(self.server, client, row, how.flags) => Ok(()),
@@ -239,27 +239,27 @@ impl Executor<'_> {
             admission @ (Admission::Run | Admission::Pause) => {
                 client.is_postponed = matches!(admission, Admission::Pause);
                 client.attempt.reset();
-                self.lease.end_unit();
+                self.lease.end_operation();
                 Err(Outcome::Parked)
             }
             Admission::Refuse(e) => {
-                self.lease.end_unit();
+                self.lease.end_operation();
                 Err(self.refuse(client, Some(id), e))
             }
             Admission::Deny(denied) => {
-                self.lease.end_unit();
+                self.lease.end_operation();
                 let e = denials::note(self, client, row, &args, denied);
                 Err(self.refuse(client, Some(id), e))
             }
             Admission::Redirect(e) => {
                 client.attempt.reset();
-                self.lease.end_unit();
+                self.lease.end_operation();
                 Err(self.redirect(client, id, &e))
             }
         }
     }
 
-    /// Runs a command as a unit of its own, once it has the shards that it names; `None` when it has to begin again.
+    /// Runs a command as an operation of its own, once it has the shards that it names; `None` when it has to begin again.
     pub(super) fn run_alone(
         &mut self,
         client: &mut Client,
@@ -293,7 +293,7 @@ impl Executor<'_> {
         Some(Outcome::Parked)
     }
 
-    /// Takes the shards of a command that is a unit of its own. The error is what has become of it instead; `None`: it has to begin
+    /// Takes the shards of a command that is an operation of its own. The error is what has become of it instead; `None`: it has to begin
     /// again.
     #[inline(always)]
     pub(super) fn take_shards(
@@ -346,8 +346,8 @@ impl Executor<'_> {
             multi.db = keyspace::DbIndex(*db as u16);
         }
         multi.queue.push(Queued { row: id, args, slot });
-        client.card.multi.store(multi.queue.len() as i64, Ordering::Relaxed);
-        client.card.multi_bytes.store(multi.bytes as u64, Ordering::Relaxed);
+        client.info.multi.store(multi.queue.len() as i64, Ordering::Relaxed);
+        client.info.multi_bytes.store(multi.bytes as u64, Ordering::Relaxed);
         client.out.queued();
     }
 
@@ -399,8 +399,8 @@ impl Executor<'_> {
 /// Lets CLIENT LIST see which command a client is at.
 #[inline]
 pub(crate) fn show_command(client: &Client, id: RowId, args: &Args<'_>) {
-    client.card.args_bytes.store(args.payload_len() as u64, Ordering::Relaxed);
-    client.card.last_command.store(id.index() as u32, Ordering::Relaxed);
+    client.info.args_bytes.store(args.payload_len() as u64, Ordering::Relaxed);
+    client.info.last_command.store(id.index() as u32, Ordering::Relaxed);
 }
 
 /// What a browser sends that was made to talk to us: a page must not reach a data store through its reader's machine.

@@ -34,7 +34,7 @@ impl Executor<'_> {
         commands: &[(&Row, Args<'_>)],
     ) -> Option<Conflict> {
         let (queue, me) = (&self.server.busy.queue, client.id());
-        if queue.is_idle() || self.lease.world().is_some() {
+        if queue.is_idle() || self.lease.global().is_some() {
             return None;
         }
         let keys = self.needed_keys(client.db, commands);
@@ -75,7 +75,7 @@ impl Executor<'_> {
     /// Why a script cannot start now, if it is expected to be long.
     pub(super) fn long_script_conflict(&mut self, client: &Client, ready: &Ready<'_>) -> Option<Conflict> {
         let queue = &self.server.busy.queue;
-        if queue.is_idle() || self.lease.world().is_some() {
+        if queue.is_idle() || self.lease.global().is_some() {
             return None;
         }
         let is_long = client.rerun.as_ref().is_some_and(|rerun| rerun.keeps)

@@ -13,7 +13,7 @@ impl Executor<'_> {
     /// What a snapshot or an export starts from. The executor holds the global lock.
     pub fn dataset(&mut self) -> Dataset<'_> {
         let (server, now) = (self.server, self.lease.now());
-        debug_assert!(self.lease.world().is_some(), "a snapshot starts under the global lock");
+        debug_assert!(self.lease.global().is_some(), "a snapshot starts under the global lock");
         Dataset {
             map: server.engine.map,
             config: self.control().config.clone(),
@@ -72,7 +72,7 @@ impl Executor<'_> {
         if control.config.snapshot.save.is_empty() {
             return;
         }
-        let can_save = alone && server.persistence.running().is_none() && self.lease.world().is_some();
+        let can_save = alone && server.persistence.running().is_none() && self.lease.global().is_some();
         if !(can_save && self.save_emptied().is_ok()) {
             server.persistence.schedule_save();
             server.host.wake_control();

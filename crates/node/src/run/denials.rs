@@ -50,7 +50,7 @@ fn enter(
     let place = match executor.op.purpose {
         Purpose::Script { .. } => Place::Lua,
         Purpose::Exec => Place::Multi,
-        _ if client.card.is(Flag::Multi) => Place::Multi,
+        _ if client.info.is(Flag::Multi) => Place::Multi,
         _ => Place::TopLevel,
     };
     let entry = Entry {
@@ -59,7 +59,7 @@ fn enter(
         place,
         object,
         user,
-        client: executor.server.client_line(&client.card, false).into_bytes(),
+        client: executor.server.client_line(&client.info, false).into_bytes(),
         id: 0,
         created: now,
         updated: now,

@@ -9,7 +9,7 @@
 //! Every command of a client first makes room if there is too little. It looks at `maxmemory-samples` keys of each database
 //! of a shard, of more shards where few keys count, and keeps the best candidates of its looks, as the peers do. The best of
 //! them goes, unless it was used since: then it takes its new place among the others. Only shards that nobody has are taken,
-//! one at a time, so nobody is waited for, and each eviction is a unit of its own: other threads run in between.
+//! one at a time, so nobody is waited for, and each eviction is an operation of its own: other threads run in between.
 //!
 //! Eviction runs in time slices of `maxmemory-eviction-tenacity`. What happens when a slice ends above the limit depends on where
 //! the excess came from:
@@ -29,7 +29,7 @@ use command::traits::Traits;
 use config::directives::memory::MaxmemoryPolicy;
 use engine::id::ShardId;
 use engine::lease::Taken;
-use engine::unit::{Hooks, Unit};
+use engine::operation::{Hooks, Operation};
 use keyspace::{AccessClock, Among, DbIndex, Key, UnixMillis, View};
 use session::Client;
 use value::Value;
@@ -290,21 +290,21 @@ impl Executor<'_> {
                 self.candidates.offer(candidate);
                 continue;
             }
-            let mut unit = Unit::begin(space, sink, &mut self.scratch, &mut self.random);
-            unit.unframed();
-            let evicted = unit.evict(&key, &control.env, control.config.lazyfree.lazy_eviction);
-            if !evicted && unit.space.stats.expired == 0 {
+            let mut operation = Operation::begin(space, sink, &mut self.scratch, &mut self.random);
+            operation.unframed();
+            let evicted = operation.evict(&key, &control.env, control.config.lazyfree.lazy_eviction);
+            if !evicted && operation.space.stats.expired == 0 {
                 // It is gone, and perhaps another one is there in its place.
                 continue;
             }
-            let garbage = std::mem::take(&mut unit.space.garbage);
+            let garbage = std::mem::take(&mut operation.space.garbage);
             add(&self.counters.evicted, u64::from(evicted));
             if control.is_replica() {
                 // The AOF keeps the key, so it has to be rewritten if this replica is promoted.
                 self.server.replication.note_local_write();
             }
             let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: 0 };
-            let committed = unit.commit(&mut hooks);
+            let committed = operation.commit(&mut hooks);
             self.flush_up_to(committed.hold);
             if !garbage.is_empty() {
                 self.free_evicted(control, garbage);
@@ -323,7 +323,7 @@ impl Executor<'_> {
             NodeHooks { server: self.server, control, counters: self.counters, actor: 0 }.free(garbage);
             self.server.pressure.add_freeing(bytes);
         } else {
-            if self.lease.world().is_none() {
+            if self.lease.global().is_none() {
                 self.lease.drop_shards();
             }
             drop(garbage);
@@ -434,13 +434,13 @@ mod tests {
         let (mut node, _) = short_of_memory("allkeys-lru");
         let mut others = Lease::new(&node.server.engine, ExecutorId(1), Sleeper::new());
         let mut attempt = LeaseAttempt::new(1 << 40);
-        assert_eq!(others.take_world(&mut attempt), Taken::Yes);
+        assert_eq!(others.take_global_lock(&mut attempt), Taken::Yes);
         node.pass(100);
         node.notes.memory.store(10, Ordering::Relaxed);
         others.release();
         attempt.reset();
         node.pass(100);
-        assert_eq!(others.take_world(&mut attempt), Taken::Yes, "nobody is waited for");
+        assert_eq!(others.take_global_lock(&mut attempt), Taken::Yes, "nobody is waited for");
     }
 
     #[test]

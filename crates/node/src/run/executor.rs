@@ -18,10 +18,10 @@ use engine::background::Background;
 use engine::control::Copied;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
+use engine::operation::Scratch;
 use engine::ticket::Wake;
-use engine::unit::Scratch;
 use keyspace::Shard;
-use session::{Letter, Mailbox};
+use session::{Mailbox, Message};
 
 use super::Purpose;
 use super::accounts::{Cost, TurnAccount};
@@ -82,7 +82,7 @@ pub(crate) struct Operation {
 /// Tickets of executors that want to make changes lie above all client ids.
 pub(crate) const EXECUTOR_TICKETS: u64 = 1 << 62;
 
-/// What an executor wants shards or the world for on its own account: each has a ticket of its own.
+/// What an executor wants shards or the global lock for on its own account: each has a ticket of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OwnTask {
     /// A new control value.
@@ -115,31 +115,31 @@ fn own_attempt(task: OwnTask, me: usize) -> Attempt {
     Attempt::new(EXECUTOR_TICKETS + ((task as u64) << 32) + me as u64)
 }
 
-/// Wakes a parked client by a letter to its thread.
-struct WakeByLetter(Arc<Mailbox>);
+/// Wakes a parked client by a message to its thread.
+struct WakeByMessage(Arc<Mailbox>);
 
-impl Wake for WakeByLetter {
+impl Wake for WakeByMessage {
     fn wake(&self, ticket: u64) {
-        self.0.post(Letter::Wake { client: ticket });
+        self.0.post(Message::Wake { client: ticket });
     }
 }
 
 impl<'s> Executor<'s> {
-    /// The executor `me` of a server, woken by letters.
+    /// The executor `me` of a server, woken by messages.
     pub fn new(server: &'s Server, controls: ControlTable, me: usize) -> Self {
         let mailbox = server.clients.mailboxes[me.min(server.clients.mailboxes.len() - 1)].clone();
-        Self::with_wake(server, controls, me, Arc::new(WakeByLetter(mailbox)))
+        Self::with_wake(server, controls, me, Arc::new(WakeByMessage(mailbox)))
     }
 
     /// Stands in for the executor of an I/O thread while that is at work: the same, but another one for the gate.
     pub fn stand_in(server: &'s Server, controls: ControlTable, me: usize) -> Self {
         let mut executor = Self::new(server, controls, me);
-        let wake = Arc::new(WakeByLetter(server.clients.mailboxes[me].clone()));
+        let wake = Arc::new(WakeByMessage(server.clients.mailboxes[me].clone()));
         executor.lease = Lease::new(&server.engine, ExecutorId((server.stats.counters.len() + me) as u16), wake);
         executor
     }
 
-    /// An executor whose parked units are brought back by `wake`: one without clients.
+    /// An executor whose parked operations are brought back by `wake`: one without clients.
     pub fn with_wake(server: &'s Server, controls: ControlTable, me: usize, wake: Arc<dyn Wake>) -> Self {
         Executor {
             server,
@@ -181,7 +181,7 @@ impl<'s> Executor<'s> {
         self.seen.get(&self.server.control)
     }
 
-    /// Publishes a changed control value. The command in progress is of class World, so no other unit runs; when its reply
+    /// Publishes a changed control value. The command in progress is of class World, so no other operation runs; when its reply
     /// leaves, none that was decided under the old value can still run.
     pub fn publish_control(&mut self, change: impl FnOnce(&mut Control)) {
         let before = self.control();
@@ -190,7 +190,7 @@ impl<'s> Executor<'s> {
         let eased = control.pause < before.pause
             || control.guard.is_none() && before.guard.is_some()
             || control.gate != before.gate;
-        let world = self.lease.world().expect("a control value is published by a unit that is alone");
+        let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
         if let Some(archive) = &self.server.archive {
             archive.observe(&before, &control);
@@ -198,24 +198,24 @@ impl<'s> Executor<'s> {
         if let Some(site) = &self.server.site {
             crate::sites::follow(site, Some(&before), &control);
         }
-        self.server.control.publish(world, Arc::new(control));
+        self.server.control.publish(global, Arc::new(control));
         if eased {
             self.server.recheck();
         }
     }
 
-    /// Leaves a change of the control value to the next moment in which this executor can have the world.
+    /// Leaves a change of the control value to the next moment in which this executor can have the global lock.
     pub fn later(&mut self, change: Change) {
         self.pending.changes.push(change);
     }
 
-    /// Makes the changes that were left for later, if the world can be had; otherwise a wake will come.
+    /// Makes the changes that were left for later, if the global lock can be had; otherwise a wake will come.
     pub fn make_changes(&mut self) {
         if self.pending.changes.is_empty() {
             return;
         }
         let mut attempt = std::mem::take(&mut self.pending.change_attempt);
-        if self.lease.take_world(&mut attempt) == Taken::Yes {
+        if self.lease.take_global_lock(&mut attempt) == Taken::Yes {
             let changes = std::mem::take(&mut self.pending.changes);
             self.publish_control(|control| changes.into_iter().for_each(|change| change.apply(control)));
             self.lease.release();
@@ -226,7 +226,7 @@ impl<'s> Executor<'s> {
 
     /// Whether changes wait in the queue for the global lock. Its thread must not block on anything else then: all other requests
     /// for that lock are behind them.
-    pub fn waits_for_world(&self) -> bool {
+    pub fn waits_for_global_lock(&self) -> bool {
         self.pending.change_attempt.is_queued()
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use command::row::Row;
 use platform::event_loop::{self, Exemption};
 use resp::args::Args;
-use session::{Client, FileInput, FileRead, Letter};
+use session::{Client, FileInput, FileRead, Message};
 
 use super::Executor;
 use super::call::Call;
@@ -52,7 +52,7 @@ impl Executor<'_> {
         let mailbox = self.server.clients.mailboxes[thread].clone();
         self.server.files.submit(move |server| {
             let _ = input.result.set(read(server));
-            mailbox.post(Letter::Wake { client });
+            mailbox.post(Message::Wake { client });
         });
         false
     }

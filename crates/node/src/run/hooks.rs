@@ -9,11 +9,11 @@ use bytes::Bytes;
 use command::effects::Event;
 use command::registry::{Lookup, RowId};
 use command::row::Flags;
-use engine::unit::{Admitted, Hooks, Published};
+use engine::operation::{Admitted, Hooks, Published};
 use keyspace::{Changes, Db, Space, SpaceStats, UnixMillis, WaitEntry, WaitState};
 use pubsub::What;
 use resp::reply::Reply;
-use session::{ClientCard, Flag, Letter};
+use session::{ClientInfo, Flag, Message};
 use value::Value;
 
 use crate::control::{Control, Pause};
@@ -22,11 +22,11 @@ use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
 use stats::{Counters, add};
 
-/// The hooks of one unit.
+/// The hooks of one operation.
 pub struct NodeHooks<'h> {
     /// The server.
     pub server: &'h Server,
-    /// The control value under which the unit runs.
+    /// The control value under which the operation runs.
     pub control: &'h Control,
     /// The thread's counters.
     pub counters: &'h Counters,
@@ -70,7 +70,7 @@ impl Hooks for NodeHooks<'_> {
     }
 
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted> {
-        let card = self.server.clients.cards.get(waiter.client)?;
+        let info = self.server.clients.connected.get(waiter.client)?;
         let Lookup::Found(id) = self.server.registry.lookup(&waiter.args.as_args()) else { return None };
         // Who waits at a replica reads. What a former client of a primary wanted to take is the new primary's to give.
         let is_read_only = self.control.is_replica() && self.control.config.replication.replica_read_only;
@@ -78,7 +78,7 @@ impl Hooks for NodeHooks<'_> {
             return None;
         }
         // One that may no longer run, or not yet, is run again from the start, and is told so there.
-        if self.control.pause != Pause::None || !self.may_run(&card, waiter, id) {
+        if self.control.pause != Pause::None || !self.may_run(&info, waiter, id) {
             self.put_off(waiter);
             return None;
         }
@@ -92,7 +92,7 @@ impl Hooks for NodeHooks<'_> {
 
     fn put_off(&mut self, waiter: &WaitEntry) {
         if waiter.end(WaitState::Claimed) {
-            self.server.clients.mailboxes[waiter.thread].post(Letter::Postponed { client: waiter.client });
+            self.server.clients.mailboxes[waiter.thread].post(Message::Postponed { client: waiter.client });
         }
     }
 
@@ -102,23 +102,24 @@ impl Hooks for NodeHooks<'_> {
 
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64) {
         let failed = reply.error_at(0).map(|text| self.counters.note_error(stats::code_of(text))).is_some();
-        let Some(card) = self.server.clients.cards.get(waiter.client) else { return };
-        card.last_seen.store(self.server.engine.now().0, Ordering::Relaxed);
+        let Some(info) = self.server.clients.connected.get(waiter.client) else { return };
+        info.last_seen.store(self.server.engine.now().0, Ordering::Relaxed);
         // It may ask others about itself as soon as it has its reply.
-        card.set(Flag::Blocked, false);
+        info.set(Flag::Blocked, false);
         let reply = Bytes::from(reply.bytes.into_vec());
-        card.line.put(What::Served { len: reply.len(), reply, failed }, offset);
-        self.server.clients.owed(self.counters).add(&card.listener());
+        info.line.put(What::Served { len: reply.len(), reply, failed }, offset);
+        self.server.clients.owed(self.counters).add(&info.listener());
     }
 
     fn has_read(&mut self, waiter: &WaitEntry, space: &mut Space<'_>) {
-        let Some(card) = self.server.clients.cards.get(waiter.client).filter(|card| card.is(Flag::Remembers)) else {
+        let Some(info) = self.server.clients.connected.get(waiter.client).filter(|info| info.is(Flag::Remembers))
+        else {
             return;
         };
         let max = self.control.config.clients.tracking_table_max_keys;
         for name in waiter.keys.awaited() {
             if let Some(shard) = space.shard_mut(self.server.engine.map.of_key(name)) {
-                self.server.tracker(self.counters).remember_served(&card, name, shard, max);
+                self.server.tracker(self.counters).remember_served(&info, name, shard, max);
             }
         }
     }
@@ -149,12 +150,12 @@ impl Hooks for NodeHooks<'_> {
 
 impl NodeHooks<'_> {
     /// Whether the rules of now let a blocked client's command run.
-    fn may_run(&self, card: &ClientCard, waiter: &WaitEntry, id: RowId) -> bool {
+    fn may_run(&self, info: &ClientInfo, waiter: &WaitEntry, id: RowId) -> bool {
         let users = &self.control.users;
         if users.are_all_free() {
             return true;
         }
-        let name = card.texts.lock().user.clone();
+        let name = info.texts.lock().user.clone();
         let row = self.server.registry.row(id);
         let (db, databases) = (u32::from(waiter.db.0), u32::from(self.control.env.databases));
         let asked = Asked { id, row, args: waiter.args.as_args(), db, databases };

@@ -22,7 +22,7 @@ use command::row::{Flags, Group, Row};
 use config::OutputBufferLimit;
 use keyspace::UnixMillis;
 use resp::error::{self, Error};
-use session::{Client, ClientCard, ClientKind, Flag, Waiting};
+use session::{Client, ClientInfo, ClientKind, Flag, Waiting};
 
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
@@ -53,31 +53,31 @@ const IDLE_INPUT_MS: i64 = 2000;
 const SURPLUS: usize = 4;
 
 /// Why a connection is refused as soon as it is made.
-pub fn refusal(executor: &Executor<'_>, control: &Control, card: &ClientCard) -> Option<Error> {
-    let (cards, limits) = (&executor.server.clients.cards, &control.config.clients);
-    let (there, most) = (cards.len(), limits.maxclients as usize);
+pub fn refusal(executor: &Executor<'_>, control: &Control, info: &ClientInfo) -> Option<Error> {
+    let (connected, limits) = (&executor.server.clients.connected, &control.config.clients);
+    let (there, most) = (connected.len(), limits.maxclients as usize);
     if there >= most {
-        if !card.is_local() || there >= most + SURPLUS {
+        if !info.is_local() || there >= most + SURPLUS {
             return Some(error::client::MAX_CLIENTS);
         }
-        card.set(Flag::Surplus, true);
+        info.set(Flag::Surplus, true);
     }
-    if let Some(address) = card.addr.filter(|_| limits.per_address > 0 && !card.is_local())
-        && cards.from_address(address.ip()) >= limits.per_address as usize
+    if let Some(address) = info.addr.filter(|_| limits.per_address > 0 && !info.is_local())
+        && connected.from_address(address.ip()) >= limits.per_address as usize
     {
         return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
     }
     let open = control.users.default_user().nopass;
-    if control.config.network.protected_mode && open && !card.is_local() {
+    if control.config.network.protected_mode && open && !info.is_local() {
         return Some(error::client::PROTECTED_MODE);
     }
     None
 }
 
 /// Whether a client that has come beyond `maxclients` may run a command: it administers the server, or there is room by now.
-pub fn may_stay(executor: &mut Executor<'_>, card: &ClientCard, row: &Row) -> bool {
-    if executor.server.clients.cards.len() <= executor.control().config.clients.maxclients as usize {
-        card.set(Flag::Surplus, false);
+pub fn may_stay(executor: &mut Executor<'_>, info: &ClientInfo, row: &Row) -> bool {
+    if executor.server.clients.connected.len() <= executor.control().config.clients.maxclients as usize {
+        info.set(Flag::Surplus, false);
         return true;
     }
     let administers = matches!(row.group, Group::Server | Group::Connection | Group::Cluster | Group::Sentinel);
@@ -86,12 +86,12 @@ pub fn may_stay(executor: &mut Executor<'_>, card: &ClientCard, row: &Row) -> bo
 }
 
 /// Whether there is room for one more client of a user. Whoever has not said who he is counts by his address alone.
-pub fn has_room(executor: &mut Executor<'_>, card: &ClientCard, user: &[u8]) -> bool {
+pub fn has_room(executor: &mut Executor<'_>, info: &ClientInfo, user: &[u8]) -> bool {
     let most = executor.control().config.clients.per_user as usize;
     most == 0
         || user == acl::DEFAULT_USER
-        || card.texts.lock().user == user
-        || executor.server.clients.cards.of_user(user) < most
+        || info.texts.lock().user == user
+        || executor.server.clients.connected.of_user(user) < most
 }
 
 /// Whether a client has enough to read for now.
@@ -132,9 +132,9 @@ pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
         || exceeds(&control, client, used as u64, now)
     {
         client.close_asap = true;
-        client.card.set(Flag::CloseAsap, true);
+        client.info.set(Flag::CloseAsap, true);
         add(&executor.counters.output_limit_disconnections, 1);
-        let who = executor.server.describe(&client.card);
+        let who = executor.server.describe(&client.info);
         executor.server.host.log(LogLevel::Warning, &log_text::client::output_limit(&who));
     }
 }
@@ -151,7 +151,7 @@ pub fn may_have_too_much(server: &Server, client: &Client) -> bool {
 /// The limit of a client's output, if there is one.
 fn output_limit<'c>(control: &'c Control, client: &Client) -> Option<&'c OutputBufferLimit> {
     let limits = &control.config.clients.client_output_buffer_limit;
-    match client.card.kind() {
+    match client.info.kind() {
         ClientKind::Normal | ClientKind::Primary => Some(&limits.normal),
         ClientKind::PubSub => Some(&limits.pubsub),
         ClientKind::Replica => limits.replica_given.then_some(&limits.replica),
@@ -190,9 +190,9 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
         return;
     }
     client.close_asap = true;
-    client.card.set(Flag::CloseAsap, true);
+    client.info.set(Flag::CloseAsap, true);
     add(&executor.counters.query_limit_disconnections, 1);
-    let who = executor.server.describe(&client.card);
+    let who = executor.server.describe(&client.info);
     executor.server.host.log(LogLevel::Warning, &log_text::client::query_limit(&who));
 }
 
@@ -201,20 +201,20 @@ pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Clien
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
     let waits_for_server = !client.replies.is_empty() || matches!(client.waiting, Waiting::Parked(_));
-    if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.card.is(*flag)) {
+    if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.info.is(*flag)) {
         return;
     }
     let is_syncing = || executor.server.replication.with(|state| state.announced(client.id()).awaits_channel);
-    if now.0 - client.card.last_seen.load(Ordering::Relaxed) > timeout * 1000 && !is_syncing() {
+    if now.0 - client.info.last_seen.load(Ordering::Relaxed) > timeout * 1000 && !is_syncing() {
         client.close_asap = true;
-        client.card.set(Flag::CloseAsap, true);
+        client.info.set(Flag::CloseAsap, true);
         executor.server.host.log(LogLevel::Verbose, log_text::client::IDLE);
     }
 }
 
 /// Gives back memory of an input buffer that its client has not needed lately.
 pub fn shrink_input(client: &mut Client, now: UnixMillis) {
-    let idle = now.0 - client.card.last_seen.load(Ordering::Relaxed);
+    let idle = now.0 - client.info.last_seen.load(Ordering::Relaxed);
     if idle > IDLE_INPUT_MS {
         client.input.shrink_to(client.input.len());
         client.want = 0;

@@ -38,7 +38,7 @@ pub(super) fn ascending(ids: impl Iterator<Item = ShardId>) -> Shards {
 /// Whether a command needs the global lock when it is one of several in an atomic operation.
 pub(super) fn needs_global_lock(server: &Server, id: RowId, args: Args<'_>) -> bool {
     let (class, row) = (server.handlers.bound[id.index()].class(), server.registry.row(id));
-    matches!(commands::class_of(class, &args), Class::World | Class::Cursor | Class::Slot)
+    matches!(commands::class_of(class, &args), Class::Global | Class::Cursor | Class::Slot)
         || row.only_key(args).is_none() && row.keys_of(&args).is_err()
 }
 
@@ -55,7 +55,7 @@ impl Executor<'_> {
     pub(crate) fn plan(&self, row: &Row, class: Class, args: Args<'_>) -> Shards {
         let map = self.server.engine.map;
         let only = match (class, row.only_key(args)) {
-            (Class::World | Class::Free, _) => return Shards::new(),
+            (Class::Global | Class::Free, _) => return Shards::new(),
             _ if map.shards() == 1 => ShardId(0),
             (Class::Keys, Some(key)) => map.of_key(key),
             _ => return self.plan_several(row, class, args),
@@ -68,7 +68,7 @@ impl Executor<'_> {
         let map = self.server.engine.map;
         let mut shards = Shards::new();
         match class {
-            Class::World | Class::Free => {}
+            Class::Global | Class::Free => {}
             Class::Slot => {
                 let slot = args.get(2).and_then(number::parse_i64).and_then(|n| u16::try_from(n).ok());
                 shards.extend(slot.filter(|_| map.is_by_slot()).map(|slot| map.of_slot(slot)));
@@ -91,7 +91,7 @@ impl Executor<'_> {
         (0..self.server.engine.map.shards() as u16).map(ShardId).collect()
     }
 
-    /// Takes the shards, and those of every blocked client that the commands may serve: when the unit has run, whoever can
+    /// Takes the shards, and those of every blocked client that the commands may serve: when the operation has run, whoever can
     /// be served must be servable under the locks held, or a third client could steal the element in between.
     #[inline(always)]
     pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
@@ -124,28 +124,28 @@ impl Executor<'_> {
         let taken = self.take_wide(client, shards, commands);
         if taken == Taken::Yes && self.meets_frozen(client.db, commands) {
             client.attempt.reset();
-            self.lease.end_unit();
+            self.lease.end_operation();
             return Taken::Parked;
         }
         if taken == Taken::Yes
             && let Some(conflict) = self.conflict(client, shards, commands)
         {
             self.wait(client, conflict);
-            self.lease.end_unit();
+            self.lease.end_operation();
             return Taken::Parked;
         }
         taken
     }
 
-    /// Whether a unit has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
-    /// unit has its shards.
+    /// Whether an operation has to wait because a key that it names, or that a client whom it may serve names, is on its way. The
+    /// operation has its shards.
     fn meets_frozen(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> bool {
         let server = self.server;
         if server.frozen.is_empty() || self.obeys() {
             return false;
         }
         let may_write = |row: &Row| row.has(Flags::WRITE) || row.is(Traits::RUNS_SCRIPT);
-        if self.lease.world().is_some() && commands.iter().any(|(row, _)| may_write(row)) {
+        if self.lease.global().is_some() && commands.iter().any(|(row, _)| may_write(row)) {
             return true;
         }
         let databases = self.databases(db, commands);

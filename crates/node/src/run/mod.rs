@@ -3,7 +3,7 @@
 //! ```text
 //!   client ─ client.rs: which, may it, its shards ─┐
 //!   EXEC ─── transaction.rs: all their shards ─────┤
-//!   script ─ script.rs: judged one by one ─────────┼─► perform: handler, log, events, counters ─► commit, if it is a unit
+//!   script ─ script.rs: judged one by one ─────────┼─► perform: handler, log, events, counters ─► commit, if it is an operation
 //!   import ─ ../import: obeyed ────────────────────┘
 //! ```
 //!
@@ -11,17 +11,17 @@
 //! |---|---|
 //! | what a thread needs to run commands | `executor.rs` |
 //! | requests that are understood before the first of them runs | `ahead.rs` |
-//! | ordinary requests in a row, for which much is asked only once | `streak.rs` |
+//! | ordinary requests in a row, for which much is asked only once | `fast_path.rs` |
 //! | whether a command may run | `admission.rs` |
 //! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
 //! | the keys of the blocked clients that it may serve | `reach.rs` |
 //! | when it waits for a long script or for eviction | `conflicts.rs` |
-//! | what others get while a unit runs for long | `busy.rs` |
+//! | what others get while an operation runs for long | `busy.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
-//! Whoever begins a unit says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
-//! which surroundings a command has, whether its log is kept, and whether it ends the unit.
+//! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
+//! which surroundings a command has, whether its log is kept, and whether it ends the operation.
 
 use command::binding::Class;
 use command::context::{Env, Handler};
@@ -29,7 +29,7 @@ use command::registry::RowId;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::id::ShardId;
-use engine::unit::{Call as UnitCall, Committed, Hooks, Sink, Unit, expiry_policy};
+use engine::operation::{Call as OperationCall, Committed, Hooks, Operation, Sink, expiry_policy};
 use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag, Waiting};
@@ -56,6 +56,7 @@ pub mod denials;
 pub(crate) mod durability;
 pub mod eviction;
 mod executor;
+mod fast_path;
 mod fieldsets;
 mod file_input;
 pub mod hooks;
@@ -70,7 +71,6 @@ mod reach;
 mod scan;
 pub(crate) mod script;
 pub(crate) mod slot_keys;
-mod streak;
 pub(crate) mod subscriptions;
 mod throttle;
 mod tracking;
@@ -85,7 +85,7 @@ pub(crate) use self::executor::EXECUTOR_TICKETS;
 pub use self::executor::{Executor, OwnTask};
 pub use self::pending::Pending;
 
-/// What a unit runs for.
+/// What an operation runs for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Purpose {
     /// One command of a client.
@@ -93,7 +93,7 @@ pub(crate) enum Purpose {
     Client,
     /// The queue of a transaction.
     Exec,
-    /// A script, within the unit of the command that has called it.
+    /// A script, within the operation of the command that has called it.
     Script {
         /// That command is obeyed.
         obeys: bool,
@@ -107,7 +107,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    /// Whether each command is a unit of its own.
+    /// Whether each command is an operation of its own.
     fn is_one_command(self) -> bool {
         matches!(self, Purpose::Client | Purpose::Replay)
     }
@@ -144,7 +144,7 @@ pub(crate) struct Ready<'c> {
 pub(crate) type Shards = SmallVec<[ShardId; 8]>;
 
 impl<'s> Executor<'s> {
-    /// Begins a unit of several commands; [`Executor::commit`] ends it.
+    /// Begins an operation of several commands; [`Executor::commit`] ends it.
     pub(crate) fn begin(&mut self, purpose: Purpose) {
         self.op.purpose = purpose;
         self.op.told_time = None;
@@ -177,7 +177,7 @@ impl<'s> Executor<'s> {
         self.perform_for(self.op.purpose, client, control, ready, meanwhile)
     }
 
-    /// The same for who knows the unit's purpose, so that only its steps are compiled in.
+    /// The same for who knows the operation's purpose, so that only its steps are compiled in.
     #[inline(always)]
     fn perform_for(
         &mut self,
@@ -240,14 +240,14 @@ impl<'s> Executor<'s> {
         if !matches!(client.waiting, Waiting::Keys(..)) {
             self.account(client, ready, start, from, failed);
         }
-        if !failed && matches!(bound, Bound::Data(_, Class::World)) {
+        if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
             let alone = purpose == Purpose::Client && !control.is_replica();
             self.follow_flush(control, row, client.db, alone);
         }
         failed
     }
 
-    /// Runs a data command, and commits if it is a unit.
+    /// Runs a data command, and commits if it is an operation.
     #[inline(always)]
     fn run_data(
         &mut self,
@@ -269,7 +269,7 @@ impl<'s> Executor<'s> {
         let env: &Env = own.as_deref().unwrap_or(usual);
         let writes = row.has(Flags::WRITE);
         let sink = self.sink(control);
-        // A command that ends its unit needs all shards of it, for those who wait.
+        // A command that ends its operation needs all shards of it, for those who wait.
         let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys;
         let key = row.only_key(args).filter(|_| is_part);
         let mut space = self.lease.space_for(client.db, key);
@@ -277,28 +277,28 @@ impl<'s> Executor<'s> {
         if purpose.is_one_command() {
             self.scratch.begin();
         }
-        let mut unit = Unit::resume(space, sink, &mut self.scratch, &mut self.random);
-        let result = unit.call(&UnitCall { row, handler, args, env }, &mut client.out);
+        let mut operation = Operation::resume(space, sink, &mut self.scratch, &mut self.random);
+        let result = operation.call(&OperationCall { row, handler, args, env }, &mut client.out);
         if writes && !obeys && control.is_replica() {
-            note_local_write(self.server, &unit.space, row, args);
+            note_local_write(self.server, &operation.space, row, args);
         }
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         if !purpose.is_one_command() {
             debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
             if self.scripts.withheld.is_on {
-                self.scripts.withheld.lookups += std::mem::take(&mut unit.space.stats);
+                self.scripts.withheld.lookups += std::mem::take(&mut operation.space.stats);
             }
-            unit.suspend(&mut hooks);
+            operation.suspend(&mut hooks);
             return None;
         }
         if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
-            unit.unframed();
+            operation.unframed();
         }
         Some(match result {
-            Ok(()) => unit.commit_in_place(&mut hooks),
+            Ok(()) => operation.commit_in_place(&mut hooks),
             Err(block) => {
-                let entry = blocking::entry(client, self.me, args, row, &block, &unit.space);
-                blocking::begin_wait(client, entry, &mut unit, &mut hooks)
+                let entry = blocking::entry(client, self.me, args, row, &block, &operation.space);
+                blocking::begin_wait(client, entry, &mut operation, &mut hooks)
             }
         })
     }
@@ -307,37 +307,47 @@ impl<'s> Executor<'s> {
     #[inline(always)]
     fn answer_later(&mut self, client: &mut Client) {
         if let Some(later) = self.scratch.take_later() {
-            if self.op.purpose.is_one_command() && self.lease.world().is_none() {
+            if self.op.purpose.is_one_command() && self.lease.global().is_none() {
                 self.lease.drop_shards();
             }
             later.answer(&mut client.out);
         }
     }
 
-    /// Works on the keyspace as part of the unit in progress.
-    pub(crate) fn within<R>(&mut self, control: &Control, db: DbIndex, work: impl FnOnce(&mut Unit<'_>) -> R) -> R {
+    /// Works on the keyspace as part of the operation in progress.
+    pub(crate) fn within<R>(
+        &mut self,
+        control: &Control,
+        db: DbIndex,
+        work: impl FnOnce(&mut Operation<'_>) -> R,
+    ) -> R {
         let sink = self.sink(control);
         self.scratch.cover_shards();
-        let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
-        let result = work(&mut unit);
-        unit.suspend(&mut NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor });
+        let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
+        let result = work(&mut operation);
+        operation.suspend(&mut NodeHooks {
+            server: self.server,
+            control,
+            counters: self.counters,
+            actor: self.op.actor,
+        });
         result
     }
 
-    /// Ends a unit: one append, the events, and those who waited for what it has made ready.
+    /// Ends an operation: one append, the events, and those who waited for what it has made ready.
     pub(crate) fn commit(&mut self, db: DbIndex) -> Committed {
         // A command of it may have published another value.
         let control = self.control();
         let sink = self.sink(&control);
-        let mut unit = Unit::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
+        let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
         let hooks: &mut dyn Hooks =
             &mut NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.op.actor };
-        let committed = unit.commit_in_place(hooks);
+        let committed = operation.commit_in_place(hooks);
         self.op.purpose = Purpose::Client;
         committed
     }
 
-    /// Ends the unit of a control command, which has touched no data unless it has said so. A script has read some, and what it
+    /// Ends the operation of a control command, which has touched no data unless it has said so. A script has read some, and what it
     /// tells must be durable.
     pub(crate) fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
@@ -352,14 +362,14 @@ impl<'s> Executor<'s> {
         }
     }
 
-    /// Adds a command to the log of the unit in progress (PUBLISH, FUNCTION LOAD …).
+    /// Adds a command to the log of the operation in progress (PUBLISH, FUNCTION LOAD …).
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
         if self.server.journal.is_awake() && self.op.purpose.is_logged() && !self.seen.latest().is_replica() {
             self.scratch.log(db, args, stream_only);
         }
     }
 
-    /// Where the log of the unit in progress goes: a replica's journal is its primary's, and what is obeyed stands in one.
+    /// Where the log of the operation in progress goes: a replica's journal is its primary's, and what is obeyed stands in one.
     #[inline]
     pub(crate) fn sink(&self, control: &Control) -> &'s dyn Sink {
         match !self.op.purpose.is_logged() || control.is_replica() {
@@ -368,7 +378,7 @@ impl<'s> Executor<'s> {
         }
     }
 
-    /// Takes note of what a committed unit means for its client: what must be durable before its reply leaves, and
+    /// Takes note of what a committed operation means for its client: what must be durable before its reply leaves, and
     /// what WAIT waits for.
     #[inline]
     pub fn settle(&mut self, client: &mut Client, committed: Committed) {
@@ -412,7 +422,7 @@ fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &En
     own.map(Box::new)
 }
 
-/// Puts the policies of the control value into a unit's view of the keyspace.
+/// Puts the policies of the control value into an operation's view of the keyspace.
 #[inline(always)]
 pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
     let replica = control.is_replica();
@@ -420,12 +430,12 @@ pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, clien
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of
     // slots, the target would not learn of a deletion.
     let others = !writes && (replica || imports || env.interceptor.is_some() || control.holds_slots());
-    space.on_expired = match imports && client.card.is(Flag::ImportSource) {
+    space.on_expired = match imports && client.info.is(Flag::ImportSource) {
         true => OnExpired::Obey,
         false => expiry_policy(env, others, control.keeps_still()),
     };
     space.ends_keys = !replica && !imports;
-    if client.card.is(Flag::NoTouch) {
+    if client.info.is(Flag::NoTouch) {
         space.lookup = Trace::Peek;
     }
 }

@@ -8,7 +8,7 @@ use crate::testing::Node;
 /// Holds the global lock on the background executor until the result is dropped.
 fn hold_global_lock<'s>(node: &Node<'s>) -> Executor<'s> {
     let mut holder = Executor::new(node.server, crate::commands::table(), 2);
-    assert_eq!(holder.lease.take_world(&mut holder.new_attempt(OwnTask::InPassing)), Taken::Yes);
+    assert_eq!(holder.lease.take_global_lock(&mut holder.new_attempt(OwnTask::InPassing)), Taken::Yes);
     holder
 }
 
@@ -71,7 +71,7 @@ fn the_thread_that_gets_the_global_lock_serves_all_its_clients_that_wait_for_it(
         assert_eq!(node.say(*client, "SWAPDB 0 1\r\nKEYS *"), "");
     }
     other.lease.release();
-    node.read_letters(0);
+    node.read_mailbox(0);
     let waiting: Vec<u64> = clients.iter().skip(1).step_by(2).map(|client| client.id).collect();
     assert_eq!(node.server.engine.gate.state().wishes, waiting);
     node.settle();

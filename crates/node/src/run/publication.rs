@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::unit::Published;
+use engine::operation::Published;
 use pubsub::{Message, Subscriber};
 use session::{Client, Flag};
 
@@ -64,7 +64,7 @@ impl Publication<'_> {
     fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
         if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
             let (server, control) = (executor.server, executor.control());
-            server.watched.hear(&*server.host, &control, server.engine.now().0, &from.card, self.message);
+            server.watched.hear(&*server.host, &control, server.engine.now().0, &from.info, self.message);
         }
         self.tell_cluster(executor, from);
     }
@@ -73,7 +73,7 @@ impl Publication<'_> {
     fn tell_cluster(&self, executor: &mut Executor<'_>, from: &Client) {
         let server = executor.server;
         if let Some(node) = &server.cluster
-            && !from.card.is(Flag::Primary)
+            && !from.info.is(Flag::Primary)
         {
             let now = server.engine.now();
             node.with(|machine, out| machine.publish(now, self.channel, self.message, self.is_sharded, out));
@@ -89,7 +89,7 @@ pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
     }
 }
 
-/// Sends the messages and events of the unit in progress before its commit. A transaction does so before it changes its own
+/// Sends the messages and events of the operation in progress before its commit. A transaction does so before it changes its own
 /// subscriptions, so that each message reaches the clients that `PUBLISH` has counted.
 pub(crate) fn send_queued(executor: &mut Executor<'_>) {
     if executor.scratch.message_bytes() > 0 && executor.scratch.undo_bytes().is_none() {

@@ -30,7 +30,7 @@ impl Executor<'_> {
     #[inline(always)]
     pub(super) fn is_awaited(&mut self, shards: &[ShardId]) -> bool {
         self.server.engine.map.shards() > 1
-            && self.lease.world().is_none()
+            && self.lease.global().is_none()
             && self.lease.all_shards().any(|shard| !shard.waiting.is_empty())
             && shards.iter().any(|id| self.lease.shard_mut(*id).is_some_and(|shard| !shard.waiting.is_empty()))
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   gate ─┬─ shard 3 ─ visit ─┬─ gate ─┬─ shard 4 ─ visit ─┬─ … ─ answer
-//!         └──── one unit ─────┘        └──── one unit ─────┘
+//!         └──── one operation ─────┘        └──── one operation ─────┘
 //! ```
 //!
 //! Between two shards others may run, so what SCAN answers was not all there at one moment; it never promises that. A walk
@@ -35,7 +35,7 @@ impl Executor<'_> {
     /// script has uncommitted changes in it. The handler then returns at once, and runs again under the global lock.
     #[must_use]
     pub(crate) fn survey(&mut self, client: &mut Client, mut visit: impl FnMut(ShardId, &Shard)) -> bool {
-        let is_alone = self.lease.world().is_some();
+        let is_alone = self.lease.global().is_some();
         let is_complete = (0..self.server.engine.map.shards() as u16).map(ShardId).all(|id| {
             let shard = if is_alone || self.lease.exchange(&[id]) { self.lease.shard_mut(id) } else { None };
             shard.filter(|shard| shard.kept.another(client.id()).is_none()).map(|shard| visit(id, shard)).is_some()
@@ -54,7 +54,7 @@ impl Executor<'_> {
     pub(crate) fn run_scan(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Option<Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
         let begun = match ready.row.fullname {
-            "randomkey" if self.server.engine.map.shards() == 1 || self.lease.world().is_some() => {
+            "randomkey" if self.server.engine.map.shards() == 1 || self.lease.global().is_some() => {
                 return self.run_alone(client, control, ready, Class::Cursor, &mut Nobody);
             }
             "randomkey" => {
@@ -94,13 +94,13 @@ impl Executor<'_> {
     pub(crate) fn scan_cluster_at_once(&mut self, client: &mut Client, args: &Args<'_>) -> Result<(), Error> {
         let control = self.control();
         let mut walk = self.begin_cluster_scan(&control, args)?;
-        self.within(&control, client.db, |unit| {
-            prepare(&mut unit.space, &control, &control.env, client, false);
-            while walk.shard().is_some_and(|id| unit.space.shard_ref(id).is_some()) {
-                walk.step(&unit.space);
+        self.within(&control, client.db, |operation| {
+            prepare(&mut operation.space, &control, &control.env, client, false);
+            while walk.shard().is_some_and(|id| operation.space.shard_ref(id).is_some()) {
+                walk.step(&operation.space);
             }
             for name in walk.expired() {
-                unit.expire(&unit.space.key(&name), &control.env);
+                operation.expire(&operation.space.key(&name), &control.env);
             }
         });
         walk.answer(&mut client.out);
@@ -116,9 +116,9 @@ impl Executor<'_> {
     ) -> Option<Outcome> {
         let mut first = true;
         while let Some(shard) = walk.shard() {
-            // A walk that could not get on otherwise has the world, and keeps it to its end.
-            if !std::mem::take(&mut first) && self.lease.world().is_none() {
-                self.lease.end_unit();
+            // A walk that could not get on otherwise has the global lock, and keeps it to its end.
+            if !std::mem::take(&mut first) && self.lease.global().is_none() {
+                self.lease.end_operation();
                 match self.lease.enter(&mut client.attempt) {
                     Taken::Yes => {}
                     Taken::Parked => return Some(Outcome::Parked),
@@ -136,19 +136,20 @@ impl Executor<'_> {
             }
             let control = present;
             self.begin(Purpose::Client);
-            self.within(&control, client.db, |unit| {
-                prepare(&mut unit.space, &control, &control.env, client, false);
-                unit.unframed();
-                walk.step(&unit.space);
+            self.within(&control, client.db, |operation| {
+                prepare(&mut operation.space, &control, &control.env, client, false);
+                operation.unframed();
+                walk.step(&operation.space);
                 for name in walk.expired() {
-                    unit.expire(&unit.space.key(&name), &control.env);
+                    operation.expire(&operation.space.key(&name), &control.env);
                 }
             });
             let committed = self.commit(client.db);
             self.settle(client, committed);
         }
         if !walk.has_answer() {
-            return (self.lease.take_world_after_all(&mut client.attempt) == Taken::Parked).then_some(Outcome::Parked);
+            return (self.lease.take_global_lock_after_all(&mut client.attempt) == Taken::Parked)
+                .then_some(Outcome::Parked);
         }
         if !control.monitors.is_empty() {
             self.feed_monitors(control, client, ready.row, ready.args);

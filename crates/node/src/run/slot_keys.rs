@@ -8,7 +8,7 @@
 use std::cell::RefCell;
 
 use ::cluster::{NodeId, Slot, SlotSet};
-use engine::unit::{Scratch, Unit};
+use engine::operation::{Operation, Scratch};
 use keyspace::shadow::{self, Layer};
 use keyspace::{Changed, Changes, DbIndex, Shard, View};
 use rdb::Version;
@@ -20,7 +20,7 @@ use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
 
-/// What the machine may ask of the data, by a unit that is alone.
+/// What the machine may ask of the data, by an operation that is alone.
 pub struct HeldKeys<'a>(RefCell<Vec<&'a mut Shard>>);
 
 impl<'a> HeldKeys<'a> {
@@ -44,7 +44,7 @@ impl ::cluster::Keys for HeldKeys<'_> {
 }
 
 impl Executor<'_> {
-    /// The slots in which there are keys. The lease has the world.
+    /// The slots in which there are keys. The lease has the global lock.
     pub(crate) fn held_slots(&mut self) -> SlotSet {
         let mut held = SlotSet::new();
         for (at, shard) in self.lease.all_shards().enumerate() {
@@ -159,7 +159,7 @@ impl Executor<'_> {
     }
 
     /// Takes the keys of a slot, which this node has claimed, out of the keyspace: nobody deletes them, they are only not ours
-    /// to serve. `logs`: replicas and the append-only file are told (`notes.rs`). The lease has the world.
+    /// to serve. `logs`: replicas and the append-only file are told (`notes.rs`). The lease has the global lock.
     pub(crate) fn set_aside(&mut self, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
         let Some(node) = &self.server.cluster else { return 0 };
         if self.server.site.is_some() {
@@ -232,21 +232,21 @@ impl Executor<'_> {
         }
     }
 
-    /// Logs what was done to whole slots, each record a unit of its own.
+    /// Logs what was done to whole slots, each record an operation of its own.
     fn commit_moves(&mut self, mut scratch: Scratch) {
         let control = self.control();
-        let mut unit =
-            Unit::resume(self.lease.space(DbIndex(0)), &*self.server.journal, &mut scratch, &mut self.random);
-        unit.unframed();
+        let mut operation =
+            Operation::resume(self.lease.space(DbIndex(0)), &*self.server.journal, &mut scratch, &mut self.random);
+        operation.unframed();
         let mut hooks =
             NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.op.actor };
-        let committed = unit.commit(&mut hooks);
+        let committed = operation.commit(&mut hooks);
         self.hold(committed.hold);
     }
 
     /// Puts keys that were set aside back, for the slots that are this node's own again, and forgets those of slots that
     /// have keys already. Replicas and the append-only file are told, and a snapshot under way, which would be complete
-    /// without them, is given up. The lease has the world.
+    /// without them, is given up. The lease has the global lock.
     pub(crate) fn bring_back(&mut self, is_mine: impl Fn(Slot) -> bool) {
         let Some(node) = &self.server.cluster else { return };
         let map = self.server.engine.map;
@@ -285,7 +285,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Drops everything that is aside, and tells replicas and the append-only file. The lease has the world.
+    /// Drops everything that is aside, and tells replicas and the append-only file. The lease has the global lock.
     pub(crate) fn drop_aside(&mut self) {
         let Some(node) = &self.server.cluster else { return };
         let told = node.aside.told();
@@ -321,16 +321,16 @@ impl Executor<'_> {
     }
 
     fn delete_keys(&mut self, control: &crate::control::Control, db: DbIndex, names: &[Box<[u8]>]) {
-        // The unit in progress keeps what it has logged so far.
+        // The operation in progress keeps what it has logged so far.
         let mut scratch = Scratch::default();
         let space = self.lease.space(db);
-        let mut unit = Unit::begin(space, &self.server.quiet, &mut scratch, &mut self.random);
-        unit.unframed();
+        let mut operation = Operation::begin(space, &self.server.quiet, &mut scratch, &mut self.random);
+        operation.unframed();
         for name in names {
-            unit.delete(&unit.space.key(name), &control.env);
+            operation.delete(&operation.space.key(name), &control.env);
         }
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
-        let committed = unit.commit(&mut hooks);
+        let committed = operation.commit(&mut hooks);
         self.hold(committed.hold);
     }
 }
@@ -365,7 +365,7 @@ mod tests {
     fn executor(node: &Node<'static>) -> Executor<'static> {
         let mut executor = Executor::new(node.server, crate::commands::table(), 1);
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
-        assert_eq!(executor.lease.take_world(&mut attempt), Taken::Yes);
+        assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
         attempt.reset();
         executor
     }
@@ -435,7 +435,10 @@ mod tests {
         let mut replay = Replay::default();
         while let Some(batch) = cutter.next_batch(1).expect("a good stream") {
             // There is no RESTORE among the stand-ins.
-            batch.units().flat_map(|unit| unit.commands()).for_each(|args| drop(replay.execute(replica, args)));
+            batch
+                .operations()
+                .flat_map(|operation| operation.commands())
+                .for_each(|args| drop(replay.execute(replica, args)));
         }
     }
 

@@ -24,8 +24,8 @@ pub(crate) fn index(kind: Kind) -> usize {
 /// A client's subscriptions have changed: publishes their number to other threads, and releases spare memory.
 pub(crate) fn note(client: &mut Client, kind: Kind) {
     client.subscriptions[index(kind)].trim();
-    client.card.subscriptions[index(kind)].store(client.subscriptions[index(kind)].len() as u32, Ordering::Relaxed);
-    client.card.set(Flag::PubSub, client.is_subscribed());
+    client.info.subscriptions[index(kind)].store(client.subscriptions[index(kind)].len() as u32, Ordering::Relaxed);
+    client.info.set(Flag::PubSub, client.is_subscribed());
 }
 
 /// What a subscription costs its client.
@@ -70,7 +70,7 @@ pub(crate) struct Served {
 /// of its command, if it was blocked and is no more: what comes behind that is for [`hear_posts`].
 pub(crate) fn hear_all(executor: &mut Executor<'_>, client: &mut Client) -> Option<Served> {
     client.rests = false;
-    let posts = client.card.line.take();
+    let posts = client.info.line.take();
     hear_posts(executor, client, posts)
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn hear_posts(
         match what {
             What::Push(push) => tracking::hear(executor, client, &push, offset),
             What::Message(message) => hear(executor, client, &message, offset),
-            What::Monitored(line) if client.card.is(Flag::Monitor) => client.out.bytes.link(line),
+            What::Monitored(line) if client.info.is(Flag::Monitor) => client.out.bytes.link(line),
             What::Monitored(_) => {}
             What::Served { reply, len, failed } => return Some(Served { reply, len, failed, offset, behind: posts }),
             What::Rest(bytes) => client.out.bytes.link(bytes),
@@ -118,7 +118,7 @@ pub(crate) fn confirm(client: &mut Client, word: &[u8], name: Option<&[u8]>, kin
 /// A shard channel has left this node: the client is told that its subscription has ended.
 pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
     if client.subscriptions[index(Kind::Shard)].remove(channel) {
-        client.card.deregister(bytes_of(channel));
+        client.info.deregister(bytes_of(channel));
         confirm(client, Kind::Shard.unsubscribe_word(), Some(channel), Kind::Shard);
         // No command is at work whose reply could be taken back.
         client.pushed.clear();
@@ -130,8 +130,8 @@ pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
 pub(crate) fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) {
     for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
         for name in client.subscriptions[index(kind)].drain() {
-            executor.server.pubsub.unsubscribe(kind, &name, client.card.id);
-            client.card.deregister(bytes_of(&name));
+            executor.server.pubsub.unsubscribe(kind, &name, client.info.id);
+            client.info.deregister(bytes_of(&name));
         }
         note(client, kind);
     }
@@ -157,8 +157,8 @@ pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], mess
 
 /// Ends MONITOR for a client (RESET, a closed connection). The lines under way still come, and are dropped.
 pub(crate) fn leave_monitor(executor: &mut Executor<'_>, client: &mut Client) {
-    if client.card.is(Flag::Monitor) {
-        client.card.set(Flag::Monitor, false);
+    if client.info.is(Flag::Monitor) {
+        client.info.set(Flag::Monitor, false);
         let id = client.id();
         executor.later(Change::new(move |control| {
             control.monitors = control.monitors.iter().filter(|monitor| monitor.client != id).cloned().collect();

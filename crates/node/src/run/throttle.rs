@@ -30,7 +30,7 @@ fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
         row.is(Traits::RUNS_QUEUE) && (multi.may_write || multi.flags.contains(Flags::MAY_REPLICATE))
     });
     // A command that has waited for a lock was let through before. A Sentinel's hello would delay its PING.
-    let is_exempt = client.attempt.is_queued() || client.rerun.is_some() || watched::is_sentinel(&client.card);
+    let is_exempt = client.attempt.is_queued() || client.rerun.is_some() || watched::is_sentinel(&client.info);
     let since = client.throttled.map_or(now, |throttled| throttled.since);
     let is_due = !(0..MAX_DELAY_MS).contains(&(now.0 - since.0));
     let waits = writes_now && !is_exempt && !is_due && server.replication.throttles(&server.journal);
@@ -39,7 +39,7 @@ fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
         client.retry_at = Some(UnixMillis(now.0 + RETRY_MS));
         server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
     } else if let Some(throttled) = &mut client.throttled {
-        throttled.unread.get_or_insert_with(|| server.host.unread(client.card.fd));
+        throttled.unread.get_or_insert_with(|| server.host.unread(client.info.fd));
     }
     waits
 }

@@ -21,11 +21,11 @@ const EACH_TICK: usize = 10_000;
 
 impl Executor<'_> {
     /// A client that keeps copies has run a command that reads: the keys are remembered under the locks under which they were
-    /// read. The unit is not committed yet, or was just now.
+    /// read. The operation is not committed yet, or was just now.
     pub(crate) fn remember(&mut self, client: &Client, tracks: &Tracks, row: &Row, args: &Args<'_>) {
         let remembers = tracks.remembers();
         if matches!(client.waiting, Waiting::Keys(_)) {
-            client.card.set(Flag::Remembers, remembers);
+            client.info.set(Flag::Remembers, remembers);
         }
         // What a script reads is remembered command by command.
         if !remembers || row.is(Traits::RUNS_SCRIPT) {
@@ -38,7 +38,7 @@ impl Executor<'_> {
         for at in row.keys_of(args).into_iter().flatten() {
             let name = args.at(at.index as usize);
             if let Some(shard) = lease.shard_mut(map.of_key(name)) {
-                tracker.note(shard, name, client.card.id, max, &mut || random.draw(), &mut gone);
+                tracker.note(shard, name, client.info.id, max, &mut || random.draw(), &mut gone);
             }
         }
         gone.iter().for_each(|changed| tracker.tell_readers(changed, 0, 0));
@@ -47,7 +47,7 @@ impl Executor<'_> {
     /// The command of a client that keeps copies is over: it hears what that has changed.
     pub(crate) fn end_tracked(&mut self, client: &mut Client) {
         client.is_deaf = false;
-        let last = client.card.last_command.load(Ordering::Relaxed) as u16;
+        let last = client.info.last_command.load(Ordering::Relaxed) as u16;
         let is_about_clients = self.server.registry.row(command::registry::RowId(last)).parent() == Some("client");
         if let Some(tracks) = &mut client.tracks
             && client.multi.is_none()

@@ -29,12 +29,12 @@ pub fn discard(executor: &mut Executor<'_>, client: &mut Client) {
 
 /// Shows the open transaction, or that there is none, in `CLIENT LIST`.
 fn show_multi(client: &Client, multi: Option<&Multi>) {
-    client.card.multi.store(multi.map_or(-1, |multi| multi.queue.len() as i64), Ordering::Relaxed);
-    client.card.multi_bytes.store(multi.map_or(0, |multi| multi.bytes as u64), Ordering::Relaxed);
-    client.card.set(Flag::Multi, multi.is_some());
+    client.info.multi.store(multi.map_or(-1, |multi| multi.queue.len() as i64), Ordering::Relaxed);
+    client.info.multi_bytes.store(multi.map_or(0, |multi| multi.bytes as u64), Ordering::Relaxed);
+    client.info.set(Flag::Multi, multi.is_some());
 }
 
-/// Registers a key with the client's flag. The unit holds the key's shard.
+/// Registers a key with the client's flag. The operation holds the key's shard.
 pub fn watch(executor: &mut Executor<'_>, client: &mut Client, name: &[u8]) {
     let key = executor.server.engine.map.key(name);
     let db = client.db;
@@ -47,8 +47,8 @@ pub fn watch(executor: &mut Executor<'_>, client: &mut Client, name: &[u8]) {
         return;
     }
     set.keys.push((db, name.into()));
-    client.card.register(watch_bytes(name));
-    client.card.watched.store(set.keys.len() as u32, Ordering::Relaxed);
+    client.info.register(watch_bytes(name));
+    client.info.watched.store(set.keys.len() as u32, Ordering::Relaxed);
 }
 
 /// Forgets the watched keys. Registrations in shards that this executor cannot have at once are left to fall with the
@@ -65,8 +65,8 @@ fn watch_bytes(name: &[u8]) -> usize {
 }
 
 fn end_watch(client: &Client, set: &WatchSet) {
-    client.card.watched.store(0, Ordering::Relaxed);
-    client.card.deregister(set.keys.iter().map(|(_, name)| watch_bytes(name)).sum());
+    client.info.watched.store(0, Ordering::Relaxed);
+    client.info.deregister(set.keys.iter().map(|(_, name)| watch_bytes(name)).sum());
 }
 
 impl Executor<'_> {
@@ -162,7 +162,7 @@ impl Executor<'_> {
         let (db, mark) = (client.db, client.out.mark());
         client.out.array(commands.len());
         let last_script = commands.iter().rposition(|(row, _)| row.is(Traits::RUNS_SCRIPT));
-        let provisional = last_script.filter(|_| self.lease.world().is_none()).map_or(0, |at| at + 1);
+        let provisional = last_script.filter(|_| self.lease.global().is_none()).map_or(0, |at| at + 1);
         let (provisional, rest) = multi.queue.split_at(provisional);
         if !provisional.is_empty() {
             self.begin_provisional();
@@ -173,7 +173,7 @@ impl Executor<'_> {
                     self.op.purpose = Purpose::Client;
                     client.out.truncate(mark);
                     client.db = db;
-                    client.card.db.store(u32::from(db.0), Ordering::Relaxed);
+                    client.info.db.store(u32::from(db.0), Ordering::Relaxed);
                     show_multi(client, Some(&multi));
                     client.multi = Some(multi);
                     return self.restart(client);
@@ -214,7 +214,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Whether a watched key was touched, or has expired since WATCH. The unit holds the shards.
+    /// Whether a watched key was touched, or has expired since WATCH. The operation holds the shards.
     fn watched_changed(&mut self, client: &Client) -> bool {
         let Some(set) = &client.watch else { return false };
         if set.flag.raised() {

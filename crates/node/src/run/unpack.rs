@@ -15,7 +15,7 @@ use command::traits::Traits;
 use command::unpacked::Unpacked;
 use rdb::{Acceptance, Content, Kind, dump};
 use resp::args::Args;
-use session::{Client, Letter};
+use session::{Client, Message};
 
 use crate::run::Executor;
 
@@ -48,7 +48,7 @@ impl Executor<'_> {
                 _ => None,
             };
             done.finish(value);
-            mailbox.post(Letter::Wake { client });
+            mailbox.post(Message::Wake { client });
         }));
         unpacked.is_ready()
     }

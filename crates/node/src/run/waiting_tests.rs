@@ -172,11 +172,11 @@ fn acl_load_reads_its_file_after_another_file_command_got_busy() {
 #[test]
 fn script_kill_ends_only_the_oldest_script() {
     let busy = &Node::start("").server.busy;
-    let units = [(3, false), (2, false), (1, true)]
+    let operations = [(3, false), (2, false), (1, true)]
         .map(|(began, is_function)| busy.add(About { is_function, ..About::default() }, began, began, true));
     for killed in [[false, true, false], [true, true, false]] {
         assert!(busy.kill(false).is_ok());
-        assert_eq!(units.each_ref().map(|unit| unit.is_killed()), killed);
+        assert_eq!(operations.each_ref().map(|operation| operation.is_killed()), killed);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use keyspace::WaitState;
 use resp::error::Error;
-use session::{Client, ClientCard, Flag, Letter};
+use session::{Client, ClientInfo, Flag, Message};
 use stats::{Counters, add};
 
 use super::{LogLevel, Server};
@@ -11,46 +11,46 @@ use crate::clients::tracking::Tracker;
 
 impl Server {
     /// Closes a client of any thread; from now on it executes nothing and nobody sees it. False when it was so already.
-    pub fn kill(&self, card: &ClientCard) -> bool {
-        if !card.claim(Flag::CloseAsap) {
+    pub fn kill(&self, info: &ClientInfo) -> bool {
+        if !info.claim(Flag::CloseAsap) {
             return false;
         }
-        if let Some(wait) = &*card.wait.lock() {
+        if let Some(wait) = &*info.wait.lock() {
             wait.end(WaitState::Killed);
         }
-        self.clients.cards.remove(card.id);
-        if card.is(Flag::Primary) {
+        self.clients.connected.remove(info.id);
+        if info.is(Flag::Primary) {
             self.replication.close_link();
             return true;
         }
-        card.line.with_socket(|socket| self.host.hang_up(socket));
-        self.clients.mailboxes[card.thread].post(Letter::Kill { client: card.id });
+        info.line.with_socket(|socket| self.host.hang_up(socket));
+        self.clients.mailboxes[info.thread].post(Message::Kill { client: info.id });
         true
     }
 
     /// Ends the wait of a client for keys or for replicas, as after its timeout or with an error. False when it does not
     /// wait, or another has ended the wait.
-    pub fn unblock(&self, card: &ClientCard, error: Option<Error>) -> bool {
-        let ended = match &*card.wait.lock() {
+    pub fn unblock(&self, info: &ClientInfo, error: Option<Error>) -> bool {
+        let ended = match &*info.wait.lock() {
             Some(wait) => wait.end(WaitState::Unblocked),
-            None => card.is(Flag::Blocked) && !card.is(Flag::Paused),
+            None => info.is(Flag::Blocked) && !info.is(Flag::Paused),
         };
         if ended {
-            self.clients.mailboxes[card.thread].post(Letter::Unblock { client: card.id, error });
+            self.clients.mailboxes[info.thread].post(Message::Unblock { client: info.id, error });
         }
         ended
     }
 
     /// A client's line in `CLIENT LIST`, without its end.
-    pub fn client_line(&self, card: &ClientCard, hide_user_data: bool) -> String {
+    pub fn client_line(&self, info: &ClientInfo, hide_user_data: bool) -> String {
         let mut text = String::with_capacity(512);
-        line::add_line(&mut text, &self.registry, self.engine.now().0, card, hide_user_data);
+        line::add_line(&mut text, &self.registry, self.engine.now().0, info, hide_user_data);
         text
     }
 
     /// That line for the log, under `hide-user-data-from-log`.
-    pub fn describe(&self, card: &ClientCard) -> String {
-        self.client_line(card, self.control.load().config.general.hide_user_data_from_log)
+    pub fn describe(&self, info: &ClientInfo) -> String {
+        self.client_line(info, self.control.load().config.general.hide_user_data_from_log)
     }
 
     /// Client tracking, for the executor that has these counters.
@@ -69,9 +69,9 @@ impl Server {
 
     /// Closes the largest clients until the others are within `maxmemory-clients`.
     pub(crate) fn evict_clients(&self, by: &Counters) {
-        let fits = self.clients.memory.make_room(&self.clients.cards, self.engine.now().0, |card| {
-            let who = self.describe(card);
-            let is_closed = self.kill(card);
+        let fits = self.clients.memory.make_room(&self.clients.connected, self.engine.now().0, |info| {
+            let who = self.describe(info);
+            let is_closed = self.kill(info);
             if is_closed {
                 self.host.log(LogLevel::Notice, &log_text::client::evicted(&who));
                 add(&by.evicted_clients, 1);

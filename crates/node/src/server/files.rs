@@ -9,7 +9,7 @@ use config::directives::aof::AppendFsync;
 use parking_lot::Mutex;
 use platform::DiskThread;
 use platform::disk_monitor::DiskMonitor;
-use session::Letter;
+use session::Message;
 
 use super::Server;
 
@@ -85,7 +85,7 @@ impl Server {
             if self.persistence.aof.is_on() {
                 self.persistence.aof.request_flush(self.journal.end().0, 0, &self.control.load().config);
             }
-            self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Letter::Progress));
+            self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Progress));
             self.host.wake_control();
         }
     }

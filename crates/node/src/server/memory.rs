@@ -5,8 +5,8 @@
 //!         └─ dataset:  keys and values
 //! ```
 //!
-//! `used` is what the allocator has given out. The parts of the overhead are estimates, from what clients' cards and the
-//! journal tell; what tables take only their shards know, so it is asked by a unit that has all of them.
+//! `used` is what the allocator has given out. The parts of the overhead are estimates, from what clients' info and the
+//! journal tell; what tables take only their shards know, so it is asked by an operation that has all of them.
 
 use keyspace::Account;
 use session::Flag;
@@ -47,8 +47,8 @@ impl Figures {
     /// The figures of this moment.
     pub fn of(server: &Server) -> Figures {
         let (mut clients, mut replicas) = (0, 0);
-        for card in server.clients.cards.all() {
-            *(if card.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(&card);
+        for info in server.clients.connected.all() {
+            *(if info.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(&info);
         }
         let log = server.journal.backlog();
         let (log, size) = log.map_or((0, 0), |log| (log.memory, log.size));

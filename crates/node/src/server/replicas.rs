@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use config::Config;
-use engine::unit::Sink;
+use engine::operation::Sink;
 use journal::Journal;
 use platform::disk;
 use replication::feed::Source;
-use session::Letter;
+use session::Message;
 
 use super::Server;
 use crate::control::Control;
@@ -21,7 +21,7 @@ impl Sink for NoLog {
         false
     }
 
-    fn append(&self, _: &journal::Unit) -> u64 {
+    fn append(&self, _: &journal::Operation) -> u64 {
         self.0.end().0
     }
 
@@ -59,9 +59,9 @@ impl Server {
         self.replication.with(|state| state.end_streams(self.journal.end().0));
         for replica in self.replication.replicas() {
             if replica.is_online() {
-                self.clients.mailboxes[replica.card().thread].post(Letter::Stream);
+                self.clients.mailboxes[replica.info().thread].post(Message::Stream);
             } else {
-                self.kill(replica.card());
+                self.kill(replica.info());
             }
         }
     }
@@ -88,7 +88,7 @@ impl Server {
 
     /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.
     pub(crate) fn has_sentinel_client(&self) -> bool {
-        self.clients.cards.all().iter().any(|card| watched::is_sentinel(card))
+        self.clients.connected.all().iter().any(|info| watched::is_sentinel(info))
     }
 
     /// The data are loaded. Returns whether writes have to wait for the Sentinels.

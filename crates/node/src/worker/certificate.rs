@@ -23,7 +23,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
     };
     let user = names.iter().find(|name| control.users.named(name).is_some_and(|user| user.on));
     match user.and_then(|name| Some((control.users.id(name)?, *name))) {
-        Some((_, name)) if !limits::has_room(executor, &client.card, name) => {
+        Some((_, name)) if !limits::has_room(executor, &client.info, name) => {
             client.out.error(&error::client::MAX_CLIENTS_OF_USER);
             client.close_after_reply = true;
         }

@@ -13,7 +13,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::sync::{Arc, atomic::Ordering};
 
 use keyspace::{UnixMillis, WaitState};
-use session::{Client, ClientCard, Flag, Letter, Waiting};
+use session::{Client, ClientInfo, Flag, Message, Waiting};
 
 use structures::hash::{Map, Set};
 use structures::trim::Trim;
@@ -33,7 +33,7 @@ const CARE_MS: i64 = 100;
 /// So many timers of waits that have ended are let be, besides a few for each client.
 const STALE_TIMERS: usize = 1024;
 
-/// The loop of an I/O thread, as its worker sees it while a unit runs.
+/// The loop of an I/O thread, as its worker sees it while an operation runs.
 pub trait Turn<'s> {
     /// Makes a turn for all connections but the running one; what they send goes to [`Worker::received_meanwhile`].
     fn serve(&mut self, worker: &mut Worker<'s>);
@@ -50,7 +50,7 @@ impl<'s> Turn<'s> for NoTurn {
 pub struct Worker<'s> {
     /// What runs commands.
     pub executor: Box<Executor<'s>>,
-    /// What serves others while a unit runs with the executor, and what is there while one of theirs does.
+    /// What serves others while an operation runs with the executor, and what is there while one of theirs does.
     spares: [Option<Box<Executor<'s>>>; 2],
     /// How many executors are at work, one within the other.
     lent: usize,
@@ -62,10 +62,10 @@ pub struct Worker<'s> {
     tokens: Map<u64, usize>,
     timers: BinaryHeap<Reverse<(UnixMillis, u64)>>,
     touched: Vec<usize>,
-    letters: VecDeque<Letter>,
+    messages: VecDeque<Message>,
     paused: VecDeque<u64>,
     /// Clients that wait for the global lock, in order.
-    wants_world: VecDeque<u64>,
+    wants_global_lock: VecDeque<u64>,
     held: Held,
     care_due: Option<UnixMillis>,
     /// Clients that have read enough for their further requests to run.
@@ -89,9 +89,9 @@ impl<'s> Worker<'s> {
             tokens: Map::default(),
             timers: BinaryHeap::new(),
             touched: Vec::new(),
-            letters: VecDeque::new(),
+            messages: VecDeque::new(),
             paused: VecDeque::new(),
-            wants_world: VecDeque::new(),
+            wants_global_lock: VecDeque::new(),
             held: Held::default(),
             care_due: None,
             resumed: VecDeque::new(),
@@ -101,14 +101,14 @@ impl<'s> Worker<'s> {
     }
 
     /// A new connection, known to the reactor by `token`.
-    pub fn accepted(&mut self, token: usize, card: ClientCard) {
+    pub fn accepted(&mut self, token: usize, info: ClientInfo) {
         let control = self.executor.control();
-        let card = Arc::new(card);
-        let refusal = limits::refusal(&self.executor, &control, &card);
-        let mut client = Box::new(Client::new(card.clone(), control.users.open()));
+        let info = Arc::new(info);
+        let refusal = limits::refusal(&self.executor, &control, &info);
+        let mut client = Box::new(Client::new(info.clone(), control.users.open()));
         match refusal {
             None => {
-                self.executor.server.clients.cards.add(card);
+                self.executor.server.clients.connected.add(info);
                 add(&self.executor.counters.connections, 1);
                 self.tokens.insert(client.id(), token);
             }
@@ -149,7 +149,7 @@ impl<'s> Worker<'s> {
     pub fn received(&mut self, token: usize, turn: &mut dyn Turn<'s>) {
         self.with(token, |worker, client| {
             let now = worker.executor.server.engine.now();
-            client.card.last_seen.store(now.0, Ordering::Relaxed);
+            client.info.last_seen.store(now.0, Ordering::Relaxed);
             if worker.executor.scripts.beside == 0 {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
@@ -167,7 +167,7 @@ impl<'s> Worker<'s> {
         });
     }
 
-    /// The same in a turn within the turn, while a unit runs for long: one that has everything, or one that lets others run.
+    /// The same in a turn within the turn, while an operation runs for long: one that has everything, or one that lets others run.
     pub fn received_meanwhile(&mut self, token: usize) {
         if self.executor.scripts.beside != 0 {
             return self.received(token, &mut NoTurn);
@@ -190,7 +190,7 @@ impl<'s> Worker<'s> {
             client.throttled = throttled.after_read(fresh as usize);
         }
         client.input_peak = client.input_peak.max(client.input.len());
-        crate::clients::count(&client.card.bytes_in, fresh);
+        crate::clients::count(&client.info.bytes_in, fresh);
         add(&self.executor.counters.bytes_in, fresh);
         add(&self.executor.counters.reads, 1);
     }
@@ -202,13 +202,13 @@ impl<'s> Worker<'s> {
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
         client.out.bytes.sent(n);
         client.replies.advance(n);
-        crate::clients::count(&client.card.bytes_out, n as u64);
-        client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
-        if client.card.is(Flag::Replica) {
+        crate::clients::count(&client.info.bytes_out, n as u64);
+        client.info.output.store(client.out.len() as u64, Ordering::Relaxed);
+        if client.info.is(Flag::Replica) {
             add(&self.executor.counters.repl_bytes_out, n as u64);
-        } else if n > 0 && !client.card.is(Flag::SlotImport) {
+        } else if n > 0 && !client.info.is(Flag::SlotImport) {
             // On a link between servers only input shows that the other side is alive.
-            client.card.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
+            client.info.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
         }
         client.is_heedless &= n == 0;
         client.is_deaf &= n == 0;
@@ -231,7 +231,7 @@ impl<'s> Worker<'s> {
     /// The connection is gone.
     pub fn closed(&mut self, token: usize) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
-            client.card.line.close();
+            client.info.line.close();
             self.held.forget(token, &client);
             self.tokens.remove(&client.id());
             client.note_input(0, 0);
@@ -295,7 +295,7 @@ impl<'s> Worker<'s> {
                 } else if worker.end(client, WaitState::TimedOut) {
                     worker.process(client, Some(turn));
                 } else {
-                    // A unit has claimed the client. If it finds nothing for it, this is asked again.
+                    // An operation has claimed the client. If it finds nothing for it, this is asked again.
                     worker.timers.push(Reverse((UnixMillis(now.0 + 1), id)));
                 }
             });
@@ -303,18 +303,18 @@ impl<'s> Worker<'s> {
     }
 
     /// Reads the mailbox.
-    pub fn read_letters(&mut self, turn: &mut dyn Turn<'s>) {
+    pub fn read_mailbox(&mut self, turn: &mut dyn Turn<'s>) {
         let mailbox = self.executor.server.clients.mailboxes[self.executor.me].clone();
-        mailbox.take(&mut self.letters);
+        mailbox.take(&mut self.messages);
         let mut later = Vec::new();
-        while let Some(letter) = self.letters.pop_front() {
-            if letter.client().is_some_and(|id| self.is_at_work(id)) {
-                later.push(letter);
+        while let Some(message) = self.messages.pop_front() {
+            if message.client().is_some_and(|id| self.is_at_work(id)) {
+                later.push(message);
             } else {
-                self.read(letter, turn);
+                self.read(message, turn);
             }
         }
-        later.into_iter().for_each(|letter| mailbox.post(letter));
+        later.into_iter().for_each(|message| mailbox.post(message));
     }
 
     /// Whether a client's command runs, while others are served.
@@ -327,7 +327,7 @@ impl<'s> Worker<'s> {
         if self.executor.scripts.beside == 0 {
             return self.release(Vec::new());
         }
-        self.read_letters(&mut NoTurn);
+        self.read_mailbox(&mut NoTurn);
         if self.deadline().is_some_and(|at| at <= self.executor.server.engine.now()) {
             self.timeout(&mut NoTurn);
         }
@@ -360,10 +360,10 @@ impl<'s> Worker<'s> {
         self.drop_stale_timers();
         self.timers.trim();
         self.tokens.trim();
-        self.letters.trim();
+        self.messages.trim();
         self.paused.trim();
-        self.wants_world.retain(|id| self.tokens.contains_key(id));
-        self.wants_world.trim();
+        self.wants_global_lock.retain(|id| self.tokens.contains_key(id));
+        self.wants_global_lock.trim();
         self.resumed.trim();
     }
 
@@ -377,18 +377,18 @@ impl<'s> Worker<'s> {
         }
     }
 
-    fn read(&mut self, letter: Letter, turn: &mut dyn Turn<'s>) {
-        match letter {
-            Letter::Post { client } => self.with_id(client, |worker, c| {
+    fn read(&mut self, message: Message, turn: &mut dyn Turn<'s>) {
+        match message {
+            Message::Post { client } => self.with_id(client, |worker, c| {
                 waiting::take_posts(&mut worker.executor, c);
                 if c.is_ready() && !c.input.is_empty() {
                     worker.process(c, Some(turn));
                 }
             }),
-            Letter::Answered { client, error, offset } => self.with_id(client, |worker, c| {
+            Message::Answered { client, error, offset } => self.with_id(client, |worker, c| {
                 if matches!(c.waiting, Waiting::Action) {
                     c.waiting = Waiting::No;
-                    c.card.set(Flag::Blocked, false);
+                    c.info.set(Flag::Blocked, false);
                     if let Some(e) = &error {
                         worker.executor.note_error(e.code());
                     }
@@ -403,8 +403,8 @@ impl<'s> Worker<'s> {
                     worker.process(c, Some(turn));
                 }
             }),
-            Letter::Wake { client } => self.wake(client, turn),
-            Letter::Unblock { client, error } => self.with_id(client, |worker, c| {
+            Message::Wake { client } => self.wake(client, turn),
+            Message::Unblock { client, error } => self.with_id(client, |worker, c| {
                 let is_replica_now = error == Some(resp::error::client::UNBLOCKED_ROLE_CHANGE);
                 if is_replica_now && waiting::begin_again(c) {
                     return worker.retry(c, turn);
@@ -414,7 +414,7 @@ impl<'s> Worker<'s> {
                     worker.process(c, Some(turn));
                 }
             }),
-            Letter::Postponed { client } => self.with_id(client, |worker, c| {
+            Message::Postponed { client } => self.with_id(client, |worker, c| {
                 if let Waiting::Keys(entry) = &c.waiting {
                     let args = entry.args.clone();
                     worker.executor.pending.tombstones.push(entry.clone());
@@ -423,20 +423,20 @@ impl<'s> Worker<'s> {
                     worker.retry(c, turn);
                 }
             }),
-            Letter::Kill { client } => self.with_id(client, |_, c| c.close_asap = true),
-            Letter::ShardLost { client, channel } => {
+            Message::Kill { client } => self.with_id(client, |_, c| c.close_asap = true),
+            Message::ShardLost { client, channel } => {
                 self.with_id(client, |_, c| subscriptions::shard_lost(c, &channel));
             }
-            Letter::Output { client, bytes } => self.with_id(client, |_, c| c.out.raw(&bytes)),
-            Letter::Stream => self.executor.pending.feeds.woken(),
-            Letter::SignOfLife => {
+            Message::Output { client, bytes } => self.with_id(client, |_, c| c.out.raw(&bytes)),
+            Message::Stream => self.executor.pending.feeds.woken(),
+            Message::SignOfLife => {
                 for id in self.executor.pending.feeds.waiting().collect::<Vec<_>>() {
                     self.with_id(id, |_, c| c.out.raw(b"\n"));
                 }
             }
-            Letter::Progress => {}
-            Letter::Acknowledged => self.check_acks(turn),
-            Letter::Recheck => {
+            Message::Progress => {}
+            Message::Acknowledged => self.check_acks(turn),
+            Message::Recheck => {
                 for _ in 0..self.paused.len() {
                     let Some(id) = self.paused.pop_front() else { break };
                     self.with_id(id, |worker, c| worker.retry(c, turn));
@@ -455,7 +455,7 @@ impl<'s> Worker<'s> {
             && client.may_rest()
         {
             client.rests = true;
-            client.card.line.rest(client.out.proto);
+            client.info.line.rest(client.out.proto);
         }
     }
 
@@ -487,14 +487,14 @@ impl<'s> Worker<'s> {
 
     /// Retries a parked client. If it gets the global lock, the other clients that wait for that run in the same batch.
     fn wake(&mut self, id: u64, turn: &mut dyn Turn<'s>) {
-        self.wants_world.retain(|other| *other != id);
+        self.wants_global_lock.retain(|other| *other != id);
         self.executor.lease.begin_batch();
         self.with_id(id, |worker, client| worker.retry(client, turn));
         while self.executor.lease.has_open_batch()
-            && let Some(id) = self.wants_world.pop_front()
+            && let Some(id) = self.wants_global_lock.pop_front()
         {
             self.with_id(id, |worker, client| {
-                if client.attempt.waits_for_world() {
+                if client.attempt.waits_for_global_lock() {
                     worker.retry(client, turn);
                 }
             });
@@ -504,13 +504,13 @@ impl<'s> Worker<'s> {
 
     /// Runs a parked command again, then what has come behind it.
     fn retry(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
-        if !matches!(client.waiting, Waiting::Parked(_)) || client.card.is(Flag::CloseAsap) {
+        if !matches!(client.waiting, Waiting::Parked(_)) || client.info.is(Flag::CloseAsap) {
             return;
         }
         (client.retry_at, client.is_postponed) = (None, false);
         let Waiting::Parked(args) = std::mem::take(&mut client.waiting) else { return };
-        client.card.set(Flag::Blocked, false);
-        client.card.set(Flag::Paused, false);
+        client.info.set(Flag::Blocked, false);
+        client.info.set(Flag::Paused, false);
         self.run(client, Some(args), Some(turn));
     }
 
@@ -535,7 +535,7 @@ impl<'s> Worker<'s> {
         })
     }
 
-    /// Answers commands that wait for what a unit has that runs for long. What has come behind them runs, if there is a `turn`.
+    /// Answers commands that wait for what an operation has that runs for long. What has come behind them runs, if there is a `turn`.
     fn answer_parked(&mut self, mut turn: Option<&mut dyn Turn<'s>>) {
         let server = self.executor.server;
         let busy = &server.busy;
@@ -587,14 +587,14 @@ impl<'s> Worker<'s> {
             self.await_acks(client);
         }
         if awaits_acks(client) || matches!(client.waiting, Waiting::Action) {
-            client.card.set(Flag::Blocked, true);
+            client.info.set(Flag::Blocked, true);
         }
-        if client.attempt.waits_for_world() && !self.wants_world.contains(&client.id()) {
-            self.wants_world.push_back(client.id());
+        if client.attempt.waits_for_global_lock() && !self.wants_global_lock.contains(&client.id()) {
+            self.wants_global_lock.push_back(client.id());
         }
         if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_waiting() && client.retry_at.is_none() {
-            client.card.set(Flag::Paused, true);
-            client.card.set(Flag::Blocked, true);
+            client.info.set(Flag::Paused, true);
+            client.info.set(Flag::Blocked, true);
             self.paused.push_back(client.id());
         }
     }
@@ -663,7 +663,7 @@ impl<'s> Worker<'s> {
             }
             limits::check_output(&mut self.executor, &mut client);
             client.owns_input |= !client.input.is_empty();
-            client.card.output.store(client.out.len() as u64, Ordering::Relaxed);
+            client.info.output.store(client.out.len() as u64, Ordering::Relaxed);
             if client.owns_input || client.soft_limit_since.is_some() {
                 client.note_input(client.input.len(), client.input.capacity());
                 self.care_soon();
@@ -671,7 +671,7 @@ impl<'s> Worker<'s> {
                 client.note_input(0, 0);
             }
             if client.is_ready() {
-                client.card.args_bytes.store(0, Ordering::Relaxed);
+                client.info.args_bytes.store(0, Ordering::Relaxed);
             }
             self.executor.server.weigh(self.executor.counters, &mut client);
             self.held.note(token, &client);
@@ -690,7 +690,7 @@ impl<'s> Worker<'s> {
 /// Other threads must not write to the sockets of a thread that has ended.
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
-        self.clients.iter().flatten().for_each(|client| client.card.line.close());
+        self.clients.iter().flatten().for_each(|client| client.info.line.close());
     }
 }
 

@@ -14,7 +14,7 @@ use command::registry::RowId;
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
-use session::{Client, Flag, Letter, Waiting};
+use session::{Client, Flag, Message, Waiting};
 
 use super::{Turn, Worker};
 use crate::import::migration;
@@ -27,7 +27,7 @@ use crate::run::limits;
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
 
-/// A worker whose executor is at work, and its loop: what a running unit may use to serve others.
+/// A worker whose executor is at work, and its loop: what a running operation may use to serve others.
 struct Others<'w, 's> {
     worker: &'w mut Worker<'s>,
     turn: &'w mut dyn Turn<'s>,
@@ -69,7 +69,7 @@ fn execute<'a>(
     following: impl Iterator<Item = Args<'a>>,
     others: &mut dyn Meanwhile,
 ) -> usize {
-    if client.card.is(Flag::SlotImport) {
+    if client.info.is(Flag::SlotImport) {
         return migration::execute(executor, client, args, following, others);
     }
     executor.execute(client, row, args, others);
@@ -77,7 +77,7 @@ fn execute<'a>(
 }
 
 impl<'s> Worker<'s> {
-    /// Answers a command without the gate, while a unit somewhere runs for long.
+    /// Answers a command without the gate, while an operation somewhere runs for long.
     fn answer(&mut self, client: &mut Client, args: Args<'_>) {
         let start = client.out.len();
         if self.lent > 0 {
@@ -93,24 +93,24 @@ impl<'s> Worker<'s> {
 
     /// Answers the parked command of a client in the same way.
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
-        if !client.card.is(Flag::SlotImport)
+        if !client.info.is(Flag::SlotImport)
             && let Waiting::Parked(args) = std::mem::take(&mut client.waiting)
         {
             client.attempt.reset();
-            client.card.set(Flag::Blocked, false);
-            client.card.set(Flag::Paused, false);
+            client.info.set(Flag::Blocked, false);
+            client.info.set(Flag::Paused, false);
             (client.unpacked, client.file_input, client.rerun, client.retry_at) = (None, None, None, None);
             self.answer(client, args.as_args());
         }
     }
 
     /// Executes what is complete in the client's input, until it has to wait. Without a `turn` it is answered as is fit while
-    /// a unit runs for long.
+    /// an operation runs for long.
     pub(super) fn process(&mut self, client: &mut Client, turn: Option<&mut dyn Turn<'s>>) {
         // An import gets no replies, so it cannot be answered BUSY. It continues at the next wake.
-        if turn.is_none() && client.card.is(Flag::SlotImport) {
-            return self.executor.server.clients.mailboxes[client.card.thread]
-                .post(Letter::Post { client: client.id() });
+        if turn.is_none() && client.info.is(Flag::SlotImport) {
+            return self.executor.server.clients.mailboxes[client.info.thread]
+                .post(Message::Post { client: client.id() });
         }
         if turn.is_none() && client.attempt.is_waiting() {
             self.answer_parked_command(client);
@@ -153,7 +153,7 @@ impl<'s> Worker<'s> {
                     std::iter::empty(),
                     &mut Others::new(self, &mut **turn),
                 );
-                if self.is_behind_a_busy_unit(client) {
+                if self.is_behind_a_busy_operation(client) {
                     self.answer_parked_command(client);
                 }
             }
@@ -178,25 +178,25 @@ impl<'s> Worker<'s> {
                     Some(request) => Some(Args::shared(request, &ranges)),
                     None => request.args(&input, &ranges),
                 };
-                let mut streak = 0;
+                let mut fast_path = 0;
                 match (args, &mut lent, &mut turn) {
                     (None, ..) => crate::replication::primary::heard(self.executor.server, client),
                     (Some(args), Some(executor), Some(turn)) => {
                         if long.is_none() {
-                            streak = executor.run_streak(client, left, &input, &ranges);
+                            fast_path = executor.run_fast_path(client, left, &input, &ranges);
                         }
-                        if streak == 0 {
+                        if fast_path == 0 {
                             let following = left[1..].iter().map_while(|next| next.args(&input, &ranges));
                             let others = &mut Others::new(self, &mut **turn);
-                            streak = execute(executor, client, request.row(), args, following, others);
+                            fast_path = execute(executor, client, request.row(), args, following, others);
                         }
-                        if self.is_behind_a_busy_unit(client) {
+                        if self.is_behind_a_busy_operation(client) {
                             self.answer_parked_command(client);
                         }
                     }
                     (Some(args), ..) => self.answer(client, args),
                 }
-                let ran = streak.max(1);
+                let ran = fast_path.max(1);
                 (at, left) = (left[ran - 1].end(), &left[ran..]);
                 if args.is_some() {
                     self.mind_output(client);
@@ -263,8 +263,8 @@ impl<'s> Worker<'s> {
         }
     }
 
-    /// Whether a client's command has parked behind a unit that runs for long.
-    fn is_behind_a_busy_unit(&self, client: &Client) -> bool {
+    /// Whether a client's command has parked behind an operation that runs for long.
+    fn is_behind_a_busy_operation(&self, client: &Client) -> bool {
         matches!(client.waiting, Waiting::Parked(_)) && self.executor.server.busy.holds_up(&client.attempt)
     }
 }

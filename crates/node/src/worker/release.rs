@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use journal::{Level, Progress, ReplOffset};
 use pubsub::Subscriber;
-use session::{Client, Letter, Waiting};
+use session::{Client, Message, Waiting};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
@@ -98,7 +98,7 @@ impl<'s> Worker<'s> {
         if is_abandoned {
             self.held.armed = Default::default();
             for who in std::mem::take(&mut self.held.deferred).into_values() {
-                server.clients.mailboxes[who.thread].post(Letter::Kill { client: who.client });
+                server.clients.mailboxes[who.thread].post(Message::Kill { client: who.client });
             }
         }
         let was_lowered = std::mem::replace(&mut self.held.resets, resets) != resets;
@@ -138,7 +138,7 @@ impl<'s> Worker<'s> {
             sent
         });
         if !is_ours {
-            return server.clients.mailboxes[who.thread].post(Letter::Post { client: who.client });
+            return server.clients.mailboxes[who.thread].post(Message::Post { client: who.client });
         }
         // A durable push that has arrived since is delivered by the thread that put it there.
         if let Some(offset) = who.line.first_after(progress.of_all()) {
@@ -190,7 +190,7 @@ impl<'s> Worker<'s> {
         let is_outdated =
             (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
         if wait.is_none() || is_outdated {
-            mailbox.post(Letter::Progress);
+            mailbox.post(Message::Progress);
         }
     }
 
@@ -200,7 +200,7 @@ impl<'s> Worker<'s> {
         let mailbox = &self.executor.server.clients.mailboxes[self.executor.me];
         if !mailbox.expect_ack() {
             // One may have arrived since the command looked.
-            mailbox.post(Letter::Acknowledged);
+            mailbox.post(Message::Acknowledged);
         }
     }
 

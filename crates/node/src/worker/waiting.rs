@@ -29,8 +29,8 @@ pub fn deadline(client: &Client) -> Option<UnixMillis> {
 /// Takes a client out of its wait for keys, which has been ended.
 pub fn leave(client: &mut Client) {
     client.waiting = Waiting::No;
-    client.card.set(Flag::Blocked, false);
-    *client.card.wait.lock() = None;
+    client.info.set(Flag::Blocked, false);
+    *client.info.wait.lock() = None;
 }
 
 /// A command that waits to be carried out runs now, if there is one, and finds for itself what a change of role means for it: a
@@ -56,7 +56,7 @@ pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option
                 None => crate::replication::wait::is_over(executor, client, true),
                 Some(error) => {
                     client.waiting = Waiting::No;
-                    client.card.set(Flag::Blocked, false);
+                    client.info.set(Flag::Blocked, false);
                     note_rejected(executor, client);
                     executor.note_error(error.code());
                     let start = client.out.len();
@@ -85,7 +85,7 @@ pub fn run_again(executor: &mut Executor<'_>, client: &mut Client) -> bool {
 
 /// A command that had begun to wait was not let end.
 fn note_rejected(executor: &Executor<'_>, client: &Client) {
-    let last = client.card.last_command.load(Ordering::Relaxed) as usize;
+    let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
         add(&counters.rejected, 1);
     }
@@ -93,7 +93,7 @@ fn note_rejected(executor: &Executor<'_>, client: &Client) {
 
 /// A command that had begun to wait was served with an error: its group of readers is gone.
 fn count_failure(executor: &Executor<'_>, client: &Client) {
-    let last = client.card.last_command.load(Ordering::Relaxed) as usize;
+    let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
         add(&counters.failed, 1);
     }
@@ -101,13 +101,13 @@ fn count_failure(executor: &Executor<'_>, client: &Client) {
 
 /// Counts the command of a client whose wait for keys has ended.
 pub fn count(executor: &Executor<'_>, client: &Client) {
-    let last = client.card.last_command.load(Ordering::Relaxed) as usize;
+    let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
         add(&counters.calls, 1);
         executor.counters.times.note(last, 0);
     }
     add(&executor.counters.processed, 1);
-    crate::clients::count(&client.card.commands, 1);
+    crate::clients::count(&client.info.commands, 1);
 }
 
 /// Takes over what others have for a client, and the sending of it.
@@ -173,7 +173,7 @@ pub fn sweep(executor: &mut Executor<'_>) {
         return;
     }
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
-    if executor.server.engine.gate.world_wanted() {
+    if executor.server.engine.gate.global_lock_wanted() {
         return;
     }
     if executor.lease.enter(&mut attempt) != Taken::Yes {
@@ -206,7 +206,7 @@ pub fn sweep(executor: &mut Executor<'_>) {
 
 /// Takes a client out of everything that may still know it; it is about to be closed.
 pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
-    if client.card.is(Flag::SlotImport) {
+    if client.info.is(Flag::SlotImport) {
         executor.server.report_migration(::cluster::Report::Disconnected { client: client.id() });
     }
     if let Waiting::Keys(entry) = &client.waiting {
@@ -225,5 +225,5 @@ pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
         executor.server.durability.with(|state, _| state.detach(client.id()));
     }
     executor.pending.feeds.remove(&executor.server.feed_source(&executor.seen.latest().config), client.id());
-    executor.server.clients.cards.remove(client.id());
+    executor.server.clients.connected.remove(client.id());
 }

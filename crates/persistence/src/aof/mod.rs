@@ -438,7 +438,7 @@ impl Aof {
         }
     }
 
-    /// The increment that follows the cut is opened, though there may be nothing to write. Not while the world is held: it
+    /// The increment that follows the cut is opened, though there may be nothing to write. Not while the global lock is held: it
     /// takes as long as the disk takes. If it fails, the next flush tries it again.
     pub fn pass_cut(&self, config: &Config) {
         // Most of it while others write.

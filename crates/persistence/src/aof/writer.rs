@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants
-//! 1. What is written ends between two units of the journal, and at most half a chunk stands behind it for a moment.
+//! 1. What is written ends between two operations of the journal, and at most half a chunk stands behind it for a moment.
 //! 2. A sync speaks of what was written since the last one that succeeded only if none has failed since: the system may have
 //!    dropped what it could not write, and call it written. So that part is written again before the next sync, to the same
 //!    place, with the same bytes, so that whoever reads the file meanwhile finds nothing missing.
@@ -194,7 +194,7 @@ impl Writer {
         self.begin_increment(disk)
     }
 
-    /// Writes the journal up to `limit`, which lies between two units. After an error the next call goes on where this one has stopped.
+    /// Writes the journal up to `limit`, which lies between two operations. After an error the next call goes on where this one has stopped.
     pub(super) fn write(
         &mut self,
         platform: &Platform,
@@ -231,7 +231,7 @@ impl Writer {
         }
     }
 
-    /// Appends a chunk of whole units, entirely or not at all.
+    /// Appends a chunk of whole operations, entirely or not at all.
     fn append(
         &mut self,
         platform: &Platform,
@@ -318,7 +318,7 @@ impl Writer {
         }
     }
 
-    /// What is written before the next unit: the time, if it is wanted and has changed; behind what is of another moment the
+    /// What is written before the next operation: the time, if it is wanted and has changed; behind what is of another moment the
     /// database that the stream is in.
     fn head(&mut self, platform: &Platform, journal: &Journal, config: &Config) -> Vec<u8> {
         let mut out = Vec::new();

@@ -119,7 +119,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Loads one file of an append-only log: a snapshot, commands, or both. The last file is truncated to where its
-    /// last complete unit ends, if the configuration allows it.
+    /// last complete operation ends, if the configuration allows it.
     pub(super) fn log_file(&mut self, path: &Path, config: &Config, is_last: bool) -> Result<(), LoadError> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let fail = |e: DiskError| LoadError::OpenAof { name: name.clone(), error: Some(e) };
@@ -159,7 +159,7 @@ impl<'a> Reader<'a> {
             rest = Some(behind);
         }
         self.importer.begin_file();
-        let mut unit: Vec<OwnedArgs> = Vec::new();
+        let mut operation: Vec<OwnedArgs> = Vec::new();
         let mut commands = 0;
         let mut begins = 0;
         loop {
@@ -169,16 +169,16 @@ impl<'a> Reader<'a> {
                 None => scanner.feed(&buffer[..n]),
             }
             loop {
-                if unit.is_empty() {
+                if operation.is_empty() {
                     begins = scanner.offset();
                 }
                 match scanner.next() {
                     Ok(Some(Item::Command(args, Place::Alone))) => commands += self.execute(args, &name, begins)?,
-                    // A unit whose EXEC a crash has cut off must not be half executed.
-                    Ok(Some(Item::Command(_, Place::Opens))) => unit.clear(),
-                    Ok(Some(Item::Command(args, Place::Inside))) => unit.push(args.to_owned_args()),
+                    // An operation whose EXEC a crash has cut off must not be half executed.
+                    Ok(Some(Item::Command(_, Place::Opens))) => operation.clear(),
+                    Ok(Some(Item::Command(args, Place::Inside))) => operation.push(args.to_owned_args()),
                     Ok(Some(Item::Command(_, Place::Closes))) => {
-                        for args in unit.drain(..) {
+                        for args in operation.drain(..) {
                             commands += self.execute(args.as_args(), &name, begins)?;
                         }
                     }

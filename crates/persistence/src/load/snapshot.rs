@@ -303,9 +303,9 @@ impl Loader {
         self.resume_journal(server);
         let journal = &server.persistence().journal;
         if journal.is_awake() {
-            let mut unit = journal::Unit::new();
-            unit.command(db, journal::Kind::Command, command, None);
-            journal.append(&unit);
+            let mut operation = journal::Operation::new();
+            operation.command(db, journal::Kind::Command, command, None);
+            journal.append(&operation);
         }
     }
 }

@@ -4,18 +4,18 @@ use command::Row;
 use resp::error::{client as client_errors, common, proxy as errors};
 use resp::{Args, Error, Reply, integer};
 
-use super::session::{is_printable, update_card};
+use super::session::{is_printable, update_info};
 use super::task::{Flow, answer, call, fail, finish, reject, start};
 use super::{forward, tracking};
 use crate::client::Client;
 use crate::frame;
 use crate::part::{Form, Part, Target};
 use crate::router::Router;
-use crate::shared::{Activity, Card};
+use crate::shared::{Activity, ClientInfo};
 
 pub fn command(router: &mut Router, client: &mut Client, row: &'static Row, args: Args<'_>) -> Flow {
-    update_card(router, client, |card| {
-        card.activity = Activity { at: router.now, command: client.last_command, ..Activity::default() }
+    update_info(router, client, |info| {
+        info.activity = Activity { at: router.now, command: client.last_command, ..Activity::default() }
     });
     match row.name() {
         "id" => {
@@ -23,17 +23,17 @@ pub fn command(router: &mut Router, client: &mut Client, row: &'static Row, args
             answer(client, |reply| reply.integer(id))
         }
         "getname" => {
-            let name = router.shared.cards.lock().get(&client.id).map(|card| card.name.clone()).unwrap_or_default();
+            let name = router.shared.infos.lock().get(&client.id).map(|info| info.name.clone()).unwrap_or_default();
             answer(client, |reply| if name.is_empty() { reply.null() } else { reply.bulk(&name) })
         }
         "setname" if !is_printable(&args[2]) => reject(client, &client_errors::NAME),
         "setname" => {
-            update_card(router, client, |card| card.name = args[2].to_vec());
+            update_info(router, client, |info| info.name = args[2].to_vec());
             answer(client, Reply::ok)
         }
         "setinfo" => set_info(router, client, args),
         "info" => {
-            let line = router.shared.cards.lock().get(&client.id).map(|card| describe(client.id, card, router.now));
+            let line = router.shared.infos.lock().get(&client.id).map(|info| describe(client.id, info, router.now));
             answer(client, |reply| reply.verbatim(b"txt", line.unwrap_or_default().as_bytes()))
         }
         "list" | "kill" => match Filter::parse(row, args) {
@@ -58,8 +58,8 @@ fn set_info(router: &Router, client: &mut Client, args: Args<'_>) -> Flow {
     if !is_printable(&args[3]) {
         return reject(client, &client_errors::setinfo_value(&args[2]));
     }
-    update_card(router, client, |card| {
-        *if is_name { &mut card.lib_name } else { &mut card.lib_version } = args[3].to_vec()
+    update_info(router, client, |info| {
+        *if is_name { &mut info.lib_name } else { &mut info.lib_version } = args[3].to_vec()
     });
     answer(client, Reply::ok)
 }
@@ -77,11 +77,11 @@ fn reply_mode(client: &mut Client, mode: &[u8]) -> Flow {
     Flow::Done
 }
 
-fn describe(id: u64, card: &Card, now: u64) -> String {
-    let [channels, patterns, shard_channels] = card.subscriptions;
-    let Activity { at, command, is_blocked, multi, input_bytes, queued_bytes, output_bytes } = card.activity;
+fn describe(id: u64, info: &ClientInfo, now: u64) -> String {
+    let [channels, patterns, shard_channels] = info.subscriptions;
+    let Activity { at, command, is_blocked, multi, input_bytes, queued_bytes, output_bytes } = info.activity;
     let (multi_len, multi_bytes) = multi.map_or((-1, 0), |(len, bytes)| (len as i64, bytes));
-    let flags = [(is_subscriber(card), 'P'), (multi.is_some(), 'x'), (is_blocked, 'b')];
+    let flags = [(is_subscriber(info), 'P'), (multi.is_some(), 'x'), (is_blocked, 'b')];
     let flags: String = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
     // The proxy has no fixed buffers and no reply list, but libraries require their fields.
     format!(
@@ -89,26 +89,26 @@ fn describe(id: u64, card: &Card, now: u64) -> String {
          ssub={shard_channels} multi={multi_len} qbuf={input_bytes} qbuf-free=0 argv-mem={queued_bytes} \
          multi-mem={multi_bytes} obl=0 oll=0 omem={output_bytes} tot-mem={} events={} cmd={} user={} redir=-1 resp={} \
          lib-name={} lib-ver={}\n",
-        card.peer.address,
-        card.peer.local_address,
-        card.peer.fd,
-        String::from_utf8_lossy(&card.name),
-        now.saturating_sub(card.connected_at) / 1000,
-        now.saturating_sub(at.max(card.connected_at)) / 1000,
+        info.peer.address,
+        info.peer.local_address,
+        info.peer.fd,
+        String::from_utf8_lossy(&info.name),
+        now.saturating_sub(info.connected_at) / 1000,
+        now.saturating_sub(at.max(info.connected_at)) / 1000,
         if flags.is_empty() { "N" } else { &flags },
-        card.db,
+        info.db,
         input_bytes + queued_bytes + multi_bytes + output_bytes,
         if output_bytes > 0 { "rw" } else { "r" },
         command.unwrap_or("NULL"),
-        card.user.escape_ascii(),
-        card.resp,
-        String::from_utf8_lossy(&card.lib_name),
-        String::from_utf8_lossy(&card.lib_version),
+        info.user.escape_ascii(),
+        info.resp,
+        String::from_utf8_lossy(&info.lib_name),
+        String::from_utf8_lossy(&info.lib_version),
     )
 }
 
-fn is_subscriber(card: &Card) -> bool {
-    card.subscriptions != [0; 3]
+fn is_subscriber(info: &ClientInfo) -> bool {
+    info.subscriptions != [0; 3]
 }
 
 /// Which clients `CLIENT LIST` or `CLIENT KILL` means.
@@ -148,15 +148,15 @@ impl Filter {
         Ok(filter)
     }
 
-    fn matches(&self, id: u64, card: &Card, own_id: u64) -> bool {
+    fn matches(&self, id: u64, info: &ClientInfo, own_id: u64) -> bool {
         let holds = |(option, value): &(Vec<u8>, Vec<u8>)| match &option[..] {
-            b"addr" => card.peer.address.as_bytes() == value,
-            b"laddr" => card.peer.local_address.as_bytes() == value,
-            b"user" => card.user == *value,
-            b"name" => card.name == *value,
-            _ => value.eq_ignore_ascii_case(if is_subscriber(card) { b"pubsub" } else { b"normal" }),
+            b"addr" => info.peer.address.as_bytes() == value,
+            b"laddr" => info.peer.local_address.as_bytes() == value,
+            b"user" => info.user == *value,
+            b"name" => info.name == *value,
+            _ => value.eq_ignore_ascii_case(if is_subscriber(info) { b"pubsub" } else { b"normal" }),
         };
-        !card.is_killed
+        !info.is_killed
             && (self.ids.is_empty() || self.ids.contains(&id))
             && !(self.skips_self && id == own_id)
             && self.options.iter().all(holds)
@@ -171,18 +171,18 @@ fn list_or_kill(name: &'static str, filter: Filter) -> Flow {
             if frame::error(part.reply()).is_some() {
                 return finish(client, part.reply());
             }
-            let mut cards = router.shared.cards.lock();
+            let mut infos = router.shared.infos.lock();
             let own_id = client.id;
-            let matching = cards.iter_mut().filter(|(id, card)| filter.matches(**id, card, own_id));
+            let matching = infos.iter_mut().filter(|(id, info)| filter.matches(**id, info, own_id));
             if name == "list" {
-                let text: String = matching.map(|(&id, card)| describe(id, card, router.now)).collect();
+                let text: String = matching.map(|(&id, info)| describe(id, info, router.now)).collect();
                 client.answer(|reply| reply.verbatim(b"txt", text.as_bytes()));
                 return None;
             }
             let mut killed = 0;
-            for (&id, card) in matching {
+            for (&id, info) in matching {
                 // The caller still gets its reply.
-                *if id == own_id { &mut client.is_closing } else { &mut card.is_killed } = true;
+                *if id == own_id { &mut client.is_closing } else { &mut info.is_killed } = true;
                 killed += 1;
             }
             router.shared.process.wake_workers();

@@ -15,7 +15,7 @@ use crate::link::{Link, Purpose};
 use crate::part::{Part, State, Target, Via};
 use crate::pool::{Login, Profile};
 use crate::router::Router;
-use crate::shared::Card;
+use crate::shared::ClientInfo;
 use crate::stats::Stat;
 
 /// For how long the servers' answer to whether the default user needs a password is believed.
@@ -162,8 +162,8 @@ fn switch(router: &mut Router, client: &mut Client, profile: Profile) {
     client.tracking = client.tracking.take().filter(|_| pool.profile.is_resp3);
     client.invalidate_all();
     client.needs_restore = true;
-    update_card(router, client, |card| {
-        (card.user, card.db, card.resp) =
+    update_info(router, client, |info| {
+        (info.user, info.db, info.resp) =
             (pool.profile.user().to_vec(), pool.profile.db, pool.profile.proto().number());
     });
 }
@@ -214,7 +214,7 @@ pub fn hello(client: &mut Client, args: Args<'_>) -> Flow {
         try_out(router, client, profile.clone(), &["HELLO"], |router, client, reply| {
             switch(router, client, profile);
             if let Some(name) = name {
-                update_card(router, client, |card| card.name = name);
+                update_info(router, client, |info| info.name = name);
             }
             describe(client, reply)
         })
@@ -253,7 +253,7 @@ pub fn reset() -> Flow {
         client.subscriptions = Default::default();
         client.access = Access::Unchecked;
         switch(router, client, Profile::default());
-        update_card(router, client, |card| (card.name, card.subscriptions) = Default::default());
+        update_info(router, client, |info| (info.name, info.subscriptions) = Default::default());
         client.answer(|reply| reply.status("RESET"));
         None
     })
@@ -282,8 +282,8 @@ pub fn is_printable(text: &[u8]) -> bool {
     text.iter().all(u8::is_ascii_graphic)
 }
 
-pub fn update_card(router: &Router, client: &Client, change: impl FnOnce(&mut Card)) {
-    if let Some(card) = router.shared.cards.lock().get_mut(&client.id) {
-        change(card);
+pub fn update_info(router: &Router, client: &Client, change: impl FnOnce(&mut ClientInfo)) {
+    if let Some(info) = router.shared.infos.lock().get_mut(&client.id) {
+        change(info);
     }
 }

@@ -6,7 +6,7 @@
 use resp::Args;
 
 use super::fan_out;
-use super::session::update_card;
+use super::session::update_info;
 use super::task::{Flow, Task, finish, start, words};
 use crate::class::Topic;
 use crate::client::Client;
@@ -95,6 +95,6 @@ fn confirm(client: &mut Client, topic: Topic, word: &[u8], name: Option<&[u8]>) 
 }
 
 fn changed(router: &Router, client: &Client) -> Option<Task> {
-    update_card(router, client, |card| card.subscriptions = client.subscriptions.counts());
+    update_info(router, client, |info| info.subscriptions = client.subscriptions.counts());
     None
 }

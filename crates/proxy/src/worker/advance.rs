@@ -95,6 +95,6 @@ impl Worker {
         self.router.stats.add(Stat::Memory, -(connection.counted_memory as i64));
         self.router.stats.add(Stat::Recovering, -i64::from(connection.counted_as_waiting));
         self.router.shared.totals.add(Stat::Clients, -1);
-        self.router.shared.cards.lock().remove(&connection.client.id);
+        self.router.shared.infos.lock().remove(&connection.client.id);
     }
 }

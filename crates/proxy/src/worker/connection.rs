@@ -46,7 +46,7 @@ pub struct Connection {
     /// What the statistics include of it.
     pub counted_memory: usize,
     pub counted_as_waiting: bool,
-    /// What its card shows.
+    /// What its info shows.
     pub shown: Activity,
 }
 

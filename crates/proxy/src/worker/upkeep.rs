@@ -45,7 +45,7 @@ impl Worker {
             }
         }
         let killed: BTreeSet<u64> =
-            shared.cards.lock().iter().filter(|(_, card)| card.is_killed).map(|(id, _)| *id).collect();
+            shared.infos.lock().iter().filter(|(_, info)| info.is_killed).map(|(id, _)| *id).collect();
         for key in self.keys() {
             if self.connections.get(key).is_some_and(|connection| killed.contains(&connection.client.id)) {
                 self.remove(key);
@@ -95,7 +95,7 @@ impl Worker {
             self.relieve_stalled_links();
             self.check_logins();
             self.keep_links_alive();
-            self.update_cards();
+            self.update_infos();
             self.close_idle_clients();
             self.close_idle_links();
             self.router.pools.sweep();
@@ -122,15 +122,15 @@ impl Worker {
         }
     }
 
-    fn update_cards(&mut self) {
-        let mut cards = None;
+    fn update_infos(&mut self) {
+        let mut infos = None;
         for connection in self.connections.values_mut() {
             let activity = connection.activity();
             if std::mem::replace(&mut connection.shown, activity) != activity
-                && let Some(card) =
-                    cards.get_or_insert_with(|| self.router.shared.cards.lock()).get_mut(&connection.client.id)
+                && let Some(info) =
+                    infos.get_or_insert_with(|| self.router.shared.infos.lock()).get_mut(&connection.client.id)
             {
-                card.activity = activity;
+                info.activity = activity;
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::Config;
 use journal::{ReplId, ReplOffset};
-use session::ClientCard;
+use session::ClientInfo;
 
 use crate::LinkStage;
 use crate::stream::Batch;
@@ -134,8 +134,8 @@ pub trait Local {
     /// What this server acknowledges under `durability replicated`, if anything. Called after [`Local::rest`].
     fn roster_ack(&self) -> Option<roster::Ack>;
 
-    /// A connection is established, and becomes the client `card`.
-    fn attach(&mut self, generation: u64, card: ClientCard) -> Introduction;
+    /// A connection is established, and becomes the client `info`.
+    fn attach(&mut self, generation: u64, info: ClientInfo) -> Introduction;
     /// The connection is gone. `is_cut_off`: an unfinished snapshot is incomplete, not refused.
     fn detach(&mut self, is_cut_off: bool);
     /// Whether the link may continue.
@@ -159,7 +159,7 @@ pub trait Local {
     /// Ends the snapshot. If it was loaded, it replaces the data, and the stream continues at its position.
     fn end_snapshot(&mut self) -> Result<(), LinkError>;
 
-    /// Applies and takes the units of the batch, but none while clients are paused. Locks may be kept for the next batch. Returns
+    /// Applies and takes the operations of the batch, but none while clients are paused. Locks may be kept for the next batch. Returns
     /// whether the primary asks for an acknowledgement.
     fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError>;
     /// Releases the locks, and writes what was applied to the AOF.

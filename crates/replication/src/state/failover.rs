@@ -135,7 +135,7 @@ impl State {
 mod tests {
     use std::sync::Arc;
 
-    use session::ClientCard;
+    use session::ClientInfo;
 
     use super::*;
 
@@ -144,7 +144,7 @@ mod tests {
         let mut state = State::default();
         for (id, offset) in (1..).zip(acked) {
             (state.announce(id).ip, state.announce(id).port) = (Some("h".to_owned()), id as u16);
-            state.add_replica(Arc::new(ClientCard::new(id, 0, -1, 0)), Some(0), 0);
+            state.add_replica(Arc::new(ClientInfo::new(id, 0, -1, 0)), Some(0), 0);
             state.acknowledged(id, offset, 0, 0);
         }
         state.begin_failover(request, 0).expect("it may begin");

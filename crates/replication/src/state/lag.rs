@@ -236,7 +236,7 @@ impl State {
             let has_no_grace = room.disk.bytes >= room.disk.capacity || end > room.last_end(sent);
             if lag.over_limit_since.is_some_and(|since| has_no_grace || now_ms - since >= GRACE_MS) {
                 let why = log_text::primary::too_far_behind(&replica.name(), end - sent);
-                actions.push(Action::Disconnect(replica.card().clone(), why));
+                actions.push(Action::Disconnect(replica.info().clone(), why));
             }
         }
         self.expire_kept(tick, &room, actions);
@@ -289,7 +289,7 @@ impl State {
 mod tests {
     use std::sync::Arc;
 
-    use session::ClientCard;
+    use session::ClientInfo;
 
     use super::*;
 
@@ -305,7 +305,7 @@ mod tests {
     /// Runs writers that offer 500 MB/s for 200 s against a replica and a disk of these speeds, in MB/s.
     fn run(config: &Config, link: u64, disk: u64, has_failed: bool) -> Outcome {
         let mut state = State::default();
-        state.add_replica(Arc::new(ClientCard::new(1, 0, -1, 0)), Some(0), 0);
+        state.add_replica(Arc::new(ClientInfo::new(1, 0, -1, 0)), Some(0), 0);
         let capacity = if has_failed { 0 } else { config.replication.repl_backlog_disk_size };
         let (mut end, mut sent, mut spilled) = (0u64, 0, 0);
         let mut outcome = Outcome { disconnected_at: None, rate: 0, most_memory: 0 };
@@ -364,7 +364,7 @@ mod tests {
         for earlier in [None, Some(&larger), Some(&unthrottled)] {
             let mut state = State::default();
             tick(&mut state, &config);
-            state.add_replica(Arc::new(ClientCard::new(1, 0, -1, 0)), Some(0), 0);
+            state.add_replica(Arc::new(ClientInfo::new(1, 0, -1, 0)), Some(0), 0);
             earlier.inspect(|earlier| tick(&mut state, earlier));
             assert!(state.write_ceiling() > end);
             tick(&mut state, &config);

@@ -7,7 +7,7 @@ use config::Config;
 use persistence::backlog::SpillStatus;
 use persistence::export::Tail;
 use platform::LogLevel;
-use session::{ClientCard, Flag};
+use session::{ClientInfo, Flag};
 
 use super::State;
 use super::lag::{Lag, goes_by_disk};
@@ -29,7 +29,7 @@ pub enum Stage {
 /// One connected replica. Times are Unix ms.
 #[derive(Clone)]
 pub struct Replica {
-    card: Arc<ClientCard>,
+    info: Arc<ClientInfo>,
     announced: Announced,
     stage: Stage,
     /// Its snapshot is sent while it is written.
@@ -66,13 +66,13 @@ impl Replica {
     }
 
     /// Its client.
-    pub fn card(&self) -> &Arc<ClientCard> {
-        &self.card
+    pub fn info(&self) -> &Arc<ClientInfo> {
+        &self.info
     }
 
     /// Its client ID.
     pub fn id(&self) -> u64 {
-        self.card.id
+        self.info.id
     }
 
     /// Its `REPLCONF` options.
@@ -84,7 +84,7 @@ impl Replica {
     pub fn ip(&self) -> String {
         match &self.announced.ip {
             Some(ip) => ip.clone(),
-            None => self.card.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string()),
+            None => self.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string()),
         }
     }
 
@@ -105,7 +105,7 @@ impl Replica {
 
     /// Whether its connection is being closed.
     pub fn is_closing(&self) -> bool {
-        self.card.is(Flag::CloseAsap)
+        self.info.is(Flag::CloseAsap)
     }
 
     /// Whether it needs a snapshot and has none assigned.
@@ -223,7 +223,7 @@ pub enum Action {
     /// Log this line.
     Log(LogLevel, String),
     /// Log the warning and close the replica's connection.
-    Disconnect(Arc<ClientCard>, String),
+    Disconnect(Arc<ClientInfo>, String),
 }
 
 impl State {
@@ -238,8 +238,8 @@ impl State {
     }
 
     /// Makes a client a replica. `resumes_at` is the offset of a partial resynchronization; without it the replica needs a snapshot.
-    pub fn add_replica(&mut self, card: Arc<ClientCard>, resumes_at: Option<u64>, now: i64) -> Replica {
-        let announced = self.announced.remove(&card.id).unwrap_or_default();
+    pub fn add_replica(&mut self, info: Arc<ClientInfo>, resumes_at: Option<u64>, now: i64) -> Replica {
+        let announced = self.announced.remove(&info.id).unwrap_or_default();
         let stage = match resumes_at {
             None => Stage::Waits,
             Some(_) if announced.channel_id.is_some_and(|channel| self.forget_channel(channel)) => Stage::Buffers,
@@ -247,7 +247,7 @@ impl State {
         };
         let replica = Replica {
             announced,
-            card,
+            info,
             stage,
             is_diskless: false,
             sent: resumes_at,
@@ -423,11 +423,11 @@ impl State {
             if !has_stalled && replica.has_timed_out(config, now) {
                 let what = if replica.is_online() { "streaming sync" } else { "full sync" };
                 let why = log_text::primary::timed_out(what, &replica.name());
-                actions.push(Action::Disconnect(replica.card.clone(), why));
+                actions.push(Action::Disconnect(replica.info.clone(), why));
             }
             if replica.exceeds_limit(config, end, now) {
                 let why = log_text::primary::too_far_behind(&replica.name(), replica.behind(end));
-                actions.push(Action::Disconnect(replica.card.clone(), why));
+                actions.push(Action::Disconnect(replica.info.clone(), why));
             }
         }
         actions
@@ -440,7 +440,7 @@ mod tests {
 
     fn with_replica(resumes_at: Option<u64>) -> State {
         let mut state = State::default();
-        state.add_replica(Arc::new(ClientCard::new(1, 0, -1, 0)), resumes_at, 0);
+        state.add_replica(Arc::new(ClientInfo::new(1, 0, -1, 0)), resumes_at, 0);
         state
     }
 

@@ -20,7 +20,7 @@ use runtime::dial::Dial;
 use runtime::files::Replacement;
 use runtime::{Stream, clock, errno, files, stream};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use session::ClientCard;
+use session::ClientInfo;
 
 use super::tls::keys;
 
@@ -93,11 +93,11 @@ fn follow(server: &Server, follower: &mut Follower<'_>, target: &Target) -> Resu
         stream::hang_up(second.as_raw_fd());
     })));
     let id = server.clients.next_id();
-    let mut card = ClientCard::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
-    card.addr = stream.peer_addr().ok().flatten();
-    card.laddr = stream.local_addr().ok().flatten();
+    let mut info = ClientInfo::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
+    info.addr = stream.peer_addr().ok().flatten();
+    info.laddr = stream.local_addr().ok().flatten();
     let mut wire = Wire { server, target, stream, channel: None, name: PathBuf::new(), file: None, opened: None };
-    follower.connected(target, card, &mut wire)?;
+    follower.connected(target, info, &mut wire)?;
     let mut buffer = Vec::with_capacity(READ);
     loop {
         server.life.sleep.wait();

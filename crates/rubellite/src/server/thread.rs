@@ -9,7 +9,7 @@ use node::server::Server;
 use node::worker::Turn;
 use node::worker::Worker;
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict, Waker, errno, log};
-use session::{ClientCard, Flag, Notify};
+use session::{ClientInfo, Flag, Notify};
 use smallvec::SmallVec;
 
 /// How often a replica is given its next piece in one turn.
@@ -84,14 +84,14 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
     }
 
     fn speaks_tls(&self, token: usize) -> bool {
-        self.worker.borrow().peek(token).is_some_and(|client| client.card.is(Flag::Tls))
+        self.worker.borrow().peek(token).is_some_and(|client| client.info.is(Flag::Tls))
     }
 
     /// A client that will rest behind one short write.
-    fn about_to_rest(&self, token: usize) -> Option<Arc<ClientCard>> {
+    fn about_to_rest(&self, token: usize) -> Option<Arc<ClientInfo>> {
         let client = self.worker.borrow().peek(token)?;
-        let is_near = client.will_rest() && (1..=SHORT).contains(&client.out.len()) && !client.card.is(Flag::Tls);
-        is_near.then(|| client.card.clone())
+        let is_near = client.will_rest() && (1..=SHORT).contains(&client.out.len()) && !client.info.is(Flag::Tls);
+        is_near.then(|| client.info.clone())
     }
 
     /// Sends what is in a client's output, if it is not too much for one turn. False when something is left or held.
@@ -121,17 +121,17 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
 }
 
 impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
-    fn accepted(&mut self, token: usize, info: ConnInfo) -> bool {
+    fn accepted(&mut self, token: usize, connection: ConnInfo) -> bool {
         let id = self.server.clients.next_id();
-        let mut card = ClientCard::new(id, self.index, info.fd, self.server.engine.now().0);
-        card.addr = info.peer;
-        card.laddr = info.local;
-        card.path = info.path.map(|path| path.display().to_string());
-        card.set(Flag::Unix, card.path.is_some());
-        card.set(Flag::Tls, info.is_secure);
-        card.line.open(info.fd);
-        self.worker().accepted(token, card);
-        if let Some(names) = info.names {
+        let mut info = ClientInfo::new(id, self.index, connection.fd, self.server.engine.now().0);
+        info.addr = connection.peer;
+        info.laddr = connection.local;
+        info.path = connection.path.map(|path| path.display().to_string());
+        info.set(Flag::Unix, info.path.is_some());
+        info.set(Flag::Tls, connection.is_secure);
+        info.line.open(connection.fd);
+        self.worker().accepted(token, info);
+        if let Some(names) = connection.names {
             self.worker().recognize(token, names.common.as_deref(), &names.uris);
         }
         true
@@ -150,7 +150,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
     }
 
     fn drains_input(&self, token: usize) -> bool {
-        self.worker.borrow().peek(token).is_none_or(|client| !client.card.is(Flag::Replica))
+        self.worker.borrow().peek(token).is_none_or(|client| !client.info.is(Flag::Replica))
     }
 
     fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
@@ -161,8 +161,8 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
             self.worker().touch(token);
             return false;
         }
-        let card = self.about_to_rest(token);
-        let _settling = card.as_ref().map(|card| card.line.settle());
+        let info = self.about_to_rest(token);
+        let _settling = info.as_ref().map(|info| info.line.settle());
         for _ in 0..REFILLS {
             if !self.send_all(token, send) {
                 return false;
@@ -183,7 +183,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
         match self.worker.borrow().peek(token) {
             Some(client) if client.close_asap => Verdict::CloseNow,
             // A replica sends acknowledgements until it has read everything.
-            Some(client) if client.close_after_reply && client.card.is(Flag::Replica) => Verdict::LingerAfterOutput,
+            Some(client) if client.close_after_reply && client.info.is(Flag::Replica) => Verdict::LingerAfterOutput,
             Some(client) if client.close_after_reply => Verdict::CloseAfterOutput,
             _ => Verdict::Keep,
         }
@@ -206,14 +206,14 @@ impl<'s> Handler for IoThread<'s, Worker<'s>> {
 
     fn woken(&mut self, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
-        self.worker.read_letters(&mut InTurn { io, server: self.server, index: self.index });
+        self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
     }
 
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
         self.worker.end_of_turn();
         // What this turn's own commands have caused (messages to subscribers of this very thread) leaves with it.
         if !self.server.clients.mailboxes[self.index].is_empty() {
-            self.worker.read_letters(&mut InTurn { io, server: self.server, index: self.index });
+            self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
             self.worker.end_of_turn();
         }
     }

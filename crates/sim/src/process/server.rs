@@ -32,7 +32,7 @@ use node::worker::NoTurn;
 use persistence::save::Job;
 use replication::follower::LinkError;
 use replication::{LinkStage, Target};
-use session::ClientCard;
+use session::ClientInfo;
 
 use super::NoFiles;
 use super::bus::{BUS_PORT, BusSide};
@@ -194,10 +194,10 @@ impl<'s> ServerProgram<'s> {
 
     fn accept(&mut self, token: usize, from: Pid) {
         let id = self.server.clients.next_id();
-        let mut card = ClientCard::new(id, self.threads.index(token), 8 + token as i32, self.server.engine.now().0);
-        card.addr = Some(SocketAddr::new(address(from), 40_000));
-        card.laddr = Some(SocketAddr::new(address(self.pid), PORT));
-        self.threads.of(token).accepted(token, card);
+        let mut info = ClientInfo::new(id, self.threads.index(token), 8 + token as i32, self.server.engine.now().0);
+        info.addr = Some(SocketAddr::new(address(from), 40_000));
+        info.laddr = Some(SocketAddr::new(address(self.pid), PORT));
+        self.threads.of(token).accepted(token, info);
     }
 
     /// Somebody has connected.
@@ -230,14 +230,14 @@ impl<'s> ServerProgram<'s> {
         {
             let target = target.clone();
             let id = self.server.clients.next_id();
-            let mut card = ClientCard::new(id, 0, 7, self.server.engine.now().0);
-            card.addr = Some(SocketAddr::new(address(u.net.peer(conn, CALLER)), PORT));
+            let mut info = ClientInfo::new(id, 0, 7, self.server.engine.now().0);
+            info.addr = Some(SocketAddr::new(address(u.net.peer(conn, CALLER)), PORT));
             let desk = self.desk.clone();
             self.desk.hung_up.store(false, Ordering::Relaxed);
             self.server
                 .replication
                 .set_link_closer(Some(Box::new(move || desk.hung_up.store(true, Ordering::Relaxed))));
-            let began = self.follower.connected(&target, card, &mut Wire { u, conn, file: &mut self.file });
+            let began = self.follower.connected(&target, info, &mut Wire { u, conn, file: &mut self.file });
             self.link = Link::Stands { conn, target, look: u.now + LOOK };
             self.linked(began, u);
         }

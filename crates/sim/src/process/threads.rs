@@ -73,7 +73,7 @@ impl<'s> Threads<'s> {
         let first = if count > 1 && self.has_mail() { random.below(count as u64) as usize } else { 0 };
         for index in (0..count).map(|n| (first + n) % count) {
             if !self.server.clients.mailboxes[index].is_empty() {
-                self.workers[index].read_letters(&mut NoTurn);
+                self.workers[index].read_mailbox(&mut NoTurn);
             }
             self.workers[index].end_of_turn();
         }
@@ -97,7 +97,7 @@ impl<'s> Threads<'s> {
         );
         let (mut attempt, lease) = (executor.new_attempt(OwnTask::InPassing), &mut executor.lease);
         let taken = match random.below(4) {
-            0 => lease.take_world(&mut attempt),
+            0 => lease.take_global_lock(&mut attempt),
             1 => lease.enter(&mut attempt),
             _ => {
                 assert_eq!(lease.enter(&mut attempt), Taken::Yes);

@@ -18,23 +18,23 @@ use resp::reply::Reply;
 use session::ClientKind;
 use structures::number;
 
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::run::Executor;
 use crate::run::admission;
 use crate::users::vocabulary;
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("acl|cat", cat),
-    world("acl|deluser", deluser),
+    global("acl|deluser", deluser),
     free("acl|dryrun", dryrun),
     free("acl|genpass", genpass),
     free("acl|getuser", getuser),
     free("acl|help", super::help::help),
     free("acl|list", list),
-    world("acl|load", file::load),
+    global("acl|load", file::load),
     free("acl|log", log::log),
     free("acl|save", file::save),
-    world("acl|setuser", setuser),
+    global("acl|setuser", setuser),
     free("acl|users", users),
     free("acl|whoami", whoami),
 ];
@@ -45,7 +45,7 @@ pub(crate) fn words<'s>(executor: &mut Executor<'s>) -> Vocabulary<'s> {
 }
 
 fn whoami(call: &mut Call<'_, '_>) -> Done {
-    let user = call.client.card.texts.lock().user.clone();
+    let user = call.client.info.texts.lock().user.clone();
     call.client.out.bulk(&user);
     Ok(())
 }
@@ -101,26 +101,26 @@ fn replace(call: &mut Call<'_, '_>, users: Users) {
     let published = users.clone();
     call.executor.publish_control(|control| control.users = published);
     let server = call.executor.server;
-    for card in server.clients.cards.all() {
-        let name = card.texts.lock().user.clone();
+    for info in server.clients.connected.all() {
+        let name = info.texts.lock().user.clone();
         let (Some(old), new) = (before.named(&name), users.named(&name)) else { continue };
         let stays = match new {
-            _ if card.kind() == ClientKind::Primary => true,
+            _ if info.kind() == ClientKind::Primary => true,
             None => false,
-            Some(_) if card.kind() != ClientKind::PubSub => true,
-            Some(new) => new.channels_left(old).is_none_or(|left| keeps_channels(call.executor, card.id, &left)),
+            Some(_) if info.kind() != ClientKind::PubSub => true,
+            Some(new) => new.channels_left(old).is_none_or(|left| keeps_channels(call.executor, info.id, &left)),
         };
         if stays {
             continue;
         }
-        if card.id == call.client.id() {
+        if info.id == call.client.id() {
             if new.is_none() {
                 server.clients.become_user(call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
                 call.client.authenticated = false;
             }
             call.client.close_after_reply = true;
         } else {
-            server.kill(&card);
+            server.kill(&info);
         }
     }
 }

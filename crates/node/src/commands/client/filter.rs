@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{ClientCard, ClientKind, Flag};
+use session::{ClientInfo, ClientKind, Flag};
 use structures::number;
 
 use super::line;
@@ -98,13 +98,13 @@ impl Filter {
     }
 
     /// Whether a client is meant. `me` is the caller's id, `now` the time in ms.
-    pub fn matches(&self, card: &ClientCard, me: u64, now: i64) -> bool {
+    pub fn matches(&self, info: &ClientInfo, me: u64, now: i64) -> bool {
         let seconds = |since: i64| (now - since) / 1000;
-        !(self.skip_me && card.id == me)
-            && (self.max_age == 0 || seconds(card.created) >= self.max_age)
-            && (self.idle == 0 || seconds(card.last_seen.load(Ordering::Relaxed)) >= self.idle)
-            && self.is.all(card)
-            && !self.not.any(card)
+        !(self.skip_me && info.id == me)
+            && (self.max_age == 0 || seconds(info.created) >= self.max_age)
+            && (self.idle == 0 || seconds(info.last_seen.load(Ordering::Relaxed)) >= self.idle)
+            && self.is.all(info)
+            && !self.not.any(info)
     }
 }
 
@@ -142,53 +142,53 @@ impl Side {
     }
 
     /// What each filter that was given says of a client.
-    fn verdicts(&self, card: &ClientCard) -> impl Iterator<Item = bool> {
-        let texts = card.texts.lock();
+    fn verdicts(&self, info: &ClientInfo) -> impl Iterator<Item = bool> {
+        let texts = info.texts.lock();
         let same = |wanted: &Option<Vec<u8>>, text: &[u8]| wanted.as_ref().map(|w| w == text);
         // An address is written out only for who asks for one.
-        let at = |wanted: &Option<Vec<u8>>, text: fn(&ClientCard) -> String| {
-            wanted.as_ref().map(|w| *w == text(card).into_bytes())
+        let at = |wanted: &Option<Vec<u8>>, text: fn(&ClientInfo) -> String| {
+            wanted.as_ref().map(|w| *w == text(info).into_bytes())
         };
         // A name that was never given is not even equal to the empty one.
         let named = |wanted: &Option<Vec<u8>>, text: &[u8]| wanted.as_ref().map(|w| !text.is_empty() && w == text);
         [
-            self.ids.as_ref().map(|ids| ids.contains(&(card.id as i64))),
-            self.kind.map(|kind| kind == card.kind()),
-            at(&self.addr, ClientCard::address),
-            at(&self.laddr, ClientCard::local_address),
+            self.ids.as_ref().map(|ids| ids.contains(&(info.id as i64))),
+            self.kind.map(|kind| kind == info.kind()),
+            at(&self.addr, ClientInfo::address),
+            at(&self.laddr, ClientInfo::local_address),
             same(&self.user, &texts.user),
-            self.flags.as_ref().map(|flags| has_flags(card, flags)),
+            self.flags.as_ref().map(|flags| has_flags(info, flags)),
             named(&self.name, &texts.name),
             named(&self.lib_name, &texts.lib_name),
             named(&self.lib_ver, &texts.lib_ver),
-            self.db.map(|db| db == card.db.load(Ordering::Relaxed)),
-            self.capa.as_ref().map(|capa| capa.is_empty() || card.is(Flag::CapaRedirect)),
-            self.ip.as_ref().map(|ip| has_ip(card, ip)),
+            self.db.map(|db| db == info.db.load(Ordering::Relaxed)),
+            self.capa.as_ref().map(|capa| capa.is_empty() || info.is(Flag::CapaRedirect)),
+            self.ip.as_ref().map(|ip| has_ip(info, ip)),
         ]
         .into_iter()
         .flatten()
     }
 
-    fn all(&self, card: &ClientCard) -> bool {
-        self.verdicts(card).all(|verdict| verdict)
+    fn all(&self, info: &ClientInfo) -> bool {
+        self.verdicts(info).all(|verdict| verdict)
     }
 
-    fn any(&self, card: &ClientCard) -> bool {
-        self.verdicts(card).any(|verdict| verdict)
+    fn any(&self, info: &ClientInfo) -> bool {
+        self.verdicts(info).any(|verdict| verdict)
     }
 }
 
-fn has_flags(card: &ClientCard, wanted: &[u8]) -> bool {
-    let shown = line::flags(card);
+fn has_flags(info: &ClientInfo, wanted: &[u8]) -> bool {
+    let shown = line::flags(info);
     wanted.iter().all(|letter| match letter {
         // A monitor counts as a replica here, though its line does not show it.
-        b'S' => card.is(Flag::Replica) || card.is(Flag::Monitor),
+        b'S' => info.is(Flag::Replica) || info.is(Flag::Monitor),
         letter => shown.as_bytes().contains(letter),
     })
 }
 
-fn has_ip(card: &ClientCard, ip: &[u8]) -> bool {
-    card.addr.is_some_and(|addr| addr.port() != 0 && addr.ip().to_canonical().to_string().as_bytes() == ip)
+fn has_ip(info: &ClientInfo, ip: &[u8]) -> bool {
+    info.addr.is_some_and(|addr| addr.port() != 0 && addr.ip().to_canonical().to_string().as_bytes() == ip)
 }
 
 fn kind(name: &[u8]) -> Result<ClientKind, Error> {

@@ -1,6 +1,6 @@
 //! CLIENT: what connections say about themselves, and what may be done with others'.
 //!
-//! What is read of other clients stands in their cards, and what is told them goes by letter, so no subcommand waits for
+//! What is read of other clients stands in their info, and what is told them goes by message, so no subcommand waits for
 //! another thread. A client that was killed is gone from every list when the reply leaves, and executes nothing more,
 //! though its socket may be closed a moment later.
 
@@ -13,7 +13,7 @@ use session::{Flag, ReplyMode};
 use structures::number;
 
 use super::connection::check_name;
-use super::{Call, ControlBinding, Done, free, world};
+use super::{Call, ControlBinding, Done, free, global};
 use crate::clients::line;
 use filter::Filter;
 
@@ -31,14 +31,14 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("client|list", list),
     free("client|no-evict", no_evict),
     free("client|no-touch", no_touch),
-    world("client|pause", pause::pause),
+    global("client|pause", pause::pause),
     free("client|reply", reply),
     free("client|setinfo", setinfo),
     free("client|setname", setname),
     free("client|tracking", tracking::tracking),
     free("client|trackinginfo", tracking::trackinginfo),
     free("client|unblock", unblock),
-    world("client|unpause", pause::unpause),
+    global("client|unpause", pause::unpause),
 ];
 
 fn id(call: &mut Call<'_, '_>) -> Done {
@@ -47,7 +47,7 @@ fn id(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn getname(call: &mut Call<'_, '_>) -> Done {
-    let name = call.client.card.texts.lock().name.clone();
+    let name = call.client.info.texts.lock().name.clone();
     match name.is_empty() {
         true => call.client.out.null(),
         false => call.client.out.bulk(&name),
@@ -58,14 +58,14 @@ fn getname(call: &mut Call<'_, '_>) -> Done {
 fn setname(call: &mut Call<'_, '_>) -> Done {
     let name = call.args.at(2);
     check_name(name)?;
-    call.client.card.texts.lock().name = name.to_vec();
+    call.client.info.texts.lock().name = name.to_vec();
     call.client.out.ok();
     Ok(())
 }
 
 fn setinfo(call: &mut Call<'_, '_>) -> Done {
     let (attribute, value) = (call.args.at(2), call.args.at(3));
-    let mut texts = call.client.card.texts.lock();
+    let mut texts = call.client.info.texts.lock();
     let place = match attribute.to_ascii_lowercase().as_slice() {
         b"lib-name" => &mut texts.lib_name,
         b"lib-ver" => &mut texts.lib_ver,
@@ -79,7 +79,7 @@ fn setinfo(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn info(call: &mut Call<'_, '_>) -> Done {
-    let line = call.executor.server.client_line(&call.client.card, false) + "\n";
+    let line = call.executor.server.client_line(&call.client.info, false) + "\n";
     call.client.out.verbatim(b"txt", line.as_bytes());
     Ok(())
 }
@@ -93,8 +93,8 @@ fn list(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let (me, now) = (call.client.id(), server.engine.now().0);
     let mut text = String::with_capacity(1024);
-    for card in server.clients.cards.all().iter().filter(|card| filter.matches(card, me, now)) {
-        line::add_line(&mut text, &server.registry, now, card, false);
+    for info in server.clients.connected.all().iter().filter(|info| filter.matches(info, me, now)) {
+        line::add_line(&mut text, &server.registry, now, info, false);
         text.push('\n');
     }
     call.client.out.verbatim(b"txt", text.as_bytes());
@@ -109,12 +109,12 @@ fn kill(call: &mut Call<'_, '_>) -> Done {
     };
     let (me, now) = (call.client.id(), call.executor.server.engine.now().0);
     let mut killed = 0;
-    for card in call.executor.server.clients.cards.all().iter().filter(|card| filter.matches(card, me, now)) {
-        if card.id == me {
+    for info in call.executor.server.clients.connected.all().iter().filter(|info| filter.matches(info, me, now)) {
+        if info.id == me {
             call.client.close_after_reply = true;
             killed += 1;
         } else {
-            killed += i64::from(call.executor.server.kill(card));
+            killed += i64::from(call.executor.server.kill(info));
         }
     }
     match (old_form, killed) {
@@ -136,7 +136,7 @@ fn unblock(call: &mut Call<'_, '_>) -> Done {
     }
     let id = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let server = call.executor.server;
-    let ended = server.clients.cards.get(id as u64).is_some_and(|card| server.unblock(&card, error));
+    let ended = server.clients.connected.get(id as u64).is_some_and(|info| server.unblock(&info, error));
     call.client.out.integer(i64::from(ended));
     Ok(())
 }
@@ -164,7 +164,7 @@ fn switch(call: &mut Call<'_, '_>, flag: Flag) -> Done {
         b"off" => false,
         _ => return Err(error::common::SYNTAX),
     };
-    call.client.card.set(flag, on);
+    call.client.info.set(flag, on);
     call.client.out.ok();
     Ok(())
 }
@@ -201,7 +201,7 @@ fn durability(call: &mut Call<'_, '_>) -> Done {
 fn capa(call: &mut Call<'_, '_>) -> Done {
     for word in call.args.from(2).iter() {
         if word.eq_ignore_ascii_case(b"redirect") {
-            call.client.card.set(Flag::CapaRedirect, true);
+            call.client.info.set(Flag::CapaRedirect, true);
         }
     }
     call.client.out.ok();

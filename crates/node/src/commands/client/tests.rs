@@ -99,7 +99,7 @@ fn a_killed_client_takes_nothing() {
     let a = node.connect();
     let b = node.connect_to(1, "127.0.0.1:7000");
     assert_eq!(node.say(b, "BLPOP k 0"), "");
-    // The letter to its thread is not read before the push.
+    // The message to its thread is not read before the push.
     node.feed(a, b"CLIENT KILL ID 2\r\nLPUSH k v\r\n");
     node.settle();
     node.close(b);

@@ -60,7 +60,7 @@ pub(super) fn tracking(call: &mut Call<'_, '_>) -> Done {
 /// The client that is to hear. It must be there now, though it may be gone later.
 fn redirect(server: &Server, id: &[u8]) -> Result<u64, Error> {
     let id = number::parse_i64(id).ok_or(error::common::NOT_INTEGER)?;
-    match u64::try_from(id).ok().filter(|id| server.clients.cards.get(*id).is_some()) {
+    match u64::try_from(id).ok().filter(|id| server.clients.connected.get(*id).is_some()) {
         Some(id) => Ok(id),
         None => Err(error::client::REDIRECT_NO_CLIENT),
     }
@@ -115,7 +115,7 @@ pub(super) fn caching(call: &mut Call<'_, '_>) -> Done {
 
 /// Who hears in this client's place: 0 nobody, -1 it keeps no copies.
 fn redirection(client: &Client) -> i64 {
-    client.tracks.as_ref().map_or(-1, |_| client.card.redirect.load(Ordering::Relaxed) as i64)
+    client.tracks.as_ref().map_or(-1, |_| client.info.redirect.load(Ordering::Relaxed) as i64)
 }
 
 pub(super) fn getredir(call: &mut Call<'_, '_>) -> Done {
@@ -140,8 +140,8 @@ pub(super) fn trackinginfo(call: &mut Call<'_, '_>) -> Done {
             flags.push(choice);
             flags.extend(tracks.caching.then_some(said));
         }
-        flags.extend(client.card.is(Flag::NoLoop).then_some(&b"noloop"[..]));
-        flags.extend(client.card.is(Flag::BrokenRedirect).then_some(&b"broken_redirect"[..]));
+        flags.extend(client.info.is(Flag::NoLoop).then_some(&b"noloop"[..]));
+        flags.extend(client.info.is(Flag::BrokenRedirect).then_some(&b"broken_redirect"[..]));
     }
     let redirect = redirection(client);
     let out = &mut client.out;

@@ -33,14 +33,14 @@ pub(super) fn info(call: &mut Call<'_, '_>) -> Done {
 }
 
 pub(super) fn nodes(call: &mut Call<'_, '_>) -> Done {
-    let who = asker(&call.client.card);
+    let who = asker(&call.client.info);
     let text = node(call)?.ask(|machine| machine.nodes_text(who));
     call.client.out.verbatim(b"txt", &text);
     Ok(())
 }
 
 pub(super) fn replicas(call: &mut Call<'_, '_>) -> Done {
-    let who = asker(&call.client.card);
+    let who = asker(&call.client.info);
     let lines = node(call)?.ask(|machine| machine.replicas_text(call.args.at(2), who))?;
     call.client.out.array(lines.len());
     lines.iter().for_each(|line| call.client.out.bulk(line));
@@ -58,7 +58,7 @@ pub(super) fn slots(call: &mut Call<'_, '_>) -> Done {
     node(call)?;
     let control = call.executor.control();
     let view = control.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
-    let who = asker(&call.client.card);
+    let who = asker(&call.client.info);
     let out = &mut call.client.out;
     let ranges = view.ranges();
     out.array(ranges.len());
@@ -101,7 +101,7 @@ fn write_node(out: &mut Reply, view: &View, node: &ViewNode, who: ::cluster::Ask
 }
 
 pub(super) fn shards(call: &mut Call<'_, '_>) -> Done {
-    let who = asker(&call.client.card);
+    let who = asker(&call.client.info);
     let shards = node(call)?.ask(|machine| machine.shards(who));
     let out = &mut call.client.out;
     out.array(shards.len());

@@ -10,7 +10,7 @@ use crate::server::LogLevel;
 
 /// Notes in the log what a user wants, and who.
 fn note(call: &mut Call<'_, '_>, what: impl FnOnce(&str) -> String) {
-    let who = call.executor.server.describe(&call.client.card);
+    let who = call.executor.server.describe(&call.client.info);
     call.executor.server.host.log(LogLevel::Notice, &what(&who));
 }
 
@@ -65,7 +65,7 @@ pub(super) fn replicate(call: &mut Call<'_, '_>) -> Done {
 pub(super) fn failover(call: &mut Call<'_, '_>) -> Done {
     node(call)?;
     let args = call.args;
-    let from_primary = call.client.card.is(Flag::Primary);
+    let from_primary = call.client.info.is(Flag::Primary);
     let (mut mode, mut replica) = (FailoverMode::Plain, None);
     let mut at = 2;
     while let Some(word) = args.get(at) {

@@ -69,7 +69,7 @@ pub(super) fn syncslots(call: &mut Call<'_, '_>) -> Done {
         "ESTABLISH" if !call.executor.in_exec() => {
             let client = call.client.id();
             super::change(call, |machine, now, _, out| machine.establish_import(now, client, &words, out))?;
-            call.client.card.set(Flag::SlotImport, true);
+            call.client.info.set(Flag::SlotImport, true);
             call.client.out.ok();
         }
         // Valkey does not reply, which is how a source tells the two apart.

@@ -18,7 +18,7 @@ use resp::error::{self, Error};
 use session::Flag;
 use structures::number;
 
-use super::{Call, ControlBinding, Done, cursor, free, world};
+use super::{Call, ControlBinding, Done, cursor, free, global};
 use crate::cluster::ClusterNode;
 use crate::run::slot_keys::HeldKeys;
 
@@ -30,43 +30,43 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("asking", asking),
     free("readonly", |call| reads_anywhere(call, true)),
     free("readwrite", |call| reads_anywhere(call, false)),
-    world("cluster|addslots", slots::addslots),
-    world("cluster|addslotsrange", slots::addslotsrange),
+    global("cluster|addslots", slots::addslots),
+    global("cluster|addslotsrange", slots::addslotsrange),
     free("cluster|aside", aside::aside),
-    world("cluster|bumpepoch", manage::bumpepoch),
-    world("cluster|cancelslotmigrations", migration::cancelslotmigrations),
+    global("cluster|bumpepoch", manage::bumpepoch),
+    global("cluster|cancelslotmigrations", migration::cancelslotmigrations),
     free("cluster|count-failure-reports", describe::count_failure_reports),
     slot("cluster|countkeysinslot", slots::countkeysinslot),
-    world("cluster|delslots", slots::delslots),
-    world("cluster|delslotsrange", slots::delslotsrange),
-    world("cluster|failover", manage::failover),
-    world("cluster|flushslot", slots::flushslot),
-    world("cluster|flushslots", slots::flushslots),
-    world("cluster|forget", manage::forget),
+    global("cluster|delslots", slots::delslots),
+    global("cluster|delslotsrange", slots::delslotsrange),
+    global("cluster|failover", manage::failover),
+    global("cluster|flushslot", slots::flushslot),
+    global("cluster|flushslots", slots::flushslots),
+    global("cluster|forget", manage::forget),
     slot("cluster|getkeysinslot", slots::getkeysinslot),
     free("cluster|getslotmigrations", migration::getslotmigrations),
     free("cluster|help", help),
     free("cluster|info", describe::info),
     free("cluster|keyslot", keyslot),
     free("cluster|links", describe::links),
-    world("cluster|meet", manage::meet),
-    world("cluster|migrateslots", migration::migrateslots),
+    global("cluster|meet", manage::meet),
+    global("cluster|migrateslots", migration::migrateslots),
     free("cluster|myid", describe::myid),
     free("cluster|myshardid", describe::myshardid),
     free("cluster|nodes", describe::nodes),
     free("cluster|replicas", describe::replicas),
-    world("cluster|replicate", manage::replicate),
-    world("cluster|reset", manage::reset),
-    world("cluster|saveconfig", manage::saveconfig),
-    world("cluster|set-config-epoch", manage::set_config_epoch),
-    world("cluster|setslot", slots::setslot),
+    global("cluster|replicate", manage::replicate),
+    global("cluster|reset", manage::reset),
+    global("cluster|saveconfig", manage::saveconfig),
+    global("cluster|set-config-epoch", manage::set_config_epoch),
+    global("cluster|setslot", slots::setslot),
     free("cluster|shards", describe::shards),
     free("cluster|slaves", describe::replicas),
     cursor("cluster|slot-stats", slot_stats::slot_stats),
     free("cluster|slots", describe::slots),
-    world("cluster|syncslots", migration::syncslots),
+    global("cluster|syncslots", migration::syncslots),
     cursor("clusterscan", clusterscan),
-    world("trimslots", migration::trimslots),
+    global("trimslots", migration::trimslots),
 ];
 
 /// Within a transaction or a script; elsewhere it goes from shard to shard (`run/scan.rs`).
@@ -79,7 +79,7 @@ fn node<'s>(call: &Call<'_, 's>) -> Result<&'s ClusterNode, Error> {
     call.executor.server.cluster.as_ref().ok_or(error::cluster::DISABLED)
 }
 
-/// Lets the machine do something, and carries out what it asks for. The lease has the world.
+/// Lets the machine do something, and carries out what it asks for. The lease has the global lock.
 fn change<R>(
     call: &mut Call<'_, '_>,
     f: impl FnOnce(&mut Cluster, UnixMillis, &dyn ::cluster::Keys, &mut Outbox) -> Result<R, Error>,
@@ -119,7 +119,7 @@ fn asking(call: &mut Call<'_, '_>) -> Done {
 /// Whether a replica may answer reads of this client. It is noted outside of a cluster too, as in the peers, so that
 /// clients can say it without asking first.
 fn reads_anywhere(call: &mut Call<'_, '_>, on: bool) -> Done {
-    call.client.card.set(Flag::ReadOnly, on);
+    call.client.info.set(Flag::ReadOnly, on);
     call.client.out.ok();
     Ok(())
 }

@@ -124,7 +124,7 @@ pub(super) fn getkeysinslot(call: &mut Call<'_, '_>) -> Done {
 
 pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     let node = node(call)?;
-    let from_primary = call.client.card.is(Flag::Primary);
+    let from_primary = call.client.info.is(Flag::Primary);
     if call.executor.control().is_replica() && !from_primary {
         return Err(error::cluster::SETSLOT_ON_REPLICA);
     }
@@ -156,7 +156,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             let deadline = (timeout > 0).then(|| keyspace::UnixMillis(server.engine.now().0.saturating_add(timeout)));
             let args = call.args.to_owned_args();
             call.client.waiting = Waiting::Replicated { args, wanted: online as i64, offset, deadline };
-            call.client.card.set(Flag::Blocked, true);
+            call.client.info.set(Flag::Blocked, true);
             call.executor.pending.wants_acks = true;
             return Ok(());
         }

@@ -14,9 +14,9 @@ mod switches;
 
 use resp::error;
 
-use super::{Call, ControlBinding, Done, world};
+use super::{Call, ControlBinding, Done, global};
 
-pub(super) const TABLE: &[ControlBinding] = &[world("debug", debug)];
+pub(super) const TABLE: &[ControlBinding] = &[global("debug", debug)];
 
 /// One subcommand.
 struct Sub {

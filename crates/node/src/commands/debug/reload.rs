@@ -1,6 +1,6 @@
 //! DEBUG RELOAD, LOADAOF: what a restart would bring back.
 //!
-//! The command has the world from the beginning to the end, so nobody sees half of the data, and no change falls between
+//! The command has the global lock from the beginning to the end, so nobody sees half of the data, and no change falls between
 //! what is written and what is read. The stream goes on where it was: replicas notice nothing.
 
 use persistence::load::{Options, Reader};

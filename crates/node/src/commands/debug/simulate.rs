@@ -88,14 +88,14 @@ fn restart(call: &mut Call<'_, '_>) -> Done {
         Err(e) if e != error::config::NO_FILE => return Err(e),
         _ => {}
     }
-    let who = call.executor.server.describe(&call.client.card);
+    let who = call.executor.server.describe(&call.client.info);
     call.client.waiting = Waiting::Action;
-    call.client.card.set(Flag::Blocked, true);
+    call.client.info.set(Flag::Blocked, true);
     shutdown::request(call.executor.server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
     Ok(())
 }
 
-/// Nobody else runs meanwhile: the caller has the world, and every thread stops before its next event.
+/// Nobody else runs meanwhile: the caller has the global lock, and every thread stops before its next event.
 fn sleep(call: &mut Call<'_, '_>) -> Done {
     let seconds = number::parse_f64(call.args.at(2)).unwrap_or(0.0);
     if let Ok(time) = Duration::try_from_secs_f64(seconds.max(0.0)) {
@@ -105,7 +105,7 @@ fn sleep(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// Shows what a long unit does for others.
+/// Shows what a long operation does for others.
 fn spin(call: &mut Call<'_, '_>) -> Done {
     let millis = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let until = call.executor.server.engine.clock().nanos() + millis.max(0) as u64 * 1_000_000;

@@ -65,7 +65,7 @@ fn labels(text: &mut String, samples: &[Sample], now: i64) {
     }
 }
 
-/// How long ago something was, in the largest unit that fits.
+/// How long ago something was, in the largest operation that fits.
 fn age(seconds: i64) -> String {
     match seconds.max(0) {
         seconds @ 0..60 => format!("{seconds}s"),

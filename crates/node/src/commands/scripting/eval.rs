@@ -7,18 +7,18 @@ use structures::number;
 
 use crate::busy::About;
 use crate::cluster::route;
-use crate::commands::{Call, ControlBinding, Done, world};
+use crate::commands::{Call, ControlBinding, Done, global};
 use crate::run::script::rules::{arguments, rules};
 use crate::run::script::{Calls, End, debug};
 use stats::add;
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
-    world("eval", |call| monitored(call, eval)),
-    world("eval_ro", |call| monitored(call, eval)),
-    world("evalsha", |call| monitored(call, evalsha)),
-    world("evalsha_ro", |call| monitored(call, evalsha)),
-    world("fcall", |call| monitored(call, fcall)),
-    world("fcall_ro", |call| monitored(call, fcall)),
+    global("eval", |call| monitored(call, eval)),
+    global("eval_ro", |call| monitored(call, eval)),
+    global("evalsha", |call| monitored(call, evalsha)),
+    global("evalsha_ro", |call| monitored(call, evalsha)),
+    global("fcall", |call| monitored(call, fcall)),
+    global("fcall_ro", |call| monitored(call, fcall)),
 ];
 
 enum Callee<'f> {

@@ -7,18 +7,18 @@ use resp::reply::Reply;
 use script::{Libraries, Present};
 use structures::glob;
 
-use crate::busy::LongUnit;
-use crate::commands::{Call, ControlBinding, Done, free, world};
+use crate::busy::LongOperation;
+use crate::commands::{Call, ControlBinding, Done, free, global};
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
-    world("function|delete", delete),
+    global("function|delete", delete),
     free("function|dump", dump),
-    world("function|flush", flush),
+    global("function|flush", flush),
     free("function|help", help),
     free("function|kill", kill),
     free("function|list", list),
-    world("function|load", load),
-    world("function|restore", restore),
+    global("function|load", load),
+    global("function|restore", restore),
     free("function|stats", stats),
 ];
 
@@ -161,7 +161,7 @@ fn end_library(out: &mut Reply, code: &[u8], with_code: bool) {
 fn stats(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let running = server.busy.first();
-    if running.as_ref().is_some_and(|unit| !unit.about.is_function) {
+    if running.as_ref().is_some_and(|operation| !operation.about.is_function) {
         return Err(server.busy.refusal());
     }
     let now = server.engine.clock().nanos();
@@ -170,7 +170,7 @@ fn stats(call: &mut Call<'_, '_>) -> Done {
     out.map(2);
     out.bulk(b"running_script");
     match running {
-        Some(unit) => show_running(out, &unit, now),
+        Some(operation) => show_running(out, &operation, now),
         None => out.null(),
     }
     out.bulk(b"engines");
@@ -184,15 +184,15 @@ fn stats(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-fn show_running(out: &mut Reply, unit: &LongUnit, now: u64) {
+fn show_running(out: &mut Reply, operation: &LongOperation, now: u64) {
     out.map(3);
     out.bulk(b"name");
-    out.bulk(&unit.about.name);
+    out.bulk(&operation.about.name);
     out.bulk(b"command");
-    out.array(unit.about.command.len());
-    unit.about.command.iter().for_each(|word| out.bulk(word));
+    out.array(operation.about.command.len());
+    operation.about.command.iter().for_each(|word| out.bulk(word));
     out.bulk(b"duration_ms");
-    out.integer((now.saturating_sub(unit.began) / 1_000_000) as i64);
+    out.integer((now.saturating_sub(operation.began) / 1_000_000) as i64);
 }
 
 fn help(call: &mut Call<'_, '_>) -> Done {

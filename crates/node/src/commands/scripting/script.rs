@@ -2,12 +2,12 @@
 
 use resp::error::script as text;
 
-use crate::commands::{Call, ControlBinding, Done, free, world};
+use crate::commands::{Call, ControlBinding, Done, free, global};
 
 pub(in crate::commands) const TABLE: &[ControlBinding] = &[
     free("script|debug", crate::run::script::debug::debug),
     free("script|exists", exists),
-    world("script|flush", flush),
+    global("script|flush", flush),
     free("script|help", help),
     free("script|kill", kill),
     free("script|load", load),

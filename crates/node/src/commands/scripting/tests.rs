@@ -158,7 +158,7 @@ fn a_script_in_an_old_file_is_run_when_it_is_loaded() {
     let node = Node::start("");
     let mut executor = Executor::new(node.server, crate::commands::table(), 1);
     let mut attempt = executor.new_attempt(OwnTask::Load);
-    assert_eq!(executor.lease.take_world(&mut attempt), engine::lease::Taken::Yes);
+    assert_eq!(executor.lease.take_global_lock(&mut attempt), engine::lease::Taken::Yes);
     let script = args("EVAL redis.call('SET',KEYS[1],1)return{redis.call('INCR',KEYS[1])} 1 k");
     Replay::default().execute(&mut executor, script.as_args()).expect("it is run");
     assert!(executor.lease.space(keyspace::DbIndex(0)).exists(&node.server.engine.map.key(b"k")));

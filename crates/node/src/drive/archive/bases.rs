@@ -113,7 +113,7 @@ fn with_global_lock<R>(server: &Server, me: usize, work: impl FnOnce(&mut Execut
     let mut executor = Executor::with_wake(server, commands::table(), me, sleeper.clone());
     let mut attempt = executor.new_attempt(OwnTask::Save);
     loop {
-        match executor.lease.take_world(&mut attempt) {
+        match executor.lease.take_global_lock(&mut attempt) {
             Taken::Yes => break,
             Taken::Again => {}
             Taken::Parked => sleeper.sleep(),

@@ -26,7 +26,7 @@ pub fn save_snapshot(server: &Server, me: usize) -> Result<(), String> {
     let mut executor = Executor::with_wake(server, commands::table(), me, Sleeper::new());
     let mut attempt = executor.new_attempt(OwnTask::Save);
     for _ in 0..LOCK_ATTEMPTS {
-        if executor.lease.take_world(&mut attempt) == Taken::Yes {
+        if executor.lease.take_global_lock(&mut attempt) == Taken::Yes {
             let result = server.persistence.save_now(&mut executor.dataset());
             executor.lease.release();
             return result.map_err(|error| error.to_string());

@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// Replies to the waiting clients that `is_over` selects.
 fn answer(server: &Server, archive: &Archive, error: Option<resp::error::Error>, is_over: impl Fn(&Request) -> bool) {
     for Request { client, thread, .. } in archive.take_requests(is_over) {
-        server.clients.mailboxes[thread].post(session::Letter::Answered { client, error: error.clone(), offset: 0 });
+        server.clients.mailboxes[thread].post(session::Message::Answered { client, error: error.clone(), offset: 0 });
     }
 }
 

@@ -73,7 +73,7 @@ impl Executor<'_> {
         let Some(Debugging { is_sync: true, session: Some(_) }) = self.pending.debugging.remove(&client.id()) else {
             return;
         };
-        if self.lease.world().is_some() {
+        if self.lease.global().is_some() {
             return self.publish_control(|control| control.end_pause(PauseReason::Debugger));
         }
         self.later(Change::new(|control| control.end_pause(PauseReason::Debugger)));

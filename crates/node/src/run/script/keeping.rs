@@ -76,7 +76,7 @@ impl Keeping {
 impl Calls<'_, '_> {
     /// It is expected to run for long: its keys are noted from the start, the declared ones first.
     pub(crate) fn expect_long(&mut self, row: &Row, args: Args<'_>) {
-        let is_alone = self.executor.lease.world().is_some() || self.outer == Purpose::Exec;
+        let is_alone = self.executor.lease.global().is_some() || self.outer == Purpose::Exec;
         if !self.is_final && !is_alone && self.executor.scripts.beside == 0 && !self.executor.control().is_replica() {
             let server = self.executor.server;
             let keeping = Keeping { began: server.busy.queue.now(), ..Keeping::default() };
@@ -87,7 +87,7 @@ impl Calls<'_, '_> {
     /// At a look: if it runs for long, others are let run from now on.
     pub(super) fn make_way(&mut self) -> Result<(), Ended> {
         let steps = if self.keeping.is_some() { EXPECTED } else { LONG };
-        if self.watch.steps() < steps || self.is_final || self.is_trial || self.executor.lease.world().is_some() {
+        if self.watch.steps() < steps || self.is_final || self.is_trial || self.executor.lease.global().is_some() {
             return Ok(());
         }
         if self.executor.scripts.beside != 0 {
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn who_wants_the_world_waits_alone() {
+    fn who_wants_the_global_lock_waits_alone() {
         both("", |mut node, a, b| {
             let c = node.connect_to(b.thread, "127.0.0.1:7100");
             node.arrives(c, b"FLUSHALL\r\n");

@@ -1,4 +1,4 @@
-//! What a script asks of the server: each of its calls is judged and run, all of them as one unit.
+//! What a script asks of the server: each of its calls is judged and run, all of them as one operation.
 //!
 //! ```text
 //!   EVAL ─► redis.call ─► its shards, judge ─► perform ─┐        shards.rs: what it needs, and what happens if that is taken
@@ -31,7 +31,7 @@ pub(crate) mod withheld;
 
 use command::binding::Class;
 use command::row::Flags;
-use engine::unit::Published;
+use engine::operation::Published;
 use keyspace::DbIndex;
 use resp::args::Args;
 use resp::error::{Error, script as text};
@@ -94,7 +94,7 @@ pub(crate) struct Calls<'c, 's> {
     habits: &'c Habits,
     watch: Stopwatch<'s>,
     about: &'c dyn Fn() -> About,
-    /// The unit that has called the script.
+    /// The operation that has called the script.
     outer: Purpose,
     /// What it keeps if it runs for long.
     keeping: Option<Keeping>,
@@ -129,7 +129,7 @@ impl Executor<'_> {
     fn roll_back(&mut self, db: DbIndex) {
         self.scripts.unsent = Vec::new();
         let control = self.control();
-        self.within(&control, db, |unit| unit.rollback());
+        self.within(&control, db, |operation| operation.rollback());
     }
 }
 
@@ -144,7 +144,7 @@ impl<'c, 's> Calls<'c, 's> {
         meanwhile: &'c mut dyn Meanwhile,
         about: &'c dyn Fn() -> About,
     ) -> Self {
-        let mut client = Client::new(caller.card.clone(), caller.authenticated);
+        let mut client = Client::new(caller.info.clone(), caller.authenticated);
         (client.db, client.user, client.asking) = (caller.db, caller.user, caller.asking);
         client.write_offset = caller.write_offset;
         client.tracks = caller.tracks.clone();
@@ -156,12 +156,12 @@ impl<'c, 's> Calls<'c, 's> {
         }
         // What our primary has sent is never taken back: it is for it to decide.
         let is_final = outer.obeys()
-            || executor.present().config.scripting.lua_undo_limit == 0 && executor.lease.world().is_some();
+            || executor.present().config.scripting.lua_undo_limit == 0 && executor.lease.global().is_some();
         let provisional = executor.scripts.provisional;
         if !is_final && provisional.is_none() {
             executor.scratch.open();
         }
-        if is_final || executor.lease.world().is_some() {
+        if is_final || executor.lease.global().is_some() {
             executor.send_monitored();
         } else {
             executor.scripts.withheld.is_on = true;
@@ -232,7 +232,7 @@ impl<'c, 's> Calls<'c, 's> {
         // The commands of a killed script have run once, as in Redis.
         match self.ended {
             Some(End::Again(_)) => self.executor.scripts.withheld.discard(),
-            _ => self.executor.release_withheld(&self.client.card),
+            _ => self.executor.release_withheld(&self.client.info),
         }
         let Some(end) = self.ended.take() else {
             if !self.is_final {
@@ -265,7 +265,7 @@ impl<'c, 's> Calls<'c, 's> {
 
     fn keep(&mut self) {
         let control = self.executor.control();
-        self.executor.within(&control, self.client.db, |unit| unit.keep());
+        self.executor.within(&control, self.client.db, |operation| operation.keep());
     }
 
     /// Called every so often while the script computes: others are served if it runs for long.
@@ -311,7 +311,7 @@ impl<'c, 's> Calls<'c, 's> {
         }
         if self.is_trial
             && row.has(Flags::WRITE)
-            && matches!(self.executor.server.handlers.bound[id.index()], Bound::Data(_, Class::World))
+            && matches!(self.executor.server.handlers.bound[id.index()], Bound::Data(_, Class::Global))
         {
             self.refuse(&text::NOT_DEBUGGED);
             return Ok(());
@@ -381,7 +381,7 @@ impl Host for Calls<'_, '_> {
     }
 
     fn has_global_lock(&self) -> bool {
-        self.executor.lease.world().is_some()
+        self.executor.lease.global().is_some()
     }
 
     fn rerun_with_global_lock(&mut self) {

@@ -51,9 +51,9 @@ impl Executor<'_> {
     /// The last script has ended, so the transaction will not restart.
     pub(crate) fn confirm_provisional(&mut self, client: &Client) {
         self.scripts.provisional = None;
-        self.release_withheld(&client.card);
+        self.release_withheld(&client.info);
         let control = self.control();
-        self.within(&control, client.db, |unit| unit.keep());
+        self.within(&control, client.db, |operation| operation.keep());
         forward_unsent(self, client);
     }
 

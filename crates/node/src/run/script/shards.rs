@@ -56,15 +56,15 @@ impl Calls<'_, '_> {
         let Ready { id, row, args, .. } = *ready;
         let server = self.executor.server;
         let (class, clears) = match server.handlers.bound[id.index()] {
-            Bound::Data(_, class) => (class, class == Class::World && row.has(Flags::WRITE)),
+            Bound::Data(_, class) => (class, class == Class::Global && row.has(Flags::WRITE)),
             Bound::Control(_, Class::Free) if row.has_keys() => (Class::Keys, false),
             // It reports on the whole keyspace, and on statistics that a script withholds unless it has the global lock.
-            Bound::Control(..) if row.fullname == "info" => (Class::World, false),
+            Bound::Control(..) if row.fullname == "info" => (Class::Global, false),
             Bound::Control(_, class) => (class, false),
             Bound::Absent => return Ok(()),
         };
         let class = commands::class_of(class, &args);
-        if self.executor.lease.world().is_some() {
+        if self.executor.lease.global().is_some() {
             // What empties or exchanges whole databases is not taken back.
             return if clears && !self.is_final && !self.is_trial {
                 self.settle().or_else(|_| self.look())
@@ -135,7 +135,7 @@ impl Calls<'_, '_> {
         if self.is_trial || scratch.undo_bytes().is_none_or(|bytes| (bytes + queued) as u64 <= limit) {
             return Ok(());
         }
-        if self.executor.lease.world().is_none() {
+        if self.executor.lease.global().is_none() {
             return self.begin_again(&Shards::new(), true);
         }
         self.settle().or_else(|_| self.look())

@@ -13,7 +13,7 @@
 
 use command::registry::RowId;
 use keyspace::SpaceStats;
-use session::ClientCard;
+use session::ClientInfo;
 
 use crate::clients::monitor::Lines;
 use crate::run::Executor;
@@ -108,14 +108,14 @@ impl Executor<'_> {
     }
 
     /// Reports everything that a client's script has withheld, and withholds no longer.
-    pub(crate) fn release_withheld(&mut self, card: &ClientCard) {
+    pub(crate) fn release_withheld(&mut self, info: &ClientInfo) {
         self.send_monitored();
         if !std::mem::take(&mut self.scripts.withheld.is_on) {
             return;
         }
         for (id, tally) in &self.scripts.withheld.calls {
             tally.add_to(self.counters, *id);
-            crate::clients::count(&card.commands, tally.calls);
+            crate::clients::count(&info.commands, tally.calls);
         }
         self.counters.count_lookups(self.scripts.withheld.lookups);
         for report in std::mem::take(&mut self.scripts.withheld.reports) {

@@ -1,9 +1,9 @@
-//! A unit of execution: what runs atomically.
+//! An operation of execution: what runs atomically.
 //!
-//! One command, one EXEC, one script or one served blocked client. A unit has its shards, one `now`, and one log; it runs
+//! One command, one EXEC, one script or one served blocked client. An operation has its shards, one `now`, and one log; it runs
 //! its commands, then commits: one append to the journal, the events to their subscribers, and the clients that it has made
-//! ready. Each of those is a unit of its own, run under the same locks and journalled right behind, never inside the frame
-//! of the unit that woke it.
+//! ready. Each of those is an operation of its own, run under the same locks and journalled right behind, never inside the frame
+//! of the operation that woke it.
 //!
 //! ```text
 //!   locks held ─┬─ call ─┬─ call ─┬─ … ─┬─ commit: journal append ─┬─ events ─┬─ serve waiter ─┬─ … ─┬─ locks released
@@ -29,7 +29,7 @@ use value::Value;
 use self::footprint::Footprint;
 pub use self::messages::Published;
 
-/// What a unit gathers until it commits. An executor lends it to its units, one after the other; between the commands of
+/// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the commands of
 /// an EXEC it stays open.
 #[derive(Default, Debug)]
 pub struct Scratch {
@@ -39,24 +39,24 @@ pub struct Scratch {
     ready: Vec<(DbIndex, Box<[u8]>)>,
     dirty: u64,
     footprint: Footprint,
-    /// Bytes that this unit has appended.
+    /// Bytes that this operation has appended.
     logged: u64,
     /// The reply of the last command, if it is not there yet.
     later: Option<Later>,
-    /// What is needed to take back what the unit has done since `mark`, if that may be asked for.
+    /// What is needed to take back what the operation has done since `mark`, if that may be asked for.
     undo: Option<Box<Undo>>,
     mark: undo::Mark,
-    /// Serves the next unit.
+    /// Serves the next operation.
     spare_undo: Option<Box<Undo>>,
     /// What clients who keep copies have to hear.
     changes: Option<Box<Changes>>,
 }
 
 impl Scratch {
-    /// Begins a unit.
+    /// Begins an operation.
     #[inline(always)]
     pub fn begin(&mut self) {
-        self.effects.unit.clear();
+        self.effects.operation.clear();
         self.dirty = 0;
         self.logged = 0;
         self.footprint.begin();
@@ -73,7 +73,7 @@ impl Scratch {
         self.later = None;
     }
 
-    /// Releases the memory that large units have needed. No unit is in progress.
+    /// Releases the memory that large operations have needed. No operation is in progress.
     pub fn trim(&mut self) {
         const KEPT: usize = 256;
         self.events.shrink_to(KEPT);
@@ -81,7 +81,7 @@ impl Scratch {
         self.footprint.trim(KEPT);
         self.effects.events.shrink_to(KEPT);
         self.effects.ready.shrink_to(KEPT);
-        self.effects.unit.clear();
+        self.effects.operation.clear();
     }
 
     /// What is left of the last command's reply. It needs no shard.
@@ -90,10 +90,10 @@ impl Scratch {
         self.later.take()
     }
 
-    /// Whether the unit has nothing to commit so far.
+    /// Whether the operation has nothing to commit so far.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.effects.unit.is_empty()
+        self.effects.operation.is_empty()
             && !self.has_notifications()
             && self.ready.is_empty()
             && self.dirty == 0
@@ -103,23 +103,23 @@ impl Scratch {
     /// Adds a command that no handler has run (PUBLISH, SWAPDB). The caller has asked whether the log is read.
     pub fn log(&mut self, db: DbIndex, args: &[&[u8]], stream_only: bool) {
         let kind = if stream_only { Kind::StreamOnly } else { Kind::Command };
-        self.effects.unit.command(db, kind, args, None);
+        self.effects.operation.command(db, kind, args, None);
         self.cover_shards();
     }
 
-    /// The unit may read or write any key of its shards, not only those that its commands name.
+    /// The operation may read or write any key of its shards, not only those that its commands name.
     pub fn cover_shards(&mut self) {
         self.footprint.cover_shards();
     }
 
-    /// How many records the unit has so far.
+    /// How many records the operation has so far.
     pub fn records(&self) -> usize {
-        self.effects.unit.len()
+        self.effects.operation.len()
     }
 
     /// Nobody gets what was logged after so many records.
     pub fn withhold(&mut self, records: usize) {
-        self.effects.unit.truncate(records);
+        self.effects.operation.truncate(records);
     }
 
     /// Counts changes that no handler has counted.
@@ -138,13 +138,13 @@ impl Scratch {
     }
 }
 
-/// Where a unit's log goes. The journal implements it; so does a test that wants to look.
+/// Where an operation's log goes. The journal implements it; so does a test that wants to look.
 pub trait Sink {
     /// Whether anybody reads the log; if not, nothing is encoded.
     fn is_awake(&self) -> bool;
-    /// Appends what one unit logs and returns the offset of its end.
-    fn append(&self, unit: &journal::Unit) -> u64;
-    /// The offset of the end of the newest unit.
+    /// Appends what one operation logs and returns the offset of its end.
+    fn append(&self, operation: &journal::Operation) -> u64;
+    /// The offset of the end of the newest operation.
     fn end(&self) -> u64;
 }
 
@@ -153,8 +153,8 @@ impl Sink for Journal {
         Journal::is_awake(self)
     }
 
-    fn append(&self, unit: &journal::Unit) -> u64 {
-        Journal::append(self, unit).1.0
+    fn append(&self, operation: &journal::Operation) -> u64 {
+        Journal::append(self, operation).1.0
     }
 
     fn end(&self) -> u64 {
@@ -162,13 +162,13 @@ impl Sink for Journal {
     }
 }
 
-/// What a unit needs from its surroundings when it commits.
+/// What an operation needs from its surroundings when it commits.
 pub trait Hooks {
     /// The time of this moment, for those who are served.
     fn now(&mut self) -> UnixMillis;
     /// Publishes keyspace events.
     fn publish(&mut self, events: &[Event], offset: u64);
-    /// Delivers a message that the unit has published.
+    /// Delivers a message that the operation has published.
     fn deliver(&mut self, _message: &Published, _offset: u64) {}
     /// The latest time, in microseconds, that any client has been given.
     fn latest_micros(&self) -> i64 {
@@ -188,7 +188,7 @@ pub trait Hooks {
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64);
     /// A blocked client has read keys.
     fn has_read(&mut self, _waiter: &WaitEntry, _space: &mut Space<'_>) {}
-    /// Tells clients who keep copies what has changed. `by`: the blocked client that was served; without one it was the unit itself.
+    /// Tells clients who keep copies what has changed. `by`: the blocked client that was served; without one it was the operation itself.
     fn changed(&mut self, _changes: Changes, _offset: u64, _by: Option<&WaitEntry>) {}
     /// Frees values in the background.
     fn free(&mut self, garbage: Vec<Value>);
@@ -196,7 +196,7 @@ pub trait Hooks {
     fn free_dbs(&mut self, detached: Vec<Db>);
     /// Writes a line to the log.
     fn log(&mut self, _line: &str) {}
-    /// Adds a unit's lookups to the thread's counters.
+    /// Adds an operation's lookups to the thread's counters.
     fn count(&mut self, stats: SpaceStats);
 }
 
@@ -222,19 +222,19 @@ pub struct Call<'c> {
     pub env: &'c Env,
 }
 
-/// What a committed unit leaves behind.
+/// What a committed operation leaves behind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Committed {
-    /// Replies to what this unit has read or written may leave when the journal has reached this offset.
+    /// Replies to what this operation has read or written may leave when the journal has reached this offset.
     pub hold: u64,
-    /// The end of the unit's own records; `None` when it appended nothing.
+    /// The end of the operation's own records; `None` when it appended nothing.
     pub end: Option<u64>,
     /// Bytes of the log, of those who were served too; a SELECT that the journal puts before them is not counted.
     pub logged: u64,
 }
 
-/// A unit at work.
-pub struct Unit<'u> {
+/// An operation at work.
+pub struct Operation<'u> {
     /// The keyspace as it sees it.
     pub space: Space<'u>,
     sink: &'u dyn Sink,
@@ -242,27 +242,27 @@ pub struct Unit<'u> {
     random: &'u mut Random,
 }
 
-impl<'u> Unit<'u> {
-    /// Begins a unit over the shards of `space`.
+impl<'u> Operation<'u> {
+    /// Begins an operation over the shards of `space`.
     pub fn begin(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
         scratch.begin();
         Self::resume(space, sink, scratch, random)
     }
 
-    /// Goes on with the unit that `scratch` holds.
+    /// Goes on with the operation that `scratch` holds.
     #[inline(always)]
     pub fn resume(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
-        let mut unit = Unit { space, sink, scratch, random };
-        if unit.space.clock.lfu {
-            unit.space.coin = unit.random.draw() as u32;
+        let mut operation = Operation { space, sink, scratch, random };
+        if operation.space.clock.lfu {
+            operation.space.coin = operation.random.draw() as u32;
         }
-        if unit.scratch.undo.is_some() {
-            std::mem::swap(&mut unit.space.undo, &mut unit.scratch.undo);
+        if operation.scratch.undo.is_some() {
+            std::mem::swap(&mut operation.space.undo, &mut operation.scratch.undo);
         }
-        unit
+        operation
     }
 
-    /// Interrupts the unit: what it has gathered stays in its scratch.
+    /// Interrupts the operation: what it has gathered stays in its scratch.
     #[inline(always)]
     pub fn suspend(&mut self, hooks: &mut dyn Hooks) {
         if let Some(changes) = self.space.changes.take() {
@@ -275,7 +275,7 @@ impl<'u> Unit<'u> {
     #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
         let Scratch { effects, events, ready, dirty, later, footprint, .. } = &mut *self.scratch;
-        let records = effects.unit.len();
+        let records = effects.operation.len();
         let mark = reply.mark();
         effects.begin(&call.args, self.sink.is_awake());
         self.space.wanted = call.env.wanted();
@@ -297,12 +297,12 @@ impl<'u> Unit<'u> {
         let first = effects.settle(self.space.db, call.row, &call.args);
         if !self.space.expired.is_empty() {
             // Keys whose time had come: their end comes before what the command has done.
-            let own = effects.unit.len();
-            note_expired(&mut self.space, &mut effects.unit, events, ready, call.env, self.sink.is_awake());
-            effects.unit.bring_forward(own, first);
+            let own = effects.operation.len();
+            note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.sink.is_awake());
+            effects.operation.bring_forward(own, first);
         }
         if call.env.offsets_by_key {
-            footprint.trace_call(&self.space, call, effects.unit.len() != records);
+            footprint.trace_call(&self.space, call, effects.operation.len() != records);
         }
         let result = match done {
             Ok(()) => Ok(()),
@@ -338,7 +338,7 @@ impl<'u> Unit<'u> {
 
     /// The log is a run of independent commands, not a transaction.
     pub fn unframed(&mut self) {
-        self.scratch.effects.unit.unframed = true;
+        self.scratch.effects.operation.unframed = true;
     }
 
     /// Deletes the key if its time has come (the active expiry cycle).
@@ -349,7 +349,7 @@ impl<'u> Unit<'u> {
             let awake = self.sink.is_awake();
             let Scratch { effects, events, ready, dirty, .. } = &mut *self.scratch;
             *dirty += 1;
-            note_expired(&mut self.space, &mut effects.unit, events, ready, env, awake);
+            note_expired(&mut self.space, &mut effects.operation, events, ready, env, awake);
         }
         gone
     }
@@ -370,7 +370,7 @@ impl<'u> Unit<'u> {
             if self.sink.is_awake() {
                 let head = [&b"HDEL"[..], key.bytes];
                 let words: Vec<&[u8]> = head.into_iter().chain(gone.names.iter().map(Vec::as_slice)).collect();
-                effects.unit.command(db, Kind::Command, &words, None);
+                effects.operation.command(db, Kind::Command, &words, None);
             }
             if env.notify & class::EXPIRED != 0 || env.tells_fields() {
                 let fields = if env.tells_fields() { gone.names } else { Vec::new() };
@@ -402,7 +402,7 @@ impl<'u> Unit<'u> {
         self.scratch.footprint.trace_removal(&self.space, key, env);
         let awake = self.sink.is_awake();
         let Scratch { effects, events, ready, .. } = &mut *self.scratch;
-        note_expired(&mut self.space, &mut effects.unit, events, ready, env, awake);
+        note_expired(&mut self.space, &mut effects.operation, events, ready, env, awake);
         if removed {
             self.space.touch(key);
             let db = self.space.db;
@@ -411,7 +411,7 @@ impl<'u> Unit<'u> {
             }
             if awake {
                 let verb: &[u8] = if lazy { b"UNLINK" } else { b"DEL" };
-                effects.unit.command(db, Kind::Command, &[verb, key.bytes], None);
+                effects.operation.command(db, Kind::Command, &[verb, key.bytes], None);
             }
             let (class, name) = event;
             if env.notify & class != 0 {
@@ -430,13 +430,13 @@ impl<'u> Unit<'u> {
         }
     }
 
-    /// Ends the unit: one append, its events, and those who waited for what it has made ready.
+    /// Ends the operation: one append, its events, and those who waited for what it has made ready.
     #[inline]
     pub fn commit(mut self, hooks: &mut dyn Hooks) -> Committed {
         self.commit_in_place(hooks)
     }
 
-    /// The same for a unit that is not to be moved; what it holds goes with it.
+    /// The same for an operation that is not to be moved; what it holds goes with it.
     #[inline(always)]
     pub fn commit_in_place(&mut self, hooks: &mut dyn Hooks) -> Committed {
         if self.space.undo.is_some() {
@@ -476,7 +476,7 @@ impl<'u> Unit<'u> {
         hooks.changed(*changes, end.unwrap_or_else(|| self.sink.end()), by);
     }
 
-    /// Gives away what the unit's view of the keyspace has gathered.
+    /// Gives away what the operation's view of the keyspace has gathered.
     #[inline(always)]
     fn tidy(&mut self, hooks: &mut dyn Hooks) {
         if self.space.undo.is_some() {
@@ -504,15 +504,15 @@ impl<'u> Unit<'u> {
         if self.scratch.dirty > 0 {
             hooks.dirty(std::mem::take(&mut self.scratch.dirty));
         }
-        if self.scratch.effects.unit.is_empty() { None } else { Some(self.append_records()) }
+        if self.scratch.effects.operation.is_empty() { None } else { Some(self.append_records()) }
     }
 
     #[inline(never)]
     fn append_records(&mut self) -> u64 {
-        let unit = &mut self.scratch.effects.unit;
-        let end = self.sink.append(unit);
-        self.scratch.logged += unit.byte_len();
-        unit.clear();
+        let operation = &mut self.scratch.effects.operation;
+        let end = self.sink.append(operation);
+        self.scratch.logged += operation.byte_len();
+        operation.clear();
         self.scratch.footprint.record(&mut self.space, end);
         end
     }
@@ -531,7 +531,7 @@ impl<'u> Unit<'u> {
 #[cold]
 fn note_expired(
     space: &mut Space<'_>,
-    unit: &mut journal::Unit,
+    operation: &mut journal::Operation,
     events: &mut Vec<Event>,
     ready: &mut Vec<(DbIndex, Box<[u8]>)>,
     env: &Env,
@@ -541,7 +541,7 @@ fn note_expired(
     let mut expired = std::mem::take(&mut space.expired);
     for (db, key) in expired.drain(..) {
         if awake {
-            unit.command(db, Kind::Command, &[verb, &key], None);
+            operation.command(db, Kind::Command, &[verb, &key], None);
         }
         let former = space.select(db);
         if space.awaited(&space.key(&key)) {
@@ -555,7 +555,7 @@ fn note_expired(
     space.expired = expired;
 }
 
-/// The policy for expired keys of a unit with these surroundings.
+/// The policy for expired keys of an operation with these surroundings.
 #[inline]
 pub fn expiry_policy(env: &Env, replica: bool, paused: bool) -> OnExpired {
     if env.obey {

@@ -8,48 +8,48 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use structures::trim::Trim;
 
-use crate::ClientCard;
+use crate::ClientInfo;
 
-/// The cards of all connected clients.
+/// The info of all connected clients.
 #[derive(Default)]
-pub struct Cards {
+pub struct ClientRegistry {
     connected: Mutex<Connected>,
 }
 
 #[derive(Default)]
 struct Connected {
-    cards: HashMap<u64, Arc<ClientCard>>,
+    infos: HashMap<u64, Arc<ClientInfo>>,
     addresses: HashMap<IpAddr, usize>,
     users: HashMap<Vec<u8>, usize>,
 }
 
-impl Cards {
+impl ClientRegistry {
     /// Adds a client.
-    pub fn add(&self, card: Arc<ClientCard>) {
+    pub fn add(&self, info: Arc<ClientInfo>) {
         let mut connected = self.connected.lock();
-        if let Some(address) = address(&card) {
+        if let Some(address) = address(&info) {
             *connected.addresses.entry(address).or_default() += 1;
         }
-        *connected.users.entry(card.texts.lock().user.clone()).or_default() += 1;
-        connected.cards.insert(card.id, card);
+        *connected.users.entry(info.texts.lock().user.clone()).or_default() += 1;
+        connected.infos.insert(info.id, info);
     }
 
     /// Removes a client.
     pub fn remove(&self, id: u64) {
         let mut connected = self.connected.lock();
-        let Some(card) = connected.cards.remove(&id) else { return };
-        connected.cards.trim();
-        if let Some(address) = address(&card) {
+        let Some(info) = connected.infos.remove(&id) else { return };
+        connected.infos.trim();
+        if let Some(address) = address(&info) {
             one_less(&mut connected.addresses, &address);
         }
-        one_less(&mut connected.users, &card.texts.lock().user);
+        one_less(&mut connected.users, &info.texts.lock().user);
     }
 
     /// A client, which may have been removed already, is another user from now on.
-    pub fn become_user(&self, card: &ClientCard, user: &[u8]) {
+    pub fn become_user(&self, info: &ClientInfo, user: &[u8]) {
         let mut connected = self.connected.lock();
-        let former = std::mem::replace(&mut card.texts.lock().user, user.to_vec());
-        if former != user && connected.cards.contains_key(&card.id) {
+        let former = std::mem::replace(&mut info.texts.lock().user, user.to_vec());
+        if former != user && connected.infos.contains_key(&info.id) {
             one_less(&mut connected.users, &former);
             *connected.users.entry(user.to_vec()).or_default() += 1;
         }
@@ -66,20 +66,20 @@ impl Cards {
     }
 
     /// One client.
-    pub fn get(&self, id: u64) -> Option<Arc<ClientCard>> {
-        self.connected.lock().cards.get(&id).cloned()
+    pub fn get(&self, id: u64) -> Option<Arc<ClientInfo>> {
+        self.connected.lock().infos.get(&id).cloned()
     }
 
     /// All clients, in the order of their ids.
-    pub fn all(&self) -> Vec<Arc<ClientCard>> {
-        let mut all: Vec<_> = self.connected.lock().cards.values().cloned().collect();
+    pub fn all(&self) -> Vec<Arc<ClientInfo>> {
+        let mut all: Vec<_> = self.connected.lock().infos.values().cloned().collect();
         all.sort_unstable_by_key(|c| c.id);
         all
     }
 
     /// How many there are.
     pub fn len(&self) -> usize {
-        self.connected.lock().cards.len()
+        self.connected.lock().infos.len()
     }
 
     /// Whether there are none.
@@ -88,8 +88,8 @@ impl Cards {
     }
 }
 
-fn address(card: &ClientCard) -> Option<IpAddr> {
-    card.addr.map(|address| address.ip().to_canonical())
+fn address(info: &ClientInfo) -> Option<IpAddr> {
+    info.addr.map(|address| address.ip().to_canonical())
 }
 
 /// Whom nobody is any more takes no room.
@@ -109,29 +109,29 @@ mod tests {
 
     #[test]
     fn clients_are_counted_where_they_come_from_and_as_who_they_are() {
-        let cards = Cards::default();
+        let infos = ClientRegistry::default();
         let add = |id, address: &str| {
-            let mut card = ClientCard::new(id, 0, -1, 0);
-            card.addr = Some(address.parse().expect("an address"));
-            let card = Arc::new(card);
-            cards.add(card.clone());
-            card
+            let mut info = ClientInfo::new(id, 0, -1, 0);
+            info.addr = Some(address.parse().expect("an address"));
+            let info = Arc::new(info);
+            infos.add(info.clone());
+            info
         };
         let (one, two) = (add(1, "10.0.0.1:1"), add(2, "[::ffff:10.0.0.1]:2"));
         let home = "10.0.0.1".parse().expect("an address");
-        let counts = || (cards.from_address(home), cards.of_user(b"default"), cards.of_user(b"app"));
+        let counts = || (infos.from_address(home), infos.of_user(b"default"), infos.of_user(b"app"));
         assert_eq!(counts(), (2, 2, 0));
-        cards.become_user(&one, b"app");
-        cards.become_user(&one, b"app");
+        infos.become_user(&one, b"app");
+        infos.become_user(&one, b"app");
         assert_eq!(counts(), (2, 1, 1));
         // One that was killed may still end its command.
-        cards.remove(2);
-        cards.become_user(&two, b"app");
-        cards.remove(2);
+        infos.remove(2);
+        infos.become_user(&two, b"app");
+        infos.remove(2);
         assert_eq!(counts(), (1, 0, 1));
-        cards.remove(1);
+        infos.remove(1);
         assert_eq!(counts(), (0, 0, 0));
-        let connected = cards.connected.lock();
+        let connected = infos.connected.lock();
         assert!(connected.addresses.is_empty() && connected.users.is_empty());
     }
 }

@@ -1,13 +1,13 @@
-//! A streak: ordinary requests of an ordinary client, one right after the other.
+//! A fast-path run: ordinary requests of an ordinary client, one right after the other.
 //!
 //! ```text
 //!   one by one   client? ─ gate ─ judge ─ shards ─ perform │ client? ─ gate ─ judge ─ shards ─ perform │ …
-//!   a streak     client? ─ gate ─ judge ─ shards ─ perform │ shards ─ perform │ shards ─ perform │ …
+//!   a fast-path run     client? ─ gate ─ judge ─ shards ─ perform │ shards ─ perform │ shards ─ perform │ …
 //! ```
 //!
 //! A data command cannot change its client, and the control value stays the same while the gate is not left. So what was asked
-//! of those two need not be asked again. Each command is still a unit of its own, and takes the steps of `client.rs`; whatever
-//! is not ordinary ends the streak and goes the whole way there.
+//! of those two need not be asked again. Each command is still an operation of its own, and takes the steps of `client.rs`; whatever
+//! is not ordinary ends the fast-path run and goes the whole way there.
 
 use std::sync::atomic::Ordering;
 
@@ -29,7 +29,7 @@ use crate::run::limits;
 impl Executor<'_> {
     /// Executes requests for as long as they are ordinary, and answers how many those were. The last one may have made its client wait.
     #[inline]
-    pub(crate) fn run_streak(
+    pub(crate) fn run_fast_path(
         &mut self,
         client: &mut Client,
         requests: &[Request],
@@ -145,7 +145,7 @@ fn is_ordinary(client: &Client) -> bool {
         rerun: None,
         unpacked: None,
         file_input: None,
-        card,
+        info,
         attempt,
         // Handled by the steps that both paths share.
         db: _,
@@ -180,7 +180,7 @@ fn is_ordinary(client: &Client) -> bool {
     else {
         return false;
     };
-    !attempt.is_queued() && card.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
+    !attempt.is_queued() && info.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
 }
 
 #[cfg(test)]
@@ -211,15 +211,15 @@ mod tests {
         "CONFIG SET min-replicas-to-write 0",
     ];
 
-    /// What is answered and counted. A client with names of fields is not ordinary: it has no streaks.
-    fn outcome(pipelines: &[Vec<u8>], shards: usize, streaks: bool) -> (Vec<String>, Vec<String>) {
+    /// What is answered and counted. A client with names of fields is not ordinary: it has no fast-path runs.
+    fn outcome(pipelines: &[Vec<u8>], shards: usize, fast_path: bool) -> (Vec<String>, Vec<String>) {
         let mut node = Node::with_threads("", 1, shards);
         let observer = node.connect();
         assert_eq!(node.say(observer, "ACL SETUSER few on >x ~a +@all -incr"), "+OK\r\n");
         let mut heard = Vec::new();
         for pipeline in pipelines {
             let client = node.connect();
-            if !streaks {
+            if !fast_path {
                 assert_eq!(node.say(client, "HIMPORT PREPARE names f"), "+OK\r\n");
             }
             node.send(client, pipeline);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_streak_cannot_be_told_from_requests_one_by_one() {
+    fn the_fast_path_cannot_be_told_from_requests_one_by_one() {
         let mut random = Random::new(1);
         let pipeline = |_| {
             let mut bytes = Vec::new();
@@ -246,9 +246,9 @@ mod tests {
         };
         let pipelines: Vec<Vec<u8>> = (0..100).map(pipeline).collect();
         for shards in [1, 8] {
-            let with_streaks = outcome(&pipelines, shards, true);
-            assert!(["NOPERM", "NOREPLICAS", "QUEUED"].iter().all(|word| with_streaks.0.concat().contains(word)));
-            assert_eq!(with_streaks, outcome(&pipelines, shards, false));
+            let with_fast_path = outcome(&pipelines, shards, true);
+            assert!(["NOPERM", "NOREPLICAS", "QUEUED"].iter().all(|word| with_fast_path.0.concat().contains(word)));
+            assert_eq!(with_fast_path, outcome(&pipelines, shards, false));
         }
     }
 

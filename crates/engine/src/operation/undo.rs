@@ -1,16 +1,16 @@
-//! The part of a unit that can be rolled back: what a script does until it ends.
+//! The part of an operation that can be rolled back: what a script does until it ends.
 //!
 //! ```text
 //!   EXEC: SET a 1 ─┬─ open ─ INCR b ─ PUBLISH … ─┬─ keep:      as if it had run without an undo log
-//!                  │                             └─ rollback:  the unit is where it was at `open`
+//!                  │                             └─ rollback:  the operation is where it was at `open`
 //!                  └── stays in any case
 //! ```
 //!
-//! Journal records, events and messages leave when the unit commits, so a rollback only truncates their queues.
+//! Journal records, events and messages leave when the operation commits, so a rollback only truncates their queues.
 
-use super::{Scratch, Unit};
+use super::{Operation, Scratch};
 
-/// Where a unit stood when its changes began to be noted.
+/// Where an operation stood when its changes began to be noted.
 #[derive(Default, Debug)]
 pub(super) struct Mark {
     records: usize,
@@ -25,8 +25,8 @@ impl Scratch {
     /// What follows can be rolled back, until it is kept.
     pub fn open(&mut self) {
         self.mark = Mark {
-            records: self.effects.unit.len(),
-            unframed: self.effects.unit.unframed,
+            records: self.effects.operation.len(),
+            unframed: self.effects.operation.unframed,
             events: self.events.len(),
             messages: self.messages.len(),
             ready: self.ready.len(),
@@ -35,7 +35,7 @@ impl Scratch {
         self.undo = Some(self.spare_undo.take().unwrap_or_default());
     }
 
-    /// The memory that the undo log takes; `None` if the unit cannot be rolled back.
+    /// The memory that the undo log takes; `None` if the operation cannot be rolled back.
     pub fn undo_bytes(&self) -> Option<usize> {
         self.undo.as_ref().map(|undo| undo.bytes())
     }
@@ -43,7 +43,7 @@ impl Scratch {
     fn go_back(&mut self) {
         let Mark { records, unframed, events, messages, ready, dirty } = self.mark;
         self.withhold(records);
-        self.effects.unit.unframed = unframed;
+        self.effects.operation.unframed = unframed;
         self.events.truncate(events);
         self.messages.truncate(messages);
         self.ready.truncate(ready);
@@ -51,7 +51,7 @@ impl Scratch {
     }
 }
 
-impl Unit<'_> {
+impl Operation<'_> {
     /// What has been done since [`Scratch::open`] stays.
     pub fn keep(&mut self) {
         self.scratch.spare_undo = self.space.keep();

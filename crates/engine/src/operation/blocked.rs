@@ -13,9 +13,9 @@ use command::row::{Flags, Group, Row};
 use keyspace::{DbIndex, Lookup, WaitEntry, WaitState, Waiting};
 use resp::reply::Reply;
 
-use super::{Call, Hooks, Unit};
+use super::{Call, Hooks, Operation};
 
-impl Unit<'_> {
+impl Operation<'_> {
     /// Served clients see the present time: a key that has expired during a long transaction is gone for them.
     #[inline(never)]
     pub(super) fn serve(&mut self, hooks: &mut dyn Hooks, end: &mut Option<u64>) {

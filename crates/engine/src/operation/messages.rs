@@ -5,7 +5,7 @@
 
 use super::{Hooks, Scratch};
 
-/// So many places of the queues stay allocated between units.
+/// So many places of the queues stay allocated between operations.
 const SPARE: usize = 256;
 
 /// The message of a `PUBLISH` or an `SPUBLISH`.
@@ -45,7 +45,7 @@ impl Queue {
 }
 
 impl Scratch {
-    /// Queues a message after the events that the unit has made so far.
+    /// Queues a message after the events that the operation has made so far.
     pub fn publish(&mut self, message: Published) {
         self.messages.bytes += message.bytes();
         self.messages.messages.push((self.events.len(), message));

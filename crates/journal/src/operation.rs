@@ -1,4 +1,4 @@
-//! What one unit of execution appends, and how that becomes bytes of the stream.
+//! What one operation of execution appends, and how that becomes bytes of the stream.
 //!
 //! ```text
 //!   records      SET a 1 (db 0) · SET b 2 (db 5) · PUBLISH (db 5)
@@ -6,15 +6,15 @@
 //!   bytes        MULTI · SELECT 0 · SET a 1 · SELECT 5 · SET b 2 · PUBLISH · EXEC          stream's db is now 5
 //! ```
 //!
-//! A unit of more than one record is framed by MULTI and EXEC, so that whoever reads the stream applies it at once or not
-//! at all; units on keys that nobody chose together (active expiry, eviction) say that they are `unframed`. A SELECT
+//! An operation of more than one record is framed by MULTI and EXEC, so that whoever reads the stream applies it at once or not
+//! at all; operations on keys that nobody chose together (active expiry, eviction) say that they are `unframed`. A SELECT
 //! stands before a record whose database is not the stream's, inside the frame. This is what Valkey feeds to its replicas,
 //! byte for byte: there, too, a PUBLISH beside one write is counted and framed.
 //!
-//! Commands write their records here while they run: each is encoded once, into memory that an executor keeps from unit to
-//! unit, and copied once, into the log. A long argument is in neither copy: the log refers to the memory in which it came.
+//! Commands write their records here while they run: each is encoded once, into memory that an executor keeps from operation to
+//! operation, and copied once, into the log. A long argument is in neither copy: the log refers to the memory in which it came.
 //!
-//! Which database the stream is in is known only where the order of units is known, so SELECT is written while the journal
+//! Which database the stream is in is known only where the order of operations is known, so SELECT is written while the journal
 //! is locked.
 
 use bytes::Bytes;
@@ -32,15 +32,15 @@ pub enum Kind {
     StreamOnly,
 }
 
-/// The records of one unit, in order.
+/// The records of one operation, in order.
 #[derive(Debug, Default)]
-pub struct Unit {
+pub struct Operation {
     records: Vec<Record>,
     /// The bytes of all records but for those that are shared, in the order in which they were written.
     bytes: Vec<u8>,
     /// Shared bytes, and before which of the others they stand.
     links: Vec<(usize, Bytes)>,
-    /// Never framed, however many records there are: each is a unit of its own to whoever reads them.
+    /// Never framed, however many records there are: each is an operation of its own to whoever reads them.
     pub unframed: bool,
 }
 
@@ -54,16 +54,16 @@ struct Record {
     links: (usize, usize),
 }
 
-/// Memory that is kept for the next unit, in bytes.
+/// Memory that is kept for the next operation, in bytes.
 const KEPT: usize = 64 * 1024;
 
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
-impl Unit {
-    /// A unit without records.
+impl Operation {
+    /// An operation without records.
     pub fn new() -> Self {
-        Unit::default()
+        Operation::default()
     }
 
     /// Forgets everything but the memory.
@@ -196,8 +196,8 @@ impl Unit {
         out.copy(&self.bytes[at..end]);
     }
 
-    /// Writes the unit; `db` is the stream's database, if it is known, and is left as the unit leaves it.
-    /// An unframed unit calls [`Log::boundary`] after each record, any other once, at its end.
+    /// Writes the operation; `db` is the stream's database, if it is known, and is left as the operation leaves it.
+    /// An unframed operation calls [`Log::boundary`] after each record, any other once, at its end.
     pub(crate) fn write(&self, db: &mut Option<DbIndex>, out: &mut impl Log) {
         if self.is_framed() {
             out.copy(MULTI);
@@ -229,9 +229,9 @@ pub(crate) trait Out {
     fn link(&mut self, bytes: &Bytes);
 }
 
-/// Where a unit goes.
+/// Where an operation goes.
 pub(crate) trait Log: Out {
-    /// A unit ends here, and leaves the stream in this database.
+    /// An operation ends here, and leaves the stream in this database.
     fn boundary(&mut self, db: Option<DbIndex>);
 }
 
@@ -277,49 +277,49 @@ mod tests {
         }
     }
 
-    fn write(unit: &Unit, mut db: Option<DbIndex>) -> (String, Option<DbIndex>, Vec<usize>) {
+    fn write(operation: &Operation, mut db: Option<DbIndex>) -> (String, Option<DbIndex>, Vec<usize>) {
         let mut out = Flat::default();
-        unit.write(&mut db, &mut out);
+        operation.write(&mut db, &mut out);
         (String::from_utf8(out.0).unwrap(), db, out.1)
     }
 
     #[test]
     fn one_record_is_not_framed() {
-        let mut unit = Unit::new();
-        unit.command(DbIndex(0), Kind::Command, &[b"DEL", b"a"], None);
-        let (text, db, ends) = write(&unit, Some(DbIndex(0)));
+        let mut operation = Operation::new();
+        operation.command(DbIndex(0), Kind::Command, &[b"DEL", b"a"], None);
+        let (text, db, ends) = write(&operation, Some(DbIndex(0)));
         assert_eq!(text, "*2\r\n$3\r\nDEL\r\n$1\r\na\r\n");
         assert_eq!((db, ends), (Some(DbIndex(0)), vec![text.len()]));
     }
 
     #[test]
     fn the_first_record_after_a_reset_selects() {
-        let mut unit = Unit::new();
-        unit.raw(Some(DbIndex(0)), Kind::Command, b"X");
-        assert_eq!(write(&unit, None).0, "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\nX");
-        let mut unit = Unit::new();
-        unit.raw(Some(DbIndex(10)), Kind::Command, b"X");
-        assert_eq!(write(&unit, Some(DbIndex(0))).0, "*2\r\n$6\r\nSELECT\r\n$2\r\n10\r\nX");
+        let mut operation = Operation::new();
+        operation.raw(Some(DbIndex(0)), Kind::Command, b"X");
+        assert_eq!(write(&operation, None).0, "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\nX");
+        let mut operation = Operation::new();
+        operation.raw(Some(DbIndex(10)), Kind::Command, b"X");
+        assert_eq!(write(&operation, Some(DbIndex(0))).0, "*2\r\n$6\r\nSELECT\r\n$2\r\n10\r\nX");
     }
 
     #[test]
     fn select_stands_inside_the_frame() {
-        let mut unit = Unit::new();
-        unit.raw(Some(DbIndex(0)), Kind::Command, b"A");
-        unit.raw(Some(DbIndex(5)), Kind::Command, b"B");
-        unit.raw(Some(DbIndex(5)), Kind::StreamOnly, b"P");
-        let (text, db, ends) = write(&unit, Some(DbIndex(9)));
+        let mut operation = Operation::new();
+        operation.raw(Some(DbIndex(0)), Kind::Command, b"A");
+        operation.raw(Some(DbIndex(5)), Kind::Command, b"B");
+        operation.raw(Some(DbIndex(5)), Kind::StreamOnly, b"P");
+        let (text, db, ends) = write(&operation, Some(DbIndex(9)));
         let select = |db| format!("*2\r\n$6\r\nSELECT\r\n$1\r\n{db}\r\n");
         assert_eq!(text, format!("*1\r\n$5\r\nMULTI\r\n{}A{}BP*1\r\n$4\r\nEXEC\r\n", select(0), select(5)));
         assert_eq!((db, ends), (Some(DbIndex(5)), vec![text.len()]));
     }
 
     #[test]
-    fn unframed_records_are_units_of_their_own() {
-        let mut unit = Unit { unframed: true, ..Unit::default() };
-        unit.raw(Some(DbIndex(0)), Kind::Command, b"A");
-        unit.raw(Some(DbIndex(0)), Kind::Command, b"BB");
-        let (text, _, ends) = write(&unit, Some(DbIndex(0)));
+    fn unframed_records_are_operations_of_their_own() {
+        let mut operation = Operation { unframed: true, ..Operation::default() };
+        operation.raw(Some(DbIndex(0)), Kind::Command, b"A");
+        operation.raw(Some(DbIndex(0)), Kind::Command, b"BB");
+        let (text, _, ends) = write(&operation, Some(DbIndex(0)));
         assert_eq!((text.as_str(), ends), ("ABB", vec![1, 3]));
     }
 
@@ -332,53 +332,55 @@ mod tests {
             *3\r\n$7\r\nPUBLISH\r\n$2\r\nch\r\n$1\r\ny\r\n*1\r\n$4\r\nEXEC\r\n\
             *1\r\n$5\r\nMULTI\r\n*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$1\r\n1\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n5\r\n\
             *3\r\n$3\r\nSET\r\n$1\r\nc\r\n$1\r\n1\r\n*1\r\n$4\r\nEXEC\r\n";
-        let publish =
-            |unit: &mut Unit, text: &[u8]| unit.command(DbIndex(0), Kind::StreamOnly, &[b"PUBLISH", b"ch", text], None);
-        let set =
-            |unit: &mut Unit, db, key: &[u8]| unit.command(DbIndex(db), Kind::Command, &[b"SET", key, b"1"], None);
-        let mut units = [Unit::new(), Unit::new(), Unit::new()];
-        set(&mut units[0], 0, b"a");
-        publish(&mut units[0], b"m");
-        publish(&mut units[1], b"x");
-        publish(&mut units[1], b"y");
-        set(&mut units[2], 0, b"b");
-        set(&mut units[2], 5, b"c");
+        let publish = |operation: &mut Operation, text: &[u8]| {
+            operation.command(DbIndex(0), Kind::StreamOnly, &[b"PUBLISH", b"ch", text], None)
+        };
+        let set = |operation: &mut Operation, db, key: &[u8]| {
+            operation.command(DbIndex(db), Kind::Command, &[b"SET", key, b"1"], None)
+        };
+        let mut operations = [Operation::new(), Operation::new(), Operation::new()];
+        set(&mut operations[0], 0, b"a");
+        publish(&mut operations[0], b"m");
+        publish(&mut operations[1], b"x");
+        publish(&mut operations[1], b"y");
+        set(&mut operations[2], 0, b"b");
+        set(&mut operations[2], 5, b"c");
         let (mut out, mut db) = (Flat::default(), None);
-        units.iter().for_each(|unit| unit.write(&mut db, &mut out));
+        operations.iter().for_each(|operation| operation.write(&mut db, &mut out));
         assert_eq!(String::from_utf8(out.0).unwrap(), fed);
     }
 
     #[test]
     fn a_ping_selects_nothing() {
-        let mut unit = Unit::new();
-        unit.raw(None, Kind::StreamOnly, b"*1\r\n$4\r\nPING\r\n");
-        assert_eq!(write(&unit, None), ("*1\r\n$4\r\nPING\r\n".to_owned(), None, vec![14]));
+        let mut operation = Operation::new();
+        operation.raw(None, Kind::StreamOnly, b"*1\r\n$4\r\nPING\r\n");
+        assert_eq!(write(&operation, None), ("*1\r\n$4\r\nPING\r\n".to_owned(), None, vec![14]));
     }
 
     #[test]
     fn a_long_argument_is_not_copied() {
         let request = Bytes::from([b"SET k ", &[b'v'; SHARE_MIN][..]].concat());
         let (db, value) = (DbIndex(0), &request[6..]);
-        let mut unit = Unit::new();
-        unit.command(db, Kind::Command, &[b"SET", b"k", value, b"PXAT", b"9"], Some(&request));
-        unit.command(db, Kind::Command, &[b"SET", b"k", value], None);
-        assert_eq!(unit.links.len(), 1);
-        assert_eq!(unit.links[0].1.as_ptr(), value.as_ptr());
+        let mut operation = Operation::new();
+        operation.command(db, Kind::Command, &[b"SET", b"k", value, b"PXAT", b"9"], Some(&request));
+        operation.command(db, Kind::Command, &[b"SET", b"k", value], None);
+        assert_eq!(operation.links.len(), 1);
+        assert_eq!(operation.links[0].1.as_ptr(), value.as_ptr());
         let mut plain = Vec::new();
         encode::command(&mut plain, &[&b"SET"[..], b"k", value, b"PXAT", b"9"]);
-        assert!(unit.iter().next().is_some_and(|(_, _, bytes)| bytes == plain));
-        assert_eq!(unit.byte_len() as usize, write(&unit, Some(db)).0.len());
+        assert!(operation.iter().next().is_some_and(|(_, _, bytes)| bytes == plain));
+        assert_eq!(operation.byte_len() as usize, write(&operation, Some(db)).0.len());
     }
 
     #[test]
     fn what_comes_to_light_later_may_stand_first() {
-        let mut unit = Unit::new();
+        let mut operation = Operation::new();
         for text in [b"A", b"C", b"D", b"B"] {
-            unit.raw(None, Kind::Command, text);
+            operation.raw(None, Kind::Command, text);
         }
-        unit.bring_forward(3, 1);
-        unit.truncate(3);
-        unit.unframed = true;
-        assert_eq!((write(&unit, None).0.as_str(), unit.byte_len()), ("ABC", 3));
+        operation.bring_forward(3, 1);
+        operation.truncate(3);
+        operation.unframed = true;
+        assert_eq!((write(&operation, None).0.as_str(), operation.byte_len()), ("ABC", 3));
     }
 }

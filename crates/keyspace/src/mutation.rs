@@ -1,4 +1,4 @@
-//! The one door through which entries change.
+//! The one API through which entries change.
 //!
 //! Whatever changes an entry comes through here: it shows the old state to the snapshots under way, keeps the count of
 //! keys with an expiry, and raises the flags of those who watch the key when it is told that the key has changed. What
@@ -426,7 +426,7 @@ impl Space<'_> {
         }
     }
 
-    /// Every copy of a key that a client keeps is of no use any more. The unit must hold every shard.
+    /// Every copy of a key that a client keeps is of no use any more. The operation must hold every shard.
     pub fn all_changed(&mut self) {
         self.shards.iter_mut().for_each(|(_, shard)| shard.watched.tracked.clear());
         self.changes.get_or_insert_default().all = true;
@@ -520,7 +520,7 @@ impl Space<'_> {
         }
     }
 
-    /// What a change by this unit leaves in the access word of an entry.
+    /// What a change by this operation leaves in the access word of an entry.
     #[inline]
     fn access(&mut self, key: &Key<'_>) -> Access {
         let again = self.clock.lfu && self.counted.contains(&key.hash);
@@ -571,7 +571,7 @@ impl Space<'_> {
     }
 
     /// Moves all that is in a database elsewhere to be freed, and raises the flags of those who watched any of it.
-    /// The unit must hold every shard.
+    /// The operation must hold every shard.
     pub fn flush(&mut self, db: DbIndex) -> usize {
         self.all_changed();
         let mut removed = 0;
@@ -593,7 +593,7 @@ impl Space<'_> {
         removed
     }
 
-    /// Exchanges two databases, and raises the flags of those who watched a key that is in either. The unit must hold
+    /// Exchanges two databases, and raises the flags of those who watched a key that is in either. The operation must hold
     /// every shard.
     pub fn swap_dbs(&mut self, a: DbIndex, b: DbIndex) {
         self.all_changed();
@@ -623,7 +623,7 @@ impl Space<'_> {
     }
 
     /// A key of the selected database, every one with the same probability; expired ones are deleted on the way. Where they
-    /// may not be deleted, one of them is the answer if there seems to be nothing else. The unit must hold every shard.
+    /// may not be deleted, one of them is the answer if there seems to be nothing else. The operation must hold every shard.
     pub fn random_key(&mut self, coin: &mut impl FnMut() -> u64) -> Option<Box<[u8]>> {
         let (db, now) = (self.db, self.now);
         for attempt in 1.. {

@@ -21,7 +21,7 @@ pub enum ClientKind {
     Primary,
 }
 
-/// Boolean facts about a client, as bits of [`ClientCard::flags`].
+/// Boolean facts about a client, as bits of [`ClientInfo::flags`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u32)]
 pub enum Flag {
@@ -79,7 +79,7 @@ pub enum Flag {
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never
 /// waits for another.
-pub struct ClientCard {
+pub struct ClientInfo {
     /// The client's id, unique for the life of the server.
     pub id: u64,
     /// The thread that owns it.
@@ -153,10 +153,10 @@ pub struct Texts {
     pub lib_ver: Vec<u8>,
 }
 
-impl ClientCard {
-    /// The card of a client that has just connected at `now` (ms).
+impl ClientInfo {
+    /// The info of a client that has just connected at `now` (ms).
     pub fn new(id: u64, thread: usize, fd: i32, now: i64) -> Self {
-        ClientCard {
+        ClientInfo {
             id,
             thread,
             addr: None,
