@@ -1,6 +1,6 @@
 //! What an active-active site refuses.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use e2e::{Program, Server, wait};
@@ -84,6 +84,8 @@ fn a_link_to_a_site_with_a_wrong_clock_stays_down() {
     let (eu, peer) = (&sites.servers[0], TcpListener::bind("127.0.0.1:0").unwrap());
     eu.connect().expect(&format!("CONFIG SET site-peers s1={}", peer.local_addr().unwrap()), "OK");
     let (mut link, _) = peer.accept().unwrap();
+    // A reply that arrives before the request is a protocol error.
+    link.read_exact(&mut [0]).unwrap();
     link.write_all(&reply).unwrap();
     wait::until("a refused clock", || eu.info("site_peer_s1").contains("more than a minute off"));
 }
