@@ -9,9 +9,10 @@
 //! node says of itself that it has applied as much as `offset` says.
 
 use cluster::{
-    Action, Asker, Cluster, Config, Event, FailoverMode, Keys, LinkId, Outbox, PrimaryLink, Replication, Saved, Slot,
+    Action, Asker, Cluster, Config, Event, FailoverMode, Keys, LinkId, Now, Outbox, PrimaryLink, Replication, Saved,
+    Slot,
 };
-use newtypes::{LogLevel, UnixMillis};
+use newtypes::LogLevel;
 use std::collections::HashMap;
 use std::io::{BufRead, Read, Write};
 use std::net::{IpAddr, Shutdown, TcpListener, TcpStream};
@@ -48,9 +49,9 @@ struct Bus {
     news: Sender<News>,
 }
 
-fn now() -> UnixMillis {
+fn now() -> Now {
     let passed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    UnixMillis(i64::try_from(passed.as_millis()).unwrap_or(i64::MAX))
+    Now::at(i64::try_from(passed.as_millis()).unwrap_or(i64::MAX))
 }
 
 fn main() {
@@ -69,12 +70,12 @@ fn main() {
     let mut bus = Bus { node, out, streams: HashMap::new(), accepted: 0, offset: 1, news };
     loop {
         bus.carry_out();
-        let due = bus.node.deadline().map_or(100, |due| due.0 - now().0).clamp(0, 100);
+        let due = (bus.node.deadline() - now().monotonic).clamp(0, 100);
         match heard.recv_timeout(Duration::from_millis(u64::try_from(due).unwrap_or(0))) {
             Ok(News::Line(line)) if line == "quit" => return,
             Ok(news) => bus.hear(news),
             Err(RecvTimeoutError::Timeout) => {
-                let link = PrimaryLink::Up { heard: now() };
+                let link = PrimaryLink::Up { heard: now().unix };
                 let view = bus.node.view().clone();
                 if let Some(primary) = view.primary_of(view.my_index()) {
                     bus.node

@@ -11,7 +11,6 @@
 //! What is saved comes before what is sent: packets tell of epochs and votes that must not be forgotten in a crash.
 
 use crate::action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
-use crate::clock::StepBack;
 use crate::codec::{Flags, Kind};
 use crate::complaints::Complaints;
 use crate::config::Config;
@@ -35,10 +34,9 @@ use crate::slots::Slots;
 use crate::stats::Stats;
 use crate::successor::Nomination;
 use crate::tick::PERIOD_MS;
-use crate::turn::{Todo, Turn};
+use crate::turn::{Now, ORIGIN_MS, Todo, Turn, WallClock};
 use crate::upstream::Upstream;
 use crate::view::View;
-use newtypes::UnixMillis;
 use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error};
 use std::sync::Arc;
@@ -73,6 +71,7 @@ pub struct Cluster {
     pub(crate) todo: Todo,
     pub(crate) ticks: u64,
     pub(crate) next_tick: i64,
+    pub(crate) wall: WallClock,
     last_turn: i64,
     view: Arc<View>,
 }
@@ -106,16 +105,10 @@ impl Cluster {
     ///
     /// # Errors
     /// A text for the log, when a file is there but neither copy can be understood: the process should not start.
-    pub fn new(
-        config: Config,
-        saved: Saved<'_>,
-        seed: u64,
-        now: UnixMillis,
-        out: &mut Outbox,
-    ) -> Result<Cluster, String> {
+    pub fn new(config: Config, saved: Saved<'_>, seed: u64, now: Now, out: &mut Outbox) -> Result<Cluster, String> {
         let mut random = Random::new(seed);
         let (id, shard) = (NodeId::random(&mut random), NodeId::random(&mut random));
-        let me = Node::new(id, shard, Flags::MYSELF | Flags::PRIMARY, now.0);
+        let me = Node::new(id, shard, Flags::MYSELF | Flags::PRIMARY, now.timer());
         let mut cluster = Cluster {
             config,
             random,
@@ -134,7 +127,7 @@ impl Cluster {
             replication: Replication {
                 offset: 0,
                 data_offset: 0,
-                link: PrimaryLink::Down { since: now },
+                link: PrimaryLink::Down { since: now.unix },
                 hollow: false,
             },
             followed: Followed::default(),
@@ -148,8 +141,9 @@ impl Cluster {
             knows_own_ip: false,
             todo: Todo::default(),
             ticks: 0,
-            next_tick: now.0 + PERIOD_MS,
-            last_turn: now.0,
+            next_tick: now.timer() + PERIOD_MS,
+            wall: WallClock::of(now),
+            last_turn: now.timer(),
             view: Arc::new(View::empty()),
         };
         let mut failure = None;
@@ -172,32 +166,27 @@ impl Cluster {
     /// Runs `body` and then what it put off.
     pub(crate) fn turn<R>(
         &mut self,
-        now: UnixMillis,
+        now: Now,
         out: &mut Outbox,
         body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R,
     ) -> R {
-        if let Some(step) = StepBack::between(self.last_turn, now.0) {
-            self.follow_clock(step);
-        }
-        if now.0 - self.last_turn > self.config.deafness_ms() || self.health.ok && now.0 > self.health.lease_until {
+        self.wall.follow(now);
+        if now.timer() - self.last_turn > self.config.longest_pause_ms()
+            || self.health.ok && now.timer() > self.health.lease_until
+        {
             self.todo.state = true;
         }
-        self.last_turn = now.0;
+        self.last_turn = now.timer();
         let verbosity = self.config.verbosity;
         let mut own = Outbox::new();
-        let mut t = Turn { now: now.0, out: &mut own, verbosity };
+        let mut t = Turn { now: now.timer(), out: &mut own, verbosity };
         let result = body(self, &mut t);
         self.finish(&mut t, out);
         result
     }
 
     /// The same for a command, which is answered when its change is written.
-    fn command<R>(
-        &mut self,
-        now: UnixMillis,
-        out: &mut Outbox,
-        body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R,
-    ) -> R {
+    fn command<R>(&mut self, now: Now, out: &mut Outbox, body: impl FnOnce(&mut Cluster, &mut Turn<'_>) -> R) -> R {
         self.turn(now, out, |cluster, t| {
             cluster.todo.due = Due::Answer;
             body(cluster, t)
@@ -247,7 +236,7 @@ impl Cluster {
     }
 
     /// Takes in what happened.
-    pub fn handle(&mut self, now: UnixMillis, event: Event<'_>, out: &mut Outbox) {
+    pub fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| match event {
             Event::Timer => cluster.timer(t),
             Event::Accepted { link, peer, local } => cluster.accepted(t, link, peer, local),
@@ -279,12 +268,12 @@ impl Cluster {
         self.todo.manual |= self.manual.is_running() && self.nodes.myself().is_replica();
     }
 
-    /// When [`Event::Timer`] is due next.
-    pub fn deadline(&self) -> Option<UnixMillis> {
+    /// When [`Event::Timer`] is due next, on the monotonic clock.
+    pub fn deadline(&self) -> i64 {
         // An attempt whose time has come waits for something else than time.
         let election =
             self.election.deadline().filter(|start| self.nodes.myself().is_replica() && *start > self.last_turn);
-        Some(UnixMillis(election.map_or(self.next_tick, |start| self.next_tick.min(start))))
+        election.map_or(self.next_tick, |start| self.next_tick.min(start)) - ORIGIN_MS
     }
 
     /// The picture that the data plane decides by; the one last told by [`Action::ViewChanged`].
@@ -292,9 +281,10 @@ impl Cluster {
         &self.view
     }
 
-    /// Until when this primary cannot have been replaced by an election. It must acknowledge no write after that.
-    pub fn lease_until(&self) -> UnixMillis {
-        UnixMillis(self.health.lease_until)
+    /// Until when this primary cannot have been replaced by an election, on the monotonic clock. It must acknowledge no write
+    /// after that.
+    pub fn lease_until(&self) -> i64 {
+        self.health.lease_until - ORIGIN_MS
     }
 
     pub fn config(&self) -> &Config {
@@ -302,7 +292,7 @@ impl Cluster {
     }
 
     /// Takes over changed directives.
-    pub fn configure(&mut self, now: UnixMillis, config: Config, out: &mut Outbox) {
+    pub fn configure(&mut self, now: Now, config: Config, out: &mut Outbox) {
         self.config = config;
         self.turn(now, out, |cluster, _| {
             cluster.introduce();
@@ -342,34 +332,27 @@ impl Cluster {
 /// The commands. An error changes nothing.
 impl Cluster {
     /// `CLUSTER MEET`.
-    pub fn meet(
-        &mut self,
-        now: UnixMillis,
-        ip: &[u8],
-        port: u16,
-        bus_port: u16,
-        out: &mut Outbox,
-    ) -> Result<(), Error> {
+    pub fn meet(&mut self, now: Now, ip: &[u8], port: u16, bus_port: u16, out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, t| cluster.meet_node(t, ip, port, bus_port))
     }
 
     /// `CLUSTER FORGET`. `name` is what the user typed.
-    pub fn forget(&mut self, now: UnixMillis, name: &[u8], out: &mut Outbox) -> Result<(), Error> {
+    pub fn forget(&mut self, now: Now, name: &[u8], out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, t| cluster.forget_node(t, name))
     }
 
     /// `CLUSTER ADDSLOTS` and `ADDSLOTSRANGE`, with the slots in the order in which they were named.
-    pub fn add_slots(&mut self, now: UnixMillis, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
+    pub fn add_slots(&mut self, now: Now, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, _| cluster.assign(slots, true))
     }
 
     /// `CLUSTER DELSLOTS` and `DELSLOTSRANGE`.
-    pub fn del_slots(&mut self, now: UnixMillis, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
+    pub fn del_slots(&mut self, now: Now, slots: &[Slot], out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, _| cluster.assign(slots, false))
     }
 
     /// `CLUSTER FLUSHSLOTS`.
-    pub fn flush_slots(&mut self, now: UnixMillis, keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
+    pub fn flush_slots(&mut self, now: Now, keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, _| cluster.flush_my_slots(keys))
     }
 
@@ -387,7 +370,7 @@ impl Cluster {
     /// `CLUSTER SETSLOT`, carried out; checked again first.
     pub fn set_slot(
         &mut self,
-        now: UnixMillis,
+        now: Now,
         slot: Slot,
         what: SetSlot,
         keys: &dyn Keys,
@@ -398,12 +381,12 @@ impl Cluster {
     }
 
     /// `CLUSTER REPLICATE`.
-    pub fn replicate(&mut self, now: UnixMillis, name: &[u8], keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
+    pub fn replicate(&mut self, now: Now, name: &[u8], keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, t| cluster.replicate_node(t, name, keys))
     }
 
     /// `CLUSTER REPLICATE NO ONE`.
-    pub fn replicate_no_one(&mut self, now: UnixMillis, out: &mut Outbox) -> Result<(), Error> {
+    pub fn replicate_no_one(&mut self, now: Now, out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, t| cluster.replicate_nobody(t));
         Ok(())
     }
@@ -412,7 +395,7 @@ impl Cluster {
     /// node's primary (`from_primary`).
     pub fn failover(
         &mut self,
-        now: UnixMillis,
+        now: Now,
         mode: FailoverMode,
         replica: Option<&[u8]>,
         from_primary: bool,
@@ -422,12 +405,12 @@ impl Cluster {
     }
 
     /// `CLUSTER RESET`.
-    pub fn reset(&mut self, now: UnixMillis, hard: bool, keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
+    pub fn reset(&mut self, now: Now, hard: bool, keys: &dyn Keys, out: &mut Outbox) -> Result<(), Error> {
         self.command(now, out, |cluster, t| cluster.reset_node(t, hard, keys))
     }
 
     /// `CLUSTER BUMPEPOCH`: the epoch, and whether it is new. A replica speaks under its primary's.
-    pub fn bump_epoch(&mut self, now: UnixMillis, out: &mut Outbox) -> (Epoch, bool) {
+    pub fn bump_epoch(&mut self, now: Now, out: &mut Outbox) -> (Epoch, bool) {
         let new = self.command(now, out, |cluster, t| {
             cluster.nodes.myself().is_primary() && (cluster.keep_loaded_data(t) || cluster.bump(t))
         });
@@ -435,7 +418,7 @@ impl Cluster {
     }
 
     /// `CLUSTER SET-CONFIG-EPOCH`.
-    pub fn set_config_epoch(&mut self, now: UnixMillis, epoch: i64, out: &mut Outbox) -> Result<(), Error> {
+    pub fn set_config_epoch(&mut self, now: Now, epoch: i64, out: &mut Outbox) -> Result<(), Error> {
         let chosen = Epoch(u64::try_from(epoch).map_err(|_| error::invalid_epoch(epoch))?);
         if self.nodes.len() > 1 {
             return Err(error::EPOCH_KNOWS_NODES);
@@ -458,19 +441,13 @@ impl Cluster {
     }
 
     /// `CLUSTER COUNT-FAILURE-REPORTS`.
-    pub fn count_failure_reports(&self, now: UnixMillis, name: &[u8]) -> Result<u64, Error> {
+    pub fn count_failure_reports(&self, now: Now, name: &[u8]) -> Result<u64, Error> {
         let key = NodeId::parse(name).and_then(|id| self.nodes.find(&id)).ok_or_else(|| error::unknown_node(name))?;
-        Ok(self.count_reports(key, now.0) as u64)
+        Ok(self.count_reports(key, now.timer()) as u64)
     }
 
     /// `DEBUG CLUSTERLINK KILL`.
-    pub fn kill_links(
-        &mut self,
-        now: UnixMillis,
-        direction: Direction,
-        name: &[u8],
-        out: &mut Outbox,
-    ) -> Result<(), Error> {
+    pub fn kill_links(&mut self, now: Now, direction: Direction, name: &[u8], out: &mut Outbox) -> Result<(), Error> {
         let key = NodeId::parse(name).and_then(|id| self.nodes.find(&id)).ok_or_else(|| error::unknown_node(name))?;
         if key == self.nodes.me {
             return Err(error::DEBUG_LINK_MYSELF);
@@ -487,7 +464,7 @@ impl Cluster {
     }
 
     /// The data files are loaded. A node that started from `nodes.conf` is neither elected nor serves replicas before this.
-    pub fn loaded(&mut self, now: UnixMillis, loaded: Loaded<'_>, out: &mut Outbox) {
+    pub fn loaded(&mut self, now: Now, loaded: Loaded<'_>, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| cluster.finish_loading(t, loaded));
     }
 
@@ -495,7 +472,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The reason, for the log.
-    pub fn verify_primary(&mut self, now: UnixMillis, reached: Option<&[u8]>, out: &mut Outbox) -> Result<(), String> {
+    pub fn verify_primary(&mut self, now: Now, reached: Option<&[u8]>, out: &mut Outbox) -> Result<(), String> {
         self.turn(now, out, |cluster, t| cluster.check_primary(t, reached))
     }
 
@@ -505,7 +482,7 @@ impl Cluster {
     /// The reason, for the log.
     pub fn verify_full_sync(
         &mut self,
-        now: UnixMillis,
+        now: Now,
         offset: u64,
         uptime_ms: Option<i64>,
         out: &mut Outbox,
@@ -515,17 +492,17 @@ impl Cluster {
 
     /// The slots in which keys were found after loading, or after becoming a primary ([`Action::Lead`]). Those that
     /// nobody owns become ours; those of other nodes are set aside.
-    pub fn adopt(&mut self, now: UnixMillis, held: &SlotSet, out: &mut Outbox) {
+    pub fn adopt(&mut self, now: Now, held: &SlotSet, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| cluster.adopt_slots(t, held));
     }
 
     /// Open slots that a primary's snapshot told of (`cluster-slot-states`): slot, migrating (or importing), node.
-    pub fn open_slots(&mut self, now: UnixMillis, slots: &[(Slot, bool, NodeId)], out: &mut Outbox) {
+    pub fn open_slots(&mut self, now: Now, slots: &[(Slot, bool, NodeId)], out: &mut Outbox) {
         self.turn(now, out, |cluster, t| cluster.take_open_slots(t, slots));
     }
 
     /// Sends a message to the subscribers of other nodes: of all, or (sharded) of this shard.
-    pub fn publish(&mut self, now: UnixMillis, channel: &[u8], message: &[u8], sharded: bool, out: &mut Outbox) {
+    pub fn publish(&mut self, now: Now, channel: &[u8], message: &[u8], sharded: bool, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| cluster.send_publish(t, channel, message, sharded));
     }
 }

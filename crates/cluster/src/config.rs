@@ -133,8 +133,8 @@ impl Config {
     }
 
     /// How long this node may have stood still without the others having given it up.
-    pub fn deafness_ms(&self) -> i64 {
-        self.timeout_ms().max(LEAST_DEAFNESS_MS)
+    pub fn longest_pause_ms(&self) -> i64 {
+        self.timeout_ms().max(LEAST_PAUSE_MS)
     }
 
     /// The node timeout as a signed number of milliseconds.
@@ -144,7 +144,7 @@ impl Config {
 }
 
 /// A thread may be late by so much on a busy machine.
-const LEAST_DEAFNESS_MS: i64 = 2000;
+const LEAST_PAUSE_MS: i64 = 2000;
 
 /// How far the bus port lies above the clients' port.
 pub const BUS_PORT_STEP: u16 = 10_000;

@@ -150,8 +150,8 @@ impl Cluster {
             " {} {} {} {} {} {}",
             flags.words(),
             primary.as_ref().map_or("-", NodeId::as_str),
-            node.ping_sent,
-            node.pong_received,
+            self.wall.unix(node.ping_sent).0,
+            self.wall.unix(node.pong_received).0,
             self.nodes.epoch_of(key),
             if linked { "connected" } else { "disconnected" },
         );

@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 
-use newtypes::UnixMillis;
+use crate::turn::Now;
 
 use crate::action::Outbox;
 use crate::cluster::Cluster;
@@ -82,7 +82,7 @@ impl Cluster {
     }
 
     /// Says how this node takes part.
-    pub fn participate(&mut self, now: UnixMillis, part: Participation, out: &mut Outbox) {
+    pub fn participate(&mut self, now: Now, part: Participation, out: &mut Outbox) {
         let before = std::mem::replace(&mut self.durability.own, part);
         if before != part {
             self.turn(now, out, |cluster, _| {
@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     /// Sends a message of the protocol, if the node is connected and understands it.
-    pub fn send_durability(&mut self, now: UnixMillis, to: &NodeId, message: &[u8], out: &mut Outbox) {
+    pub fn send_durability(&mut self, now: Now, to: &NodeId, message: &[u8], out: &mut Outbox) {
         if let Some(key) =
             self.nodes.find(to).filter(|key| self.nodes[*key].participation.is_some() && self.is_linked(*key))
         {
@@ -114,7 +114,7 @@ impl Cluster {
     }
 
     /// The roster has made this replica the primary: it takes the slots.
-    pub fn promote(&mut self, now: UnixMillis, out: &mut Outbox) {
+    pub fn promote(&mut self, now: Now, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| match cluster.durability.elected_in.take() {
             _ if cluster.nodes.myself().is_primary() => {}
             Some(epoch) if epoch > cluster.nodes.epoch_of(cluster.nodes.me) => cluster.take_slots(t, epoch),

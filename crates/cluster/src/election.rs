@@ -70,10 +70,6 @@ impl Election {
         self.start = 0;
     }
 
-    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
-        [&mut self.start, &mut self.reminded].into_iter()
-    }
-
     /// When something is due that is not due at a tick.
     pub fn deadline(&self) -> Option<i64> {
         (self.start != 0 && !self.asked).then_some(self.start)

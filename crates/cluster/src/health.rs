@@ -71,10 +71,6 @@ impl Health {
             votes_since: None,
         }
     }
-
-    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
-        self.first_look.iter_mut().chain(&mut self.votes_since).chain([&mut self.in_minority])
-    }
 }
 
 impl Cluster {

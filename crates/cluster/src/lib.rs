@@ -15,7 +15,6 @@
 #![forbid(unsafe_code)]
 
 mod action;
-mod clock;
 mod cluster;
 mod codec;
 mod complaints;
@@ -69,4 +68,5 @@ pub use migration::{
 pub use newtypes::{Slot, SlotSet};
 pub use node::Announced;
 pub use recovery::Loaded;
+pub use turn::Now;
 pub use view::{NodeIndex, View, ViewNode};

@@ -20,7 +20,6 @@ use crate::id::LinkId;
 use crate::node::Key;
 use crate::turn::Turn;
 use bytes::Bytes;
-use newtypes::UnixMillis;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -65,10 +64,6 @@ impl Links {
 
     pub fn get_mut(&mut self, id: LinkId) -> Option<&mut Link> {
         self.table.get_mut(&id)
-    }
-
-    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
-        self.table.values_mut().map(|link| &mut link.created)
     }
 
     pub fn is_up(&self, id: Option<LinkId>) -> bool {
@@ -301,7 +296,7 @@ impl Cluster {
                 all.push(crate::describe::Link {
                     direction,
                     node: node.id,
-                    create_time: UnixMillis(link.created),
+                    create_time: self.wall.unix(link.created),
                     events: if link.queued > 0 { "rw" } else { "r" },
                     send_buffer_allocated: link.send_buffer(),
                     send_buffer_used: link.queued,

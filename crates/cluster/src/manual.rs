@@ -27,7 +27,6 @@ use crate::id::LinkId;
 use crate::node::Key;
 use crate::turn::Turn;
 use log_text::cluster as text;
-use newtypes::UnixMillis;
 use resp::error::{Error, cluster as error};
 
 /// How long a replica waits for an answer before it asks again, in ms.
@@ -53,10 +52,6 @@ pub(crate) struct Manual {
 }
 
 impl Manual {
-    pub fn times(&mut self) -> impl Iterator<Item = &mut i64> {
-        self.asked.iter_mut().chain([&mut self.end])
-    }
-
     pub fn is_running(&self) -> bool {
         self.end != 0
     }
@@ -150,7 +145,7 @@ impl Cluster {
         }
         // Asked again: the pause goes on without a gap.
         self.manual.end = t.now + timeout;
-        t.out.push(Action::PauseWrites { until: UnixMillis(t.now + timeout * PAUSE_TIMES) });
+        t.out.push(Action::PauseWrites { until: self.wall.unix(t.now + timeout * PAUSE_TIMES) });
     }
 
     /// The data plane has stopped writing.

@@ -232,7 +232,7 @@ impl Cluster {
         let node = &mut self.nodes[key];
         if !down && node.is_normal() && node.ping_sent == 0 && !reported {
             // Somebody has had an answer from it more recently than we: no need to ask now.
-            let heard = i64::from(entry.pong_received) * 1000;
+            let heard = self.wall.timer(newtypes::UnixMillis(i64::from(entry.pong_received) * 1000));
             if heard <= t.now + 500 && heard > node.pong_received {
                 node.pong_received = heard;
             }

@@ -496,13 +496,14 @@ mod tests {
     use crate::config::Config;
     use crate::node::Node;
     use crate::random::Random;
-    use newtypes::{LogLevel, Slot, UnixMillis};
+    use newtypes::{LogLevel, Slot};
 
     #[test]
     fn a_smaller_epoch_is_stale_from_who_had_slots_only() {
         for (slots, believed) in [(0, true), (1, false)] {
             let mut out = Outbox::new();
-            let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut out).unwrap();
+            let mut cluster =
+                Cluster::new(Config::default(), Saved::default(), 5, crate::Now::at(1), &mut out).unwrap();
             let random = &mut Random::new(3);
             let shard = NodeId::random(random);
             let [primary, sender] = [(1, 0), (4, slots)].map(|(epoch, slots)| {

@@ -117,7 +117,7 @@ impl Cluster {
     }
 
     fn gossip_about(&self, node: &Node) -> Gossip {
-        let seconds = |millis: i64| u32::try_from(millis / 1000).unwrap_or(0);
+        let seconds = |at: i64| u32::try_from(self.wall.unix(at).0 / 1000).unwrap_or(0);
         let address = &node.address;
         let (port, second_port) =
             if self.config.tls_cluster { (address.tls_port, address.port) } else { (address.port, address.tls_port) };

@@ -16,6 +16,8 @@
 //!
 //! Redis and Valkey primaries do none of this; [`crate::upstream`] protects the replicas of those.
 
+use authority::compare::{self, Extent::At};
+
 use crate::cluster::Cluster;
 use crate::codec::Flags;
 use crate::node::{Key, Node};
@@ -81,11 +83,6 @@ impl Recovery {
         self.comparison().is_some_and(|comparison| comparison.announced_at.is_some())
     }
 
-    pub fn announced_at(&mut self) -> Option<&mut i64> {
-        let Recovery::Comparing(comparison) = self else { return None };
-        comparison.announced_at.as_mut()
-    }
-
     fn comparison(&self) -> Option<&Comparison> {
         match self {
             Recovery::Comparing(comparison) => Some(comparison),
@@ -96,7 +93,7 @@ impl Recovery {
 
 impl Cluster {
     /// Whether this is a restarted primary whose data set may be older than that of a replica.
-    pub(crate) fn is_recovering(&self) -> bool {
+    pub(crate) fn has_unverified_data(&self) -> bool {
         !matches!(self.recovery, Recovery::Done)
             && self.nodes.myself().votes()
             && self.shard_replicas().next().is_some()
@@ -114,8 +111,7 @@ impl Cluster {
     pub(crate) fn finish_loading(&mut self, t: &mut Turn<'_>, loaded: Loaded<'_>) {
         let Recovery::Loading { synced_at, failed } = std::mem::take(&mut self.recovery) else { return };
         if self.nodes.myself().is_primary() {
-            // Keys without a recorded offset count as 1, like those of a replica with an unknown history.
-            let offset = loaded.offset.max(u64::from(!loaded.slots.is_empty()));
+            let offset = compare::position(loaded.offset, !loaded.slots.is_empty());
             // Any data set is better than none.
             let outdated = if offset == 0 { BTreeSet::new() } else { failed };
             self.recovery = Recovery::Comparing(Comparison { offset, outdated, ..Comparison::default() });
@@ -148,7 +144,9 @@ impl Cluster {
             let replica = &self.nodes[key];
             if replica.data_received == 0 {
                 awaited |= !(trusts_flags && replica.is(Flags::FAIL | Flags::PFAIL));
-            } else if replica.offset > comparison.offset && !(trusts_flags && replica.has_failed()) {
+            } else if compare::lacks(At(comparison.offset), At(replica.offset)).is_some()
+                && !(trusts_flags && replica.has_failed())
+            {
                 ahead.push(key);
             }
         }
@@ -210,8 +208,8 @@ mod tests {
         cluster.nodes.set_primary(replica, Some(predecessor));
         cluster.slots.give(&mut cluster.nodes, Slot::new(7).unwrap(), me);
         cluster.recovery = Recovery::Comparing(Comparison::default());
-        assert!(cluster.is_recovering());
+        assert!(cluster.has_unverified_data());
         cluster.slots.give(&mut cluster.nodes, Slot::new(8).unwrap(), predecessor);
-        assert!(!cluster.is_recovering());
+        assert!(!cluster.has_unverified_data());
     }
 }

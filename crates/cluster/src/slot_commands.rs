@@ -61,7 +61,7 @@ impl Cluster {
         if !from_primary && self.nodes[me].is_replica() {
             return Err(error::SETSLOT_ON_REPLICA);
         }
-        if self.is_recovering() {
+        if self.has_unverified_data() {
             return Err(error::DOWN);
         }
         let settles_export = !from_primary && self.check_no_migration(slot, what)?;
@@ -182,12 +182,12 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Now;
     use crate::action::{Action, Outbox};
     use crate::codec::Flags;
     use crate::node::Node;
     use crate::random::Random;
     use crate::testing::with_another_primary;
-    use newtypes::UnixMillis;
 
     struct NoKeys;
 
@@ -207,7 +207,7 @@ mod tests {
         let mut out = Outbox::new();
         let (source, slot) = (cluster.nodes.find(&id).unwrap(), Slot::new(7).unwrap());
         for step in [SetSlot::Node(id), SetSlot::Importing(id)] {
-            cluster.set_slot(UnixMillis(2), slot, step, &NoKeys, false, &mut out).unwrap();
+            cluster.set_slot(Now::at(2), slot, step, &NoKeys, false, &mut out).unwrap();
         }
         for (now, owner) in [(300, source), (100_000, cluster.nodes.me)] {
             cluster.health.ok = true;
@@ -231,9 +231,9 @@ mod tests {
             if has_heard_claim {
                 let mut t = Turn { now: 2, out: &mut out, verbosity: newtypes::LogLevel::Warning };
                 cluster.claim(&mut t, source, crate::id::Epoch(1), &[slot].into_iter().collect());
-                cluster.set_slot(UnixMillis(2), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
+                cluster.set_slot(Now::at(2), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
             }
-            cluster.set_slot(UnixMillis(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
+            cluster.set_slot(Now::at(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
             for (now, is_complete) in [(300, false), (100_000, true)] {
                 cluster.health.ok = true;
                 let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
@@ -249,22 +249,22 @@ mod tests {
         let (mut cluster, id) = with_another_primary();
         let mut out = Outbox::new();
         let slot = Slot::new(7).unwrap();
-        cluster.set_slot(UnixMillis(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
+        cluster.set_slot(Now::at(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
         assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Soon })));
         out.drain().for_each(drop);
         let me = cluster.my_id();
-        cluster.set_slot(UnixMillis(2), slot, SetSlot::Node(me), &NoKeys, false, &mut out).unwrap();
+        cluster.set_slot(Now::at(2), slot, SetSlot::Node(me), &NoKeys, false, &mut out).unwrap();
         assert!(out.actions().iter().any(|action| matches!(action, Action::SaveConfig { .. })), "a new epoch");
         let next = Slot::new(9).unwrap();
-        cluster.set_slot(UnixMillis(2), next, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
+        cluster.set_slot(Now::at(2), next, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
         out.drain().for_each(drop);
-        cluster.set_slot(UnixMillis(2), next, SetSlot::Node(me), &NoKeys, false, &mut out).unwrap();
+        cluster.set_slot(Now::at(2), next, SetSlot::Node(me), &NoKeys, false, &mut out).unwrap();
         assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Promise })));
         // Whose the slot is now is written as well, but not again for everybody who says it.
         let slot = Slot::new(8).unwrap();
         for writes in [true, false] {
             out.drain().for_each(drop);
-            cluster.set_slot(UnixMillis(3), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
+            cluster.set_slot(Now::at(3), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
             let written = out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { .. }));
             assert_eq!(written, writes);
         }
@@ -277,7 +277,7 @@ mod tests {
         let (me, primary) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
         cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
         cluster.nodes.set_primary(me, Some(primary));
-        cluster.set_slot(UnixMillis(2), Slot::new(7).unwrap(), SetSlot::Node(id), &NoKeys, true, &mut out).unwrap();
+        cluster.set_slot(Now::at(2), Slot::new(7).unwrap(), SetSlot::Node(id), &NoKeys, true, &mut out).unwrap();
         assert!(out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { by: Due::Answer })));
     }
 }

@@ -1,7 +1,5 @@
 //! Setup that the unit tests of several modules share.
 
-use newtypes::UnixMillis;
-
 use crate::action::Outbox;
 use crate::cluster::{Cluster, Saved};
 use crate::codec::Flags;
@@ -12,7 +10,8 @@ use crate::random::Random;
 
 /// A new node that knows one other primary, and the ID of that primary.
 pub(crate) fn with_another_primary() -> (Cluster, NodeId) {
-    let mut cluster = Cluster::new(Config::default(), Saved::default(), 5, UnixMillis(1), &mut Outbox::new()).unwrap();
+    let mut cluster =
+        Cluster::new(Config::default(), Saved::default(), 5, crate::Now::at(1), &mut Outbox::new()).unwrap();
     let random = &mut Random::new(3);
     let other = Node::new(NodeId::random(random), NodeId::random(random), Flags::PRIMARY, 0);
     let id = other.id;

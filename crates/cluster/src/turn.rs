@@ -4,13 +4,63 @@
 //! slots). What is expensive or must come in a certain order is therefore only noted, and done once at the end: first the
 //! state, then a failover, then the file, then the picture, then the broadcast.
 
-use newtypes::LogLevel;
+use newtypes::{LogLevel, UnixMillis};
 
 use crate::action::{Due, Outbox};
 
+/// The machine's timers count from this long before the monotonic clock's 0, so that a time of 0 can mean "never".
+pub(crate) const ORIGIN_MS: i64 = 1 << 40;
+
+/// A reading of both clocks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Now {
+    /// Milliseconds of a clock that never steps. All timers run on it.
+    pub monotonic: i64,
+    /// Used only for the times that gossip, `nodes.conf` and the replies of commands carry.
+    pub unix: UnixMillis,
+}
+
+impl Now {
+    /// The reading where the wall clock never steps, and so can serve as both.
+    pub fn at(unix_ms: i64) -> Now {
+        Now { monotonic: unix_ms, unix: UnixMillis(unix_ms) }
+    }
+
+    pub(crate) fn timer(self) -> i64 {
+        self.monotonic + ORIGIN_MS
+    }
+}
+
+/// Converts between the times of timers and Unix times, by the last reading. A time of 0 stays 0.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WallClock {
+    offset: i64,
+}
+
+impl WallClock {
+    pub fn of(now: Now) -> WallClock {
+        WallClock { offset: now.unix.0 - now.timer() }
+    }
+
+    /// Takes a new reading. The two clocks do not turn their milliseconds together, which must not make shown times flicker.
+    pub fn follow(&mut self, now: Now) {
+        if (WallClock::of(now).offset - self.offset).abs() > 1 {
+            *self = WallClock::of(now);
+        }
+    }
+
+    pub fn unix(self, timer: i64) -> UnixMillis {
+        UnixMillis(if timer == 0 { 0 } else { (timer + self.offset).max(1) })
+    }
+
+    pub fn timer(self, unix: UnixMillis) -> i64 {
+        if unix.0 == 0 { 0 } else { unix.0 - self.offset }
+    }
+}
+
 /// The time and the outbox of one call.
 pub(crate) struct Turn<'a> {
-    /// Unix milliseconds.
+    /// Monotonic milliseconds since [`ORIGIN_MS`] before the clock's 0.
     pub now: i64,
     pub out: &'a mut Outbox,
     pub verbosity: LogLevel,

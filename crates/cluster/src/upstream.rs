@@ -13,6 +13,8 @@
 //! The time of the last sync is kept in `nodes.conf`, so that a restarted replica is electable for as long as
 //! `cluster-replica-validity-factor` allows. Redis never elects one.
 
+use authority::compare::{self, Extent::At};
+
 use crate::action::{Action, PrimaryLink, Replication};
 use crate::cluster::Cluster;
 use crate::codec::Kind;
@@ -37,7 +39,7 @@ pub(crate) struct Upstream {
     /// The primary has less data than this replica. Holds for as long as the primary has this config epoch.
     behind: Option<Epoch>,
     /// When `nodes.conf` was last refreshed.
-    pub saved_at: Option<i64>,
+    saved_at: Option<i64>,
 }
 
 /// Which node a replica was last in sync with, and until when.
@@ -115,7 +117,7 @@ impl Cluster {
         if loaded.offset > 0 && is_of_shard && self.upstream.synced == Synced::Never {
             let at = loaded.saved_at.map_or(synced_at, |saved_at| saved_at.min(synced_at));
             self.upstream.synced = Synced::WithPrimary(at, primary.config_epoch);
-            let age_s = (t.now - at.0).max(0) / 1000;
+            let age_s = (t.now - self.wall.timer(at)).max(0) / 1000;
             t.notice(|| text::restored_sync(loaded.offset, age_s));
         }
     }
@@ -142,7 +144,7 @@ impl Cluster {
 
     /// A restarted primary has announced its own failure, with the offset of its data.
     pub(crate) fn hear_step_down(&mut self, sender: Key, offset: u64) {
-        if self.my_primary() == Some(sender) && offset < self.offset_for_primary() {
+        if self.my_primary() == Some(sender) && compare::lacks(At(offset), At(self.offset_for_primary())).is_some() {
             self.upstream.behind = Some(self.nodes[sender].config_epoch);
             self.todo.failover = true;
         }
@@ -178,7 +180,8 @@ impl Cluster {
     ) -> Result<(), String> {
         let Some(primary) = self.my_primary() else { return Ok(()) };
         let (node, mine) = (&self.nodes[primary], self.replication.data_offset);
-        if self.recovery.is_loading() && offset < mine {
+        let has_less = compare::lacks(At(offset), At(mine)).is_some();
+        if self.recovery.is_loading() && has_less {
             return Err(text::STILL_LOADING.to_owned());
         }
         let is_same_history =
@@ -186,7 +189,7 @@ impl Cluster {
         // A primary that has served for long without this replica has newer data, whatever the offsets say.
         let has_just_started = uptime_ms.zip(self.validity_ms()).is_some_and(|(uptime, validity)| uptime < validity);
         let is_recent = self.is_primary_behind() || has_just_started || !self.is_too_old(t.now);
-        let refuses = offset < mine && node.votes() && is_same_history && is_recent;
+        let refuses = has_less && node.votes() && is_same_history && is_recent;
         self.upstream.behind = refuses.then_some(node.config_epoch);
         self.todo.failover |= refuses;
         if refuses { Err(text::primary_behind(&self.called(primary), offset, mine)) } else { Ok(()) }
@@ -203,7 +206,7 @@ impl Cluster {
     pub(crate) fn is_too_old(&self, now: i64) -> bool {
         let Some(validity) = self.validity_ms() else { return false };
         let Some(last) = self.upstream.fresh_until() else { return true };
-        let (age, timeout) = (now - last.0, self.config.timeout_ms());
+        let (age, timeout) = (now - self.wall.timer(last), self.config.timeout_ms());
         // The time that failure detection took does not count.
         (if age > timeout { age - timeout } else { age }) > validity
     }

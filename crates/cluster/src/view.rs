@@ -32,7 +32,8 @@ pub struct View {
     pub(crate) importing: BTreeMap<Slot, u16>,
     pub(crate) jobs: Vec<RunningJob>,
     pub(crate) ok: bool,
-    pub(crate) recovering: bool,
+    /// This is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
+    pub(crate) has_unverified_data: bool,
     pub(crate) preferred: Endpoint,
 }
 
@@ -74,7 +75,7 @@ impl View {
             importing: BTreeMap::new(),
             jobs: Vec::new(),
             ok: false,
-            recovering: false,
+            has_unverified_data: false,
             preferred: Endpoint::Ip,
         }
     }
@@ -92,9 +93,10 @@ impl View {
         self.ok
     }
 
-    /// Whether this is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
-    pub fn is_recovering(&self) -> bool {
-        self.recovering
+    /// The evidence for the authority.
+    pub fn state(&self) -> authority::ClusterState {
+        let is_replaceable = self.nodes.len() > 1 && self.me().is_primary;
+        authority::ClusterState { is_down: !self.ok, has_unverified_data: self.has_unverified_data, is_replaceable }
     }
 
     pub fn node(&self, index: NodeIndex) -> &ViewNode {
@@ -287,7 +289,7 @@ impl crate::cluster::Cluster {
             importing: open(&self.slots.importing),
             jobs: self.migrations.running_jobs(),
             ok: self.health.ok,
-            recovering: self.is_recovering(),
+            has_unverified_data: self.has_unverified_data(),
             preferred: self.config.preferred_endpoint,
         }
     }

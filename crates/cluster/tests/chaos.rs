@@ -2,8 +2,8 @@
 
 use crate::net::{Data, Net, TIMEOUT};
 use bytes::Bytes;
+use cluster::Now;
 use cluster::{Cluster, Config, Event, LinkId, Outbox, Saved, Slot};
-use newtypes::UnixMillis;
 use proptest::prelude::*;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -66,7 +66,7 @@ fn two_owners_do_not_serve_side_by_side() {
 }
 
 fn alone() -> (Cluster, LinkId) {
-    let (mut out, now) = (Outbox::new(), UnixMillis(crate::net::START));
+    let (mut out, now) = (Outbox::new(), Now::at(crate::net::START));
     let mut node = Cluster::new(Config::default(), Saved::default(), 9, now, &mut out).unwrap();
     let slots: Vec<Slot> = Slot::all().take(100).collect();
     node.add_slots(now, &slots, &mut out).unwrap();
@@ -113,13 +113,13 @@ proptest! {
                 bytes[at] = value;
             }
             now += 150;
-            node.handle(UnixMillis(now), Event::Received { link, bytes: &bytes }, &mut out);
-            node.handle(UnixMillis(now), Event::Timer, &mut out);
+            node.handle(Now::at(now), Event::Received { link, bytes: &bytes }, &mut out);
+            node.handle(Now::at(now), Event::Timer, &mut out);
         }
         // An address that was heard of is bytes, like a key.
         let text = String::from_utf8_lossy(&node.nodes_text(Default::default())).into_owned();
         prop_assert!(text.lines().all(|line| line.split(' ').count() >= 8), "{text}");
-        let again = Cluster::new(Config::default(), Saved { newest: Some(&node.saved_config()), previous: None }, 1, UnixMillis(now), &mut out);
+        let again = Cluster::new(Config::default(), Saved { newest: Some(&node.saved_config()), previous: None }, 1, Now::at(now), &mut out);
         prop_assert_eq!(again.unwrap().my_id(), node.my_id());
     }
 
@@ -137,7 +137,7 @@ proptest! {
         let mut out = Outbox::new();
         let mut new = |file: &[u8]| {
             let saved = Saved { newest: Some(file), previous: None };
-            Cluster::new(Config::default(), saved, 1, UnixMillis(crate::net::START), &mut out)
+            Cluster::new(Config::default(), saved, 1, Now::at(crate::net::START), &mut out)
         };
         if let Ok(node) = new(&file) {
             let again = new(&node.saved_config());
@@ -149,7 +149,7 @@ proptest! {
     fn any_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..3000)) {
         let (mut node, link) = alone();
         let mut out = Outbox::new();
-        node.handle(UnixMillis(crate::net::START), Event::Received { link, bytes: &bytes }, &mut out);
+        node.handle(Now::at(crate::net::START), Event::Received { link, bytes: &bytes }, &mut out);
         prop_assert_eq!(node.nodes_text(Default::default()).split(|b| *b == b'\n').count(), 2);
     }
 }
@@ -161,11 +161,11 @@ fn a_stranger_is_not_believed() {
     let mut out = Outbox::new();
     let before = node.saved_config();
     for bytes in [PACKETS[1], PACKETS[4], PACKETS[5], PACKETS[7], PACKETS[8]] {
-        node.handle(UnixMillis(crate::net::START), Event::Received { link, bytes }, &mut out);
+        node.handle(Now::at(crate::net::START), Event::Received { link, bytes }, &mut out);
     }
     assert_eq!(node.view().nodes().len(), 1);
     let _ = Bytes::from(before);
     assert!(Slot::all().take(100).all(|slot| node.view().is_mine(slot)));
-    node.forget(UnixMillis(crate::net::START), b"x", &mut out).unwrap_err();
-    node.reset(UnixMillis(crate::net::START), false, &Data::default(), &mut out).unwrap();
+    node.forget(Now::at(crate::net::START), b"x", &mut out).unwrap_err();
+    node.reset(Now::at(crate::net::START), false, &Data::default(), &mut out).unwrap();
 }

@@ -582,9 +582,8 @@ fn a_damaged_file_gives_way_to_the_copy_before_it() {
     let net = Net::form(3, 3, 17);
     let good = net.nodes[0].file.clone();
     let bad = &good[..good.len() / 2];
-    let new = |saved: Saved<'_>, out: &mut Outbox| {
-        cluster::Cluster::new(Config::default(), saved, 1, newtypes::UnixMillis(net.now), out)
-    };
+    let new =
+        |saved: Saved<'_>, out: &mut Outbox| cluster::Cluster::new(Config::default(), saved, 1, net.clocks(), out);
     let mut out = Outbox::new();
     let node = new(Saved { newest: Some(bad), previous: Some(&good) }, &mut out).unwrap();
     assert_eq!(node.my_id(), net.id(0));

@@ -240,10 +240,10 @@ fn a_forgotten_node_that_keeps_running_stays_out() {
 #[test]
 fn the_lease_of_a_paused_primary_ends_before_it_is_replaced() {
     let mut net = with_data(6, 3, config());
-    assert!(net.nodes[0].cluster.lease_until().0 > net.now);
+    assert!(net.nodes[0].cluster.lease_until() > net.now);
     net.nodes[0].frozen = true;
     net.until(8000, "a primary suspects it", |net| net.nodes[1..3].iter().any(|node| node.text().contains("fail")));
-    assert!(net.nodes[0].cluster.lease_until().0 < net.now);
+    assert!(net.nodes[0].cluster.lease_until() < net.now);
 }
 
 #[test]
@@ -303,7 +303,7 @@ fn a_new_primary_that_restarts_waits_for_replicas_that_it_knows_under_its_predec
     let winner = if net.is_primary(3) { 3 } else { 6 };
     restart_at(&mut net, winner, 0);
     net.run(1);
-    assert!(net.nodes[winner].cluster.view().is_recovering());
+    assert!(net.nodes[winner].cluster.view().state().has_unverified_data);
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn leases_and_failovers_keep_their_times_when_the_clock_is_set_back() {
         net.set_clock_back(3_600_000);
         net.partition(&[isolated]);
         net.until(4 * TIMEOUT, "the replica has taken over", |net| net.is_primary(successor));
-        assert!(net.nodes[isolated].cluster.lease_until().0 < net.now);
+        assert!(net.nodes[isolated].cluster.lease_until() < net.now);
         net.heal();
         net.until(8000, "all agree", Net::is_settled);
         net.set_clock_back(3_600_000);

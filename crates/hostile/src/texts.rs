@@ -3,14 +3,13 @@
 use std::sync::OnceLock;
 
 use acl::{Users, Vocabulary};
-use cluster::{Cluster, Config, Outbox, Saved};
+use cluster::{Cluster, Config, Now, Outbox, Saved};
 use command::registry::{Mode, Registry};
 use config::{Included, Surroundings};
-use keyspace::UnixMillis;
 
 /// A node's file.
 pub fn nodes_conf(bytes: &[u8]) {
-    let (mut out, now) = (Outbox::new(), UnixMillis(1_700_000_000_000));
+    let (mut out, now) = (Outbox::new(), Now::at(1_700_000_000_000));
     let new = |file: &[u8], out: &mut Outbox| {
         Cluster::new(Config::default(), Saved { newest: Some(file), previous: None }, 1, now, out)
     };

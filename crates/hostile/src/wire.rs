@@ -5,11 +5,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::OnceLock;
 
-use cluster::{Cluster, Config, Event, LinkId, Outbox, Saved};
+use cluster::{Cluster, Config, Event, LinkId, Now, Outbox, Saved};
 use discovery::sentinel::{SwitchMaster, hello_sender, instances};
 use discovery::{Fields, Refusal, Role, SlotMap};
 use journal::{ReplId, ReplOffset};
-use keyspace::UnixMillis;
 use replication::link::{Action, Link, Settings};
 use replication::stream::Cutter;
 use resp::{Parsed, Parser, RequestLimits};
@@ -122,13 +121,13 @@ fn replies(stream: &[u8], piece: usize) -> String {
 
 /// A node that is sent anything on its bus. It stays a node, and what it saves it can read.
 pub fn bus(bytes: &[u8]) {
-    let (mut out, now, link) = (Outbox::new(), UnixMillis(1_700_000_000_000), LinkId::inbound(1));
+    let (mut out, now, link) = (Outbox::new(), Now::at(1_700_000_000_000), LinkId::inbound(1));
     let Ok(mut node) = Cluster::new(Config::default(), Saved::default(), 1, now, &mut out) else { return };
     let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
     node.handle(now, Event::Accepted { link, peer: ip, local: ip }, &mut out);
     for (piece, bytes) in (1..).zip(bytes.chunks(2500)) {
         node.handle(now, Event::Received { link, bytes }, &mut out);
-        node.handle(UnixMillis(now.0 + piece * 100), Event::Timer, &mut out);
+        node.handle(Now::at(now.monotonic + piece * 100), Event::Timer, &mut out);
     }
     let saved = Saved { newest: Some(&node.saved_config()), previous: None };
     let again = Cluster::new(Config::default(), saved, 2, now, &mut out).expect("what was written can be read");

@@ -1,6 +1,6 @@
 //! Everything that may forbid a command, as one immutable value.
 //!
-//! Role, pause, loading, users, the write gate and the configuration are read by every command on every thread and changed
+//! Role, pause, loading, users, the authority and the configuration are read by every command on every thread and changed
 //! by few. They are one [`Control`], published whole while its publisher has the global lock (no operation runs), and read behind the
 //! gate. So when the reply to REPLICAOF or CLIENT PAUSE leaves, no command that was decided under the old value can still
 //! run.
@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use acl::Users;
+use authority::{Authority, Situation};
 use command::context::{Env, Interceptor};
 use config::Config;
 use config::directives::replication::Durability;
@@ -17,7 +18,6 @@ use pubsub::Subscriber;
 use value::Limits;
 
 pub use replication::Role;
-pub use replication::durability::Gate;
 
 /// The name that clients look for in LOADING and MISCONF texts.
 pub(crate) const PRODUCT: &str = "Redis";
@@ -72,17 +72,6 @@ pub struct Paused {
     pub until: UnixMillis,
 }
 
-/// A server that has just started holds writes back: it may have been replaced.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Guard {
-    /// They are refused until then, or until it is told its role (`sentinel-guard-ms`).
-    Refuses(UnixMillis),
-    /// They wait for the word of those who watch it ([`sentinel::monitored`]).
-    Waits,
-    /// They wait because a replica has newer data, and Sentinels are told so.
-    Stale,
-}
-
 /// A change of the control value that is to be made as soon as somebody has the global lock.
 pub struct Change(Box<dyn FnOnce(&mut Control) + Send>);
 
@@ -129,10 +118,8 @@ pub struct Control {
     pub pause: Pause,
     /// The pause of each reason, in the order of [`PauseReason::ALL`].
     pub pauses: [Paused; 4],
-    /// Whether a server that has just started holds writes back.
-    pub guard: Option<Guard>,
-    /// What `durability replicated` does with commands on data.
-    pub gate: Gate,
+    /// Whether the server may serve, and if not, why.
+    pub authority: Authority,
     /// The last save failed; what that forbids is told by [`Control::refuses_unsaved`].
     pub snapshot_failed: bool,
     /// The AOF cannot be written; the error's text.
@@ -180,8 +167,7 @@ impl Control {
             async_loading: false,
             pause: Pause::None,
             pauses: Default::default(),
-            guard: (guard_ms > 0).then_some(Guard::Refuses(UnixMillis(i64::MAX))),
-            gate: Gate::Off,
+            authority: Authority::new(guard_ms > 0),
             snapshot_failed: false,
             aof_failed: None,
             aof_unsynced: None,
@@ -266,27 +252,15 @@ impl Control {
         self.pause = self.pauses.iter().map(|paused| paused.what).max().unwrap_or_default();
     }
 
-    /// The data are here: the time of the guard begins, unless this server has been told its role already. `waits`: those who
-    /// watch it are to be heard first.
-    pub fn start_guard(&mut self, now: UnixMillis, waits: bool) {
-        let ms = i64::try_from(self.config.replication.sentinel_guard_ms).unwrap_or(i64::MAX);
-        let until = UnixMillis(now.0.saturating_add(ms));
-        self.guard = match self.guard {
-            _ if self.is_replica() => None,
-            Some(_) => Some(Guard::Refuses(until)),
-            None => waits.then_some(Guard::Waits),
-        };
+    /// Shows the authority the role, the loading state and the cluster view. It is done for every value that is published.
+    pub(crate) fn update_authority(&mut self) {
+        let cluster = self.cluster.as_ref().map(|view| view.state()).unwrap_or_default();
+        self.authority.follow(Situation { is_replica: self.is_replica(), is_loading: self.loading, cluster });
     }
 
-    /// Whether writes wait until it is known who leads.
-    pub fn waits_for_its_role(&self) -> bool {
-        matches!(self.guard, Some(Guard::Waits | Guard::Stale)) && !self.is_replica()
-    }
-
-    /// Whether nothing may change data by the clock or for want of memory: writes are paused, or held back by the guard or the
-    /// gate.
+    /// Whether nothing may change data by the clock or for want of memory: writes are paused, or the role is in doubt.
     pub fn keeps_still(&self) -> bool {
-        self.pause != Pause::None || self.guard.is_some() || !matches!(self.gate, Gate::Off | Gate::Open)
+        self.pause != Pause::None || !self.authority.allows_own_writes()
     }
 
     /// Whether an atomic slot migration holds back the writes to some slot.

@@ -5,6 +5,7 @@ pub(crate) mod counted_memory;
 pub mod files;
 pub mod memory;
 mod replicas;
+mod serving;
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,6 +26,7 @@ use site::Site;
 
 use self::files::{AofSync, Files};
 use self::replicas::NoLog;
+pub use self::serving::Readiness;
 use crate::archive::Archive;
 use crate::busy::Busy;
 use crate::clients::Clients;
@@ -143,8 +145,12 @@ impl Server {
         let rows = registry.id_count();
         let started = clock.unix_millis();
         if !control.loading {
-            control.start_guard(keyspace::UnixMillis(started), false);
+            let guard_ms = control.config.replication.sentinel_guard_ms;
+            control
+                .authority
+                .observe(clock.nanos() / 1_000_000, authority::Evidence::Loaded { guard_ms, has_sentinels: false });
         }
+        control.update_authority();
         control.is_harmless = commands.is_harmless;
         let site = control.config.site.name.as_deref().map(|name| {
             let name = String::from_utf8_lossy(name).into_owned();
@@ -247,7 +253,7 @@ impl Server {
     pub fn report_migration(&self, report: ::cluster::Report<'_>) {
         let Some(node) = &self.cluster else { return };
         let has_actions = node.with(|machine, out| {
-            machine.report_migration(self.engine.now(), report, out);
+            machine.report_migration(node.now(), report, out);
             !out.is_empty()
         });
         if has_actions {

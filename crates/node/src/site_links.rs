@@ -75,7 +75,7 @@ impl Keyspace for Shards<'_> {
         self.read(id, &mut |space| {
             // The control value cannot change while the shard is held.
             let control = server.control.load();
-            let is_recovering = control.cluster.as_ref().is_some_and(|view| view.is_recovering());
+            let is_recovering = control.authority.applies(authority::Reason::ClusterRecovering);
             may_write = !(control.is_replica()
                 || control.loading
                 || control.keeps_still()

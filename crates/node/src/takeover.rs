@@ -1,17 +1,18 @@
-//! The control thread's part in `durability replicated`: timers, heartbeats, the gate, and promotions that the witnesses have
+//! The control thread's part in `durability replicated`: timers, heartbeats, the standing, and promotions that the witnesses have
 //! agreed to.
 
 use std::sync::atomic::Ordering;
 
+use authority::{Evidence, Verdict};
 use command::registry::RowId;
 use config::directives::replication::Durability;
 use engine::lease::{Attempt, Taken};
 use resp::error::{self, Error};
-use roster::{Promotion, Reason};
+use roster::{Promotion, Reason, Standing};
 use session::{Flag, Message};
 
 use crate::cluster_bus::carry_out;
-use crate::control::{Gate, Role};
+use crate::control::Role;
 use crate::persistence::config_file;
 use crate::replication::gate;
 use crate::replication::role::change_role;
@@ -34,13 +35,14 @@ pub(crate) fn request(server: &Server, is_planned: bool) -> Result<bool, Error> 
 pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let (server, control) = (executor.server, executor.control());
     let (aof, is_on) = (&server.persistence.aof, server.durability.is_on());
-    let is_recovering = server.cluster.as_ref().is_some_and(|node| node.data_arrived() || node.view().is_recovering());
+    let is_settled = !control.loading && server.cluster.as_ref().is_none_or(|node| !node.data_arrived());
+    let may_found = is_settled && control.authority.on_writes() == Verdict::Open;
     let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
     let is_sound = works && aof.trouble(&control.config).is_none();
     if is_on && !control.is_replica() {
         excuse_unserved_replicas(server);
     }
-    server.durability.tick(!is_recovering && control.guard.is_none(), is_sound, || aof.is_on() && !aof.is_incomplete());
+    server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {
         let is_overdue = server.durability.with(|state, at| state.member.is_overdue(at.now)) == Some(true);
         if is_overdue && server.clients.held() > 0 {
@@ -71,15 +73,16 @@ fn excuse_unserved_replicas(server: &Server) {
 pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let server = executor.server;
     let is_standalone = server.cluster.is_none();
-    let Some((has_won, gate, summons)) = server.durability.with(|state, at| {
-        (state.member.has_won(), state.gate(at.now), is_standalone && state.member.take_summons(at.now))
+    let Some((has_won, standing, summons)) = server.durability.with(|state, at| {
+        let summons = is_standalone && (state.member.take_summons(at.now) | state.take_poll(at.now));
+        (state.member.has_won(), state.standing(at.now), summons)
     }) else {
         return attempt.reset();
     };
     if summons {
         summon_sentinels(executor);
     }
-    let has_changed = has_won || gate != executor.control().gate;
+    let has_changed = has_won || executor.is_news(Evidence::Roster(standing));
     if !has_changed && !gate::wants_heartbeat(executor) {
         return attempt.reset();
     }
@@ -102,7 +105,7 @@ pub(crate) fn summon_sentinels(executor: &Executor<'_>) {
     hooks::publish(executor.server, executor.counters, sentinel::HELLO_CHANNEL, sentinel::SUMMONS, 0);
 }
 
-/// Brings the role and the gate in line with the roster. The executor holds the global lock.
+/// Brings the role and the authority in line with the roster. The executor holds the global lock.
 pub(crate) fn apply(executor: &mut Executor<'_>) {
     if executor.server.durability.with(|state, _| state.member.has_won()) == Some(true) {
         promote(executor);
@@ -116,7 +119,7 @@ fn promote(executor: &mut Executor<'_>) {
         // An action that is still queued may make this node the replica of another winner.
         carry_out(executor);
         if server.durability.with(|state, _| state.member.has_won()) == Some(true) {
-            node.with(|machine, out| machine.promote(server.engine.now(), out));
+            node.with(|machine, out| machine.promote(node.now(), out));
             carry_out(executor);
         }
         return;
@@ -151,12 +154,12 @@ pub(crate) fn check_config(server: &Server, old: &config::Config, new: &config::
     refusal.flatten().map_or(Ok(()), Err)
 }
 
-/// `CONFIG SET` is about to publish this configuration. Returns the gate to publish with it.
-pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) -> Gate {
+/// `CONFIG SET` is about to publish this configuration. The executor holds the global lock.
+pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) {
     let (server, control) = (executor.server, executor.control());
     let was_on = server.durability.is_on();
     server.durability.configure(config, || {
-        if control.gate != Gate::Off {
+        if control.authority.awaits_commits() {
             gate::abandon_replies(server);
         }
     });
@@ -169,5 +172,7 @@ pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) ->
         // The next link begins with the handshake.
         server.replication.close_link();
     }
-    if has_entered && !control.is_replica() { Gate::Waits } else { control.gate }
+    if has_entered && !control.is_replica() {
+        executor.observe(Evidence::Roster(Standing::TakingOver));
+    }
 }

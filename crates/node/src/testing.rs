@@ -37,6 +37,8 @@ use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
 use platform::sockets::{Order, Sent};
 use platform::{Background, Platform, Process, Sockets};
 
+#[cfg(test)]
+mod cluster;
 mod disk;
 
 pub use disk::MemoryDisk;

@@ -5,8 +5,8 @@
 //!                      └─► its file, on the disk thread: meanwhile nothing is committed, acknowledged, written or replicated
 //! ```
 //!
-//! Safety rests on the watermark and the lease alone, which change before the lock is released. The [`Gate`] follows later, under the
-//! global lock. It only spares clients a command whose reply could never be sent.
+//! Safety rests on the watermark and the lease alone, which change before the lock is released. The authority's verdict follows
+//! later, under the global lock. It only spares clients a command whose reply could never be sent.
 
 mod member_file;
 mod witness_file;
@@ -15,35 +15,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use authority::{Lease, WitnessLease};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use config::directives::replication::Durability as Mode;
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
-use roster::{Ack, Claim, CopyId, Found, Greeting, Member, Moment, Proof, Reason, Settings, Standing, Status, Stored};
+use roster::{
+    Ack, Claim, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status, Stored,
+    Upstream,
+};
 
 use self::member_file::MemberFile;
 pub use self::witness_file::WitnessFile;
-
-/// For how long the clients of a deposed primary wait before they get errors. It is usually made a replica within that time.
-const GRACE_MS: u64 = 500;
-
-/// What a server does with commands on data.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Gate {
-    /// It is a replica, or not in the mode.
-    #[default]
-    Off,
-    /// They run, and their replies wait for the commit.
-    Open,
-    /// They wait until the server leads.
-    Waits,
-    /// They get `NOREPLICAS`.
-    Stalled(Reason),
-    /// They get `MASTERDOWN`.
-    Deposed(Reason),
-}
 
 /// A server's part in `durability replicated`.
 pub struct Durability {
@@ -58,7 +43,8 @@ pub struct Durability {
     /// Copies of values of the member, updated before its lock is released.
     is_on: AtomicBool,
     has_proof: AtomicBool,
-    lease_until: AtomicU64,
+    /// The later of the two read leases: that of the commits, and that of the witnesses.
+    read_lease: Lease,
     /// The journal epoch that began when this server last gave up its held replies.
     fence: AtomicU64,
     closed_clients: AtomicU64,
@@ -85,11 +71,13 @@ pub struct State {
     final_snapshot: Option<Proof>,
     /// The clients that have made the handshake.
     replicas: BTreeMap<u64, Connection>,
-    /// The clients that have called as witnesses, and their names.
-    sentinels: BTreeMap<u64, String>,
-    deposed_since: Option<u64>,
+    /// The clients that have called as witnesses: their names, and the time of the last call.
+    sentinels: BTreeMap<u64, (String, u64)>,
+    witness_lease: WitnessLease,
+    /// The last handshake of this replica was with the leader.
+    follows_leader: bool,
     /// What the control thread was last woken for.
-    due: (Gate, [bool; 3]),
+    due: (Standing, [bool; 3]),
 }
 
 /// A replica's connection.
@@ -146,7 +134,7 @@ impl Durability {
             disk_thread,
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
-            lease_until: AtomicU64::new(0),
+            read_lease: Lease::new(0),
             fence: AtomicU64::new(0),
             closed_clients: AtomicU64::new(0),
             last_notice: Mutex::new(None),
@@ -195,8 +183,9 @@ impl Durability {
             final_snapshot: None,
             replicas: BTreeMap::new(),
             sentinels: BTreeMap::new(),
-            deposed_since: None,
-            due: Default::default(),
+            witness_lease: WitnessLease::default(),
+            follows_leader: false,
+            due: (Standing::Off, [false; 3]),
         });
         self.with(|state, at| self.apply_storage(state, at, config));
     }
@@ -217,7 +206,7 @@ impl Durability {
 
     fn publish(&self, state: &mut State, at: Moment) {
         state.has_diverged &= !state.member.leads();
-        let State { member, file, .. } = state;
+        let State { member, file, witness_lease, .. } = state;
         if member.unsaved().is_some() {
             file.is_dirty = true;
             self.disk_thread.add_fence(self.disk_thread.request(), at.end);
@@ -229,7 +218,8 @@ impl Durability {
         if self.has_proof.swap(has_proof, Ordering::SeqCst) && !has_proof {
             self.journal.written.wake_all();
         }
-        self.lease_until.store(member.lease_until(), Ordering::SeqCst);
+        witness_lease.follow(at.now, member.minimal_reign());
+        self.read_lease.set(member.lease_until().max(witness_lease.deadline()));
         let before = self.journal.committed.get().0;
         let limit = if file.is_outdated() && member.is_on() { before.min(at.end) } else { u64::MAX };
         match member.committed().min(limit) {
@@ -238,9 +228,9 @@ impl Durability {
             _ => {}
         }
         let tasks = [member.has_won(), member.wants_heartbeat(), member.has_new_requests()];
-        let gate = state.gate(at.now);
-        let (old_gate, old_tasks) = std::mem::replace(&mut state.due, (gate, tasks));
-        if gate != old_gate || tasks.iter().zip(old_tasks).any(|(is_due, was_due)| *is_due && !was_due) {
+        let standing = state.standing(at.now);
+        let (old_standing, old_tasks) = std::mem::replace(&mut state.due, (standing, tasks));
+        if standing != old_standing || tasks.iter().zip(old_tasks).any(|(is_due, was_due)| *is_due && !was_due) {
             self.platform.host.wake_control();
         }
     }
@@ -280,7 +270,12 @@ impl Durability {
     pub fn needed_for(&self, offset: u64) -> u64 {
         // In this order, because the heartbeat that follows a new lease has to come after `end`.
         let end = self.journal.end().0;
-        if self.now() < self.lease_until.load(Ordering::SeqCst) { offset.min(end) } else { end + 1 }
+        if self.read_lease.has_expired(self.now()) { end + 1 } else { offset.min(end) }
+    }
+
+    /// Until when a primary answers reads without waiting for a commit.
+    pub fn read_lease(&self) -> &Lease {
+        &self.read_lease
     }
 
     /// Gives up all held replies. `clients` is the number of connections that this closes.
@@ -417,19 +412,32 @@ impl State {
         self.member.unsaved().is_some() || self.file.is_saving()
     }
 
-    /// What the server is to do with commands on data.
-    pub fn gate(&mut self, now: u64) -> Gate {
-        let standing = if self.is_primary { self.member.standing(now) } else { Standing::Off };
-        self.deposed_since = matches!(standing, Standing::Outside(_)).then(|| self.deposed_since.unwrap_or(now));
-        match standing {
-            Standing::Off | Standing::Following => Gate::Off,
-            Standing::Leading => Gate::Open,
-            Standing::Stalled(reason) => Gate::Stalled(reason),
-            Standing::Outside(reason) if self.deposed_since.is_some_and(|since| now >= since + GRACE_MS) => {
-                Gate::Deposed(reason)
-            }
-            Standing::Outside(_) | Standing::TakingOver => Gate::Waits,
-        }
+    /// The evidence for the authority. Only a primary has a standing that matters to it.
+    pub fn standing(&self, now: u64) -> Standing {
+        if self.is_primary { self.member.standing(now) } else { Standing::Off }
+    }
+
+    /// Judges the server at the other end of a new link, as [`Member::judge`] does.
+    pub fn judge(&mut self, at: Moment, greeting: Option<&Greeting>, hands_over: bool) -> Result<Upstream, Refusal> {
+        let verdict = self.member.judge(at, greeting, hands_over);
+        self.follows_leader = verdict == Ok(Upstream::Leader);
+        verdict
+    }
+
+    /// Whether this replica can become a member and is none yet, so that it could not take over.
+    pub fn is_joining(&self) -> bool {
+        let is_outside = self.member.roster().is_some() && !self.member.is_member();
+        !self.is_primary && self.follows_leader && !self.may_diverge && is_outside
+    }
+
+    /// Whether the witnesses are to be asked now to renew the read lease.
+    pub fn take_poll(&mut self, now: u64) -> bool {
+        self.witness_lease.take_poll(now, self.member.lease_until())
+    }
+
+    /// A witness has shown the record that it had at `asked_at` or later.
+    pub fn polled(&mut self, name: &str, asked_at: u64, record: &Record) {
+        self.witness_lease.hear(self.member.minimal_reign(), name, asked_at, record);
     }
 
     /// The server has become a primary, or has been pointed at one.
@@ -492,26 +500,32 @@ impl State {
     /// A client has disconnected. Its copy stays a member until it is late.
     pub fn detach(&mut self, client: u64) {
         self.replicas.remove(&client);
-        if let Some(name) = self.sentinels.remove(&client)
-            && self.sentinels.values().all(|other| *other != name)
+        if let Some((name, _)) = self.sentinels.remove(&client)
+            && self.sentinels.values().all(|(other, _)| *other != name)
         {
             self.member.sentinel_disconnected(&name);
         }
     }
 
-    /// A client calls as a Sentinel that knows `electorate` Sentinels in its group.
-    pub fn add_sentinel(&mut self, now: u64, client: u64, name: &str, electorate: usize) {
-        if self.member.is_on() {
-            self.sentinels.insert(client, name.to_owned());
+    /// A client calls as a Sentinel that knows `electorate` Sentinels in its group, and shows its record.
+    pub fn sentinel_called(&mut self, at: Moment, client: u64, name: &str, electorate: usize, record: &Record) {
+        let last_call = self.member.is_on().then(|| self.sentinels.insert(client, (name.to_owned(), at.now))).flatten();
+        self.member.add_sentinel(at.now, name, electorate);
+        self.member.hear(at, name, record);
+        // A Sentinel has one call in flight, so it has read this record after the reply to its last one.
+        if let Some((_, called_at)) = last_call {
+            self.polled(name, called_at, record);
         }
-        self.member.add_sentinel(now, name, electorate);
     }
 
     /// A replica has acknowledged.
     pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Ack) {
         let connection = self.replicas.entry(client).or_default();
         (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));
-        self.member.acknowledged(at, ack, connection.claim.is_some());
+        let is_member = || self.member.roster().is_some_and(|roster| roster.members.contains(&ack.copy));
+        if self.witness_lease.admits_newcomers(at.now) || is_member() {
+            self.member.acknowledged(at, ack, connection.claim.is_some());
+        }
     }
 
     /// This server has kept a client from acknowledging since the last tick.

@@ -40,7 +40,7 @@ pub use greeting::{Claim, Greeting};
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::Ack;
 pub use member::follow::{Refusal, Upstream};
-pub use member::status::{Reason, Standing, Status};
+pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::{Member, Moment, Promotion, Settings};
 pub use placement::Place;
 pub use roster::{Announcement, Roster, Seat};

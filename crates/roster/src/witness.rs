@@ -58,6 +58,12 @@ impl Record {
         self.newest.iter().filter(|it| it.is_active).flat_map(|it| &it.witnesses).map(|seat| seat.name.as_str())
     }
 
+    /// Whether this is the record of a witness of `roster`, which has accepted no later version.
+    pub fn confirms(&self, name: &str, roster: &Roster) -> bool {
+        let is_seated = roster.witnesses.iter().any(|seat| seat.name == name && seat.id == self.id);
+        is_seated && self.newest.as_ref() == Some(roster) && self.accepted.is_none()
+    }
+
     fn apply(&mut self, request: &Request) {
         if let Some(base) = request.base.as_ref().filter(|base| base.supersedes(self.newest.as_ref())) {
             *self = Record { id: self.id, newest: Some(base.clone()), promised: Ballot::default(), accepted: None };

@@ -6,7 +6,13 @@
 //! The CPU's time stamp counter is not read directly: some machines reset it on suspend, and a restored checkpoint meets another one.
 
 use std::sync::LazyLock;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The monotonic clock that goes on while the machine is suspended. Leases depend on that, because other machines keep running.
+#[cfg(all(target_os = "linux", not(miri)))]
+const MONOTONIC: libc::clockid_t = libc::CLOCK_BOOTTIME;
+#[cfg(not(all(target_os = "linux", not(miri))))]
+const MONOTONIC: libc::clockid_t = libc::CLOCK_MONOTONIC;
 
 /// Microseconds since the Unix epoch.
 pub fn unix_us() -> i64 {
@@ -21,8 +27,16 @@ pub fn unix_ms() -> i64 {
 
 /// Nanoseconds since some moment at the start of the process; never steps. Every command is measured by it.
 pub fn monotonic_ns() -> u64 {
-    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    START.elapsed().as_nanos() as u64
+    static START: LazyLock<u64> = LazyLock::new(read_monotonic_ns);
+    let start = *START;
+    read_monotonic_ns().saturating_sub(start)
+}
+
+fn read_monotonic_ns() -> u64 {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the write. The call fails only for an unknown clock.
+    unsafe { libc::clock_gettime(MONOTONIC, &raw mut time) };
+    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
 /// The same in microseconds.

@@ -3,6 +3,7 @@
 //! The text comes from another program: every number is checked, unknown lines are skipped, and nothing panics.
 
 use crate::dataset::Dataset;
+pub(crate) use crate::dataset::fields;
 use crate::instance::{Guard, Role};
 
 /// What an INFO says. Fields that it does not have are empty.
@@ -80,15 +81,6 @@ impl Report {
             _ => {}
         }
     }
-}
-
-/// The names and values of an INFO text.
-pub(crate) fn fields(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    text.split(|byte| *byte == b'\n').filter_map(|line| {
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
-        let colon = line.iter().position(|byte| *byte == b':')?;
-        Some((&line[..colon], &line[colon + 1..]))
-    })
 }
 
 /// `ip=…,port=…,…`, or `<ip>,<port>,…` of old.

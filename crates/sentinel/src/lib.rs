@@ -48,7 +48,6 @@
 
 #![forbid(unsafe_code)]
 
-pub mod dataset;
 pub mod event;
 pub mod machine;
 pub mod monitored;
@@ -77,6 +76,7 @@ mod text;
 mod vote;
 mod witness;
 
+use authority::dataset;
 pub use event::{Action, Broken, ConnId, ConnKind, Event, Now, Outbox, Own, ScriptEnd, ScriptId, World};
 pub use hello::Hello;
 pub use machine::Sentinel;

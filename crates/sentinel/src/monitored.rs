@@ -67,6 +67,17 @@ pub enum Admission {
     Claim,
 }
 
+/// Whether a primary that has started with nothing may turn out to have a group, which has the data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contact {
+    /// It has none, or its group accepts it.
+    Settled,
+    /// Sentinels and replicas have not had the time to reconnect.
+    Possible,
+    /// A Sentinel is connected and has sent no hello, or a replica has newer data.
+    Unconfirmed,
+}
+
 /// What a data server knows of the Sentinels that monitor it.
 #[derive(Default, Debug)]
 pub struct Monitored {
@@ -197,6 +208,18 @@ impl Monitored {
         }
         let has_just_started = self.started.is_some_and(|started| now - started < RECONNECT_MS);
         if is_stale || is_suspect && has_just_started { Admission::No } else { Admission::Yes }
+    }
+
+    /// A primary that has lost its disk has also lost its list of Sentinels, so it cannot wait for them. It can only refrain from
+    /// reporting that it is ready.
+    pub fn contact(&self, now: i64, has_sentinel_client: impl FnOnce() -> bool) -> Contact {
+        let age = self.started.filter(|_| self.origin == Origin::Empty).map(|started| now - started);
+        match age {
+            _ if self.claims.is_some() => Contact::Unconfirmed,
+            Some(0..RECONNECT_MS) => Contact::Possible,
+            Some(0..YOUNG_MS) if !self.has_sentinels() && has_sentinel_client() => Contact::Unconfirmed,
+            _ => Contact::Settled,
+        }
     }
 
     /// The process has not run since `last`. Returns true if that starts a wait for the Sentinels.

@@ -17,7 +17,9 @@
 
 use newtypes::LogLevel;
 
-use crate::dataset::{Dataset, Loss, Origin};
+use authority::compare::Loss;
+
+use crate::dataset::{Dataset, Origin};
 use crate::event::Outbox;
 use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role, place_in};
 use crate::link::Asked;

@@ -139,7 +139,7 @@ impl Bus {
             let config = Config { node_timeout_ms, verbosity: LogLevel::Nothing, ..Config::default() };
             let (file, mut out) = (nodes_conf(&ids, n), Outbox::new());
             // Nodes that tick in step would ping in bursts.
-            let started = UnixMillis(START_MS - random.below(100) as i64);
+            let started = cluster::Now::at(START_MS - random.below(100) as i64);
             let saved = Saved { newest: Some(file.as_bytes()), previous: None };
             let mut machine = Cluster::new(config, saved, random.bits(), started, &mut out).expect("the file is valid");
             machine.loaded(started, Loaded { offset: OFFSET, slots: &SlotSet::new(), saved_at: None }, &mut out);
@@ -189,13 +189,13 @@ impl Bus {
     }
 
     fn deliver(&mut self, n: usize, arrival: &Arrival) {
-        let (now, mut out) = (UnixMillis(START_MS + (self.now / 1000) as i64), Outbox::new());
+        let (now, mut out) = (cluster::Now::at(START_MS + (self.now / 1000) as i64), Outbox::new());
         let ip = |node: usize| address(Pid(node as u16));
         let event = match *arrival {
             Arrival::Timer if self.nodes[n].timer != self.now => return,
             Arrival::Timer => {
                 let link = match self.nodes[n % (self.nodes.len() / 2)].is_up {
-                    true => PrimaryLink::Up { heard: now },
+                    true => PrimaryLink::Up { heard: now.unix },
                     false => PrimaryLink::Down { since: UnixMillis(START_MS) },
                 };
                 let replication = Replication { offset: OFFSET, data_offset: OFFSET, link, hollow: false };
@@ -214,8 +214,7 @@ impl Bus {
         for action in out.drain() {
             self.carry_out(n, action);
         }
-        let deadline =
-            self.nodes[n].machine.deadline().map_or(Micros::MAX, |at| (at.0 - START_MS).max(0) as u64 * 1000);
+        let deadline = (self.nodes[n].machine.deadline() - START_MS).max(0) as u64 * 1000;
         if deadline != self.nodes[n].timer {
             self.nodes[n].timer = deadline.max(self.now + 1);
             self.schedule(self.nodes[n].timer, n, Arrival::Timer);

@@ -26,6 +26,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "stats",
             "persistence",
             "roster",
+            "authority",
             "replication",
             "cluster",
             "sentinel",

@@ -1,6 +1,6 @@
 //! The commands that start and end migrations, and what a node learns about them from its primary and from files.
 
-use newtypes::{Slot, SlotSet, UnixMillis};
+use newtypes::{Slot, SlotSet};
 use resp::error::{Error, cluster as error, common::SYNTAX};
 
 use super::export::Export;
@@ -12,11 +12,11 @@ use crate::action::{Action, Outbox, SetSlot};
 use crate::cluster::Cluster;
 use crate::id::{NAME_LEN, NodeId};
 use crate::node::Key;
-use crate::turn::Turn;
+use crate::turn::{Now, Turn};
 
 impl Cluster {
     /// `CLUSTER MIGRATESLOTS`, with the arguments that follow it.
-    pub fn migrate_slots(&mut self, now: UnixMillis, mut words: &[&[u8]], out: &mut Outbox) -> Result<(), Error> {
+    pub fn migrate_slots(&mut self, now: Now, mut words: &[&[u8]], out: &mut Outbox) -> Result<(), Error> {
         self.check_may_migrate()?;
         let mut planned: Vec<(SlotRanges, Key)> = Vec::new();
         while let Some((first, rest)) = words.split_first() {
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// `CLUSTER CANCELSLOTMIGRATIONS`. A job that was granted is cancelled only if the target turns out not to have the slots.
-    pub fn cancel_slot_migrations(&mut self, now: UnixMillis, out: &mut Outbox) -> Result<(), Error> {
+    pub fn cancel_slot_migrations(&mut self, now: Now, out: &mut Outbox) -> Result<(), Error> {
         if self.migrations.running.iter().all(|job| job.is_import()) {
             return Err(error::MIGRATE_NONE);
         }
@@ -72,13 +72,7 @@ impl Cluster {
     }
 
     /// `CLUSTER SYNCSLOTS ESTABLISH` from a source, with the arguments that follow it. `client` carries the import from now on.
-    pub fn establish_import(
-        &mut self,
-        now: UnixMillis,
-        client: u64,
-        words: &[&[u8]],
-        out: &mut Outbox,
-    ) -> Result<(), Error> {
+    pub fn establish_import(&mut self, now: Now, client: u64, words: &[&[u8]], out: &mut Outbox) -> Result<(), Error> {
         self.check_may_migrate()?;
         let open = Record::establish(words)?;
         let source_id = open.source.ok_or(SYNTAX)?;
@@ -108,7 +102,7 @@ impl Cluster {
     }
 
     /// Follows a record of the primary's replication stream.
-    pub fn follow_migration(&mut self, now: UnixMillis, record: Record, out: &mut Outbox) {
+    pub fn follow_migration(&mut self, now: Now, record: Record, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| match record {
             Record::Establish(open) => {
                 cluster.abandon_imports(t, open.ranges.slots(), "Replaced by a newer import");
@@ -137,7 +131,7 @@ impl Cluster {
     }
 
     /// The data set was replaced by one with these open imports: at startup, by a full sync, or by `DEBUG RELOAD`.
-    pub fn data_replaced(&mut self, now: UnixMillis, imports: &OpenImports, out: &mut Outbox) {
+    pub fn data_replaced(&mut self, now: Now, imports: &OpenImports, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| {
             if cluster.nodes.myself().is_replica() {
                 cluster.abandon_imports(t, &SlotSet::full(), "Full resynchronization occurred");
@@ -203,7 +197,7 @@ impl Cluster {
             () if self.nodes.myself().is_replica() => Err(error::MIGRATE_ON_REPLICA),
             () if !self.slots.importing.is_empty() => Err(error::MIGRATE_MANUAL_IMPORT),
             () if !self.slots.migrating.is_empty() => Err(error::MIGRATE_MANUAL_EXPORT),
-            () if self.is_recovering() => Err(error::DOWN),
+            () if self.has_unverified_data() => Err(error::DOWN),
             () => Ok(()),
         }
     }

@@ -97,7 +97,11 @@ impl Cluster {
         let is_own = |client: u64| import.client == Some(client);
         match report {
             Report::Message { client, word } if is_own(client) => self.hear_word(t, job, import, word),
-            Report::Heard { client, at } if is_own(client) => import.last_heard = import.last_heard.max(at.0),
+            Report::Heard { client, at } if is_own(client) => {
+                // A time in the future is from before the wall clock was set back.
+                let heard = Some(self.wall.timer(at)).filter(|heard| *heard <= t.now + 500);
+                import.last_heard = import.last_heard.max(heard.unwrap_or(0));
+            }
             Report::Disconnected { client } if is_own(client) => import.fail(t, job, CONNECTION_LOST),
             Report::ImportFailed { client, reason } if is_own(client) => import.fail(t, job, reason),
             Report::Replicated { barrier } => match job.pass(barrier) {

@@ -8,7 +8,7 @@ use super::import::Import;
 use super::{Barrier, Hold, OpenImport, RunningJob, SlotRanges, Task};
 use crate::cluster::Cluster;
 use crate::id::NodeId;
-use crate::turn::Turn;
+use crate::turn::{Turn, WallClock};
 use crate::view::View;
 
 /// Both ends send `ACK` this often.
@@ -151,7 +151,7 @@ impl Job {
         RunningJob { name: self.name, slots: self.ranges.slots().clone(), hold, import, client }
     }
 
-    fn info(&self, me: NodeId, view: &View) -> JobInfo {
+    fn info(&self, me: NodeId, view: &View, wall: WallClock) -> JobInfo {
         let (nodes, backlog) = match &self.side {
             Side::Export(export) => (Some((me, export.target)), export.backlog()),
             Side::Import(import) => (import.source.filter(|_| import.began_here).map(|source| (source, me)), 0),
@@ -163,9 +163,9 @@ impl Job {
             is_import: self.is_import(),
             ranges: self.ranges.to_string(),
             nodes,
-            created: UnixMillis(self.created),
-            updated: UnixMillis(self.updated),
-            last_ack: UnixMillis(self.last_ack),
+            created: wall.unix(self.created),
+            updated: wall.unix(self.updated),
+            last_ack: wall.unix(self.last_ack),
             state: if is_ending { self.previous_state } else { self.state },
             message: self.message.clone(),
             backlog,
@@ -236,7 +236,7 @@ impl Cluster {
     pub fn slot_migrations(&self, view: &View) -> Vec<JobInfo> {
         let mut jobs: Vec<&Job> = self.migrations.running.iter().chain(&self.migrations.finished).collect();
         jobs.sort_by_key(|job| std::cmp::Reverse(job.number));
-        jobs.into_iter().map(|job| job.info(self.my_id(), view)).collect()
+        jobs.into_iter().map(|job| job.info(self.my_id(), view, self.wall)).collect()
     }
 
     pub(super) fn add_job(&mut self, t: &mut Turn<'_>, name: JobName, ranges: SlotRanges, state: JobState, side: Side) {

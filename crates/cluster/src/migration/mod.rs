@@ -50,7 +50,7 @@ pub use self::record::{OpenImport, OpenImports, Record};
 use crate::action::{Action, Outbox};
 use crate::cluster::Cluster;
 use crate::id::LinkId;
-use crate::turn::Turn;
+use crate::turn::{Now, Turn};
 
 /// The directives that migrations read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -221,7 +221,7 @@ impl Turn<'_> {
 
 impl Cluster {
     /// Takes in what the server reports.
-    pub fn report_migration(&mut self, now: UnixMillis, report: Report<'_>, out: &mut Outbox) {
+    pub fn report_migration(&mut self, now: Now, report: Report<'_>, out: &mut Outbox) {
         self.turn(now, out, |cluster, t| {
             cluster.for_each_job(t, |cluster, t, job, side| match side {
                 Side::Export(export) => cluster.export_report(t, job, export, report),
@@ -278,7 +278,7 @@ impl Cluster {
             && self.followed.target.is_none()
             && !self.manual.is_running()
             && !self.recovery.is_loading()
-            && !self.is_recovering()
+            && !self.has_unverified_data()
     }
 
     /// Whether this primary may take a new epoch. One that may have been replaced would win over its successor.

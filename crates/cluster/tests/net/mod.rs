@@ -13,6 +13,7 @@
 
 mod server;
 
+use cluster::Now;
 use cluster::{
     Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink, Replication,
     Saved, Slot, SlotSet,
@@ -79,6 +80,8 @@ enum Mail {
 
 pub struct Net {
     pub now: i64,
+    /// How far the wall clocks are behind `now`.
+    set_back: i64,
     pub nodes: Vec<Sim>,
     pub cut: BTreeSet<(usize, usize)>,
     pub config: Config,
@@ -104,6 +107,7 @@ impl Net {
     fn with_names(count: usize, seed: u64, config: Config, nameless: bool) -> Net {
         let mut net = Net {
             now: START,
+            set_back: 0,
             nodes: Vec::new(),
             cut: BTreeSet::new(),
             config,
@@ -131,7 +135,7 @@ impl Net {
         let told = if self.nameless { Vec::new() } else { hostname.clone().into_bytes() };
         let announced = Announced { hostname: told, ..Announced::default() };
         let config = Config { announced, ..self.config.clone() };
-        let cluster = Cluster::new(config, Saved::default(), seed, UnixMillis(self.now), &mut out).unwrap();
+        let cluster = Cluster::new(config, Saved::default(), seed, self.clocks(), &mut out).unwrap();
         self.nodes.push(Sim {
             cluster,
             ip,
@@ -171,9 +175,10 @@ impl Net {
     }
 
     /// Asks something of a node and carries out what comes of it.
-    pub fn ask<R>(&mut self, at: usize, what: impl FnOnce(&mut Cluster, UnixMillis, &mut Outbox) -> R) -> R {
+    pub fn ask<R>(&mut self, at: usize, what: impl FnOnce(&mut Cluster, Now, &mut Outbox) -> R) -> R {
         let mut out = Outbox::new();
-        let answer = what(&mut self.nodes[at].cluster, UnixMillis(self.now), &mut out);
+        let now = self.clocks();
+        let answer = what(&mut self.nodes[at].cluster, now, &mut out);
         self.carry_out(at, &mut out);
         answer
     }
@@ -182,12 +187,13 @@ impl Net {
         self.ask(at, |cluster, now, out| cluster.handle(now, event, out));
     }
 
-    /// Sets the clock of all nodes back.
+    /// Sets the wall clock of all nodes back.
     pub fn set_clock_back(&mut self, millis: i64) {
-        self.now -= millis;
-        self.nodes.iter_mut().for_each(|node| node.heard -= millis);
-        let mail = std::mem::take(&mut self.mail).into_iter();
-        self.mail = mail.map(|((when, order), mail)| ((when - millis, order), mail)).collect();
+        self.set_back += millis;
+    }
+
+    pub fn clocks(&self) -> Now {
+        Now { monotonic: self.now, unix: UnixMillis(self.now - self.set_back) }
     }
 
     fn can_reach(&self, one: usize, other: usize) -> bool {
@@ -231,7 +237,7 @@ impl Net {
     }
 
     fn act(&mut self, at: usize, action: Action, out: &mut Outbox) {
-        let now = UnixMillis(self.now);
+        let now = self.clocks();
         match action {
             Action::Connect { link, ip, port } => {
                 assert_eq!(port, 16379);
@@ -334,7 +340,14 @@ impl Net {
         let node = &mut self.nodes[at];
         let config = node.cluster.config().clone();
         let saved = Saved { newest: Some(&node.file), previous: Some(&node.before) };
-        node.cluster = Cluster::new(config, saved, seed, UnixMillis(self.now), &mut out).unwrap();
+        node.cluster = Cluster::new(
+            config,
+            saved,
+            seed,
+            Now { monotonic: self.now, unix: UnixMillis(self.now - self.set_back) },
+            &mut out,
+        )
+        .unwrap();
         node.ip = ip.unwrap_or(node.ip);
         node.up = true;
         node.follows = None;
@@ -343,7 +356,7 @@ impl Net {
         self.load_server(at, &mut out);
         let node = &mut self.nodes[at];
         let loaded = Loaded { offset: node.offset, slots: &node.held, saved_at: None };
-        node.cluster.loaded(UnixMillis(self.now), loaded, &mut out);
+        node.cluster.loaded(Now { monotonic: self.now, unix: UnixMillis(self.now - self.set_back) }, loaded, &mut out);
         self.carry_out(at, &mut out);
     }
 
@@ -367,7 +380,7 @@ impl Net {
             self.serve();
             for at in 0..self.nodes.len() {
                 let node = &self.nodes[at];
-                if node.up && !node.frozen && node.cluster.deadline().is_some_and(|due| due.0 <= self.now) {
+                if node.up && !node.frozen && node.cluster.deadline() <= self.now {
                     self.tell(at, Event::Timer);
                 }
             }
@@ -410,8 +423,12 @@ impl Net {
                 self.nodes[at].offset = self.nodes[from].offset;
                 self.nodes[at].heard = self.now;
             }
-            let (offset, heard) = (self.nodes[at].offset, UnixMillis(self.nodes[at].heard));
-            let link = if heard.0 == self.now { PrimaryLink::Up { heard } } else { PrimaryLink::Down { since: heard } };
+            let (offset, heard) = (self.nodes[at].offset, UnixMillis(self.nodes[at].heard - self.set_back));
+            let link = if heard == self.clocks().unix {
+                PrimaryLink::Up { heard }
+            } else {
+                PrimaryLink::Down { since: heard }
+            };
             let hollow = self.nodes[at].hollow;
             self.tell(at, Event::Replication(Replication { offset, data_offset: offset, link, hollow }));
         }
@@ -424,7 +441,7 @@ impl Net {
             cluster.verify_primary(now, Some(id.as_bytes()), out).is_ok()
                 && (!compares || cluster.verify_full_sync(now, offset, None, out).is_ok())
         });
-        accepts && !self.nodes[from].cluster.view().is_recovering()
+        accepts && !self.nodes[from].cluster.view().state().has_unverified_data
     }
 
     // --- a usual cluster

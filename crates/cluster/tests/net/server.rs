@@ -2,10 +2,11 @@
 //!
 //! A slot's data are one number, which each write increments.
 
+use cluster::Now;
+use newtypes::UnixMillis;
 use std::collections::{BTreeMap, VecDeque};
 
 use cluster::{Barrier, CAPABILITY, LinkId, OpenImports, Outbox, Record, Report, Slot, SlotSet, Task};
-use newtypes::UnixMillis;
 use resp::reply::Reply;
 use resp::value::{Decoder, Limits};
 
@@ -81,7 +82,7 @@ impl Net {
     pub fn write(&mut self, at: usize, slot: u16) -> Option<u64> {
         let (node, key) = (&mut self.nodes[at], Slot::new(slot).unwrap());
         let view = node.cluster.view();
-        let is_serving = node.up && !node.paused && view.is_ok() && node.cluster.lease_until().0 >= self.now;
+        let is_serving = node.up && !node.paused && view.is_ok() && node.cluster.lease_until() >= self.now;
         if !is_serving || !view.is_mine(key) || view.hold(key).is_some() {
             return None;
         }
@@ -104,7 +105,7 @@ impl Net {
 
     pub(super) fn migration_task(&mut self, at: usize, task: Task, out: &mut Outbox) {
         let find = |net: &Net, link| net.connections.iter().rposition(|c| c.caller == at && c.link == link).unwrap();
-        let now = UnixMillis(self.now);
+        let now = self.clocks();
         match task {
             Task::Connect { link, host, .. } => self.connections.push(Connection {
                 caller: at,
@@ -165,7 +166,11 @@ impl Net {
 
     pub(super) fn load_server(&mut self, at: usize, out: &mut Outbox) {
         let node = &mut self.nodes[at];
-        node.cluster.data_replaced(UnixMillis(self.now), &node.server.open_imports(), out);
+        node.cluster.data_replaced(
+            Now { monotonic: self.now, unix: UnixMillis(self.now - self.set_back) },
+            &node.server.open_imports(),
+            out,
+        );
     }
 
     /// One step of time: replicas catch up, barriers are passed, and what was sent before arrives.

@@ -105,7 +105,7 @@ fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
     primary.wait_for_info("durability_copies", "2");
     replica.signal("STOP");
     let mut waiting = send(&primary, "SET key value");
-    primary.wait_for_log("commands on data are refused");
+    primary.wait_for_log("writes are refused");
     assert_eq!(primary.info("durability_reason"), "too-few-copies");
     assert!(refusal(&primary, "SET refused 1").contains("NOREPLICAS"));
     waiting.set_patience(Duration::from_secs(20)).unwrap();
@@ -113,8 +113,36 @@ fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
     let was_refused = waiting.receive().inspect(|reply| assert!(reply.is_error())).is_ok();
     assert_eq!(primary.info("durability_closed_clients"), if was_refused { "0" } else { "1" });
     replica.signal("CONT");
+    primary.wait_for_info("serving_state", "open");
     wait::until("commands to run again", || !primary.run("GET key").is_error());
     assert_eq!(primary.run("EXISTS key refused").integer(), i64::from(!was_refused));
+}
+
+#[test]
+fn too_few_copies_leave_committed_data_readable() {
+    let (primary, replica) = pair(HASTY);
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    wait::until("a commit", || primary.connect().call(&["SET", "committed", "1"]).is_ok_and(|reply| !reply.is_error()));
+    replica.signal("STOP");
+    let mut hasty = primary.connect();
+    hasty.expect("CLIENT DURABILITY ASYNC", "OK");
+    // On a slow machine even this command can come too late to run.
+    let has_written = !hasty.call(&["SET", "uncommitted", "1"]).unwrap().is_error();
+    primary.wait_for_info("serving_reason", "too-few-copies");
+
+    let mut client = primary.connect();
+    client.expect("GET committed", "\"1\"");
+    client.expect("EVAL_RO return(redis.call('GET',KEYS[1])) 1 committed", "\"1\"");
+    client.expect("MULTI", "OK");
+    client.expect("STRLEN committed", "QUEUED");
+    client.expect("EXEC", "1) (integer) 1");
+    for line in ["SET committed 2", "GETDEL committed", "EVAL return(redis.call('DEL',KEYS[1])) 1 committed"] {
+        assert!(refusal(&primary, line).contains("NOREPLICAS"), "{line}");
+    }
+    for line in ["GET uncommitted", "DBSIZE", "KEYS *", "SCAN 0"] {
+        let reply = primary.run(line);
+        assert_eq!(reply.to_string().contains("NOREPLICAS"), has_written, "{line}: {reply}");
+    }
 }
 
 #[test]

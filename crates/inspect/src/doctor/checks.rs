@@ -11,6 +11,7 @@ mod persistence;
 mod proxy;
 mod replication;
 mod sentinel;
+mod serving;
 mod sites;
 mod speed;
 
@@ -105,6 +106,7 @@ const CHECKS: &[&[Check]] = &[
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
+    serving::CHECKS,
     replication::CHECKS,
     cluster::CHECKS,
     sentinel::CHECKS,

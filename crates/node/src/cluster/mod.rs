@@ -36,8 +36,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use ::cluster::{Action, Asker, Cluster, Event, OpenImports, Outbox, Record, Saved, Task, View};
+use ::cluster::{Action, Asker, Cluster, Event, Now, OpenImports, Outbox, Record, Saved, Task, View};
+use authority::Lease;
 use config::Config;
+use engine::Clock;
 use keyspace::UnixMillis;
 use parking_lot::Mutex;
 use persistence::SlotImports;
@@ -60,12 +62,9 @@ pub struct ClusterNode {
     hand: Mutex<()>,
     /// Links and packets on their way to the bus, each with the pass of the disk thread that it waits for.
     wire: Mutex<VecDeque<(u64, Action)>>,
-    /// When the machine was last told anything, in ms; the time comes ten times a second.
-    heard: AtomicI64,
-    /// For how long that may be ago.
-    deafness_ms: AtomicI64,
-    /// Until when this primary may acknowledge writes, in ms.
-    lease_until: AtomicI64,
+    clock: Arc<dyn Clock>,
+    /// Until when this primary may acknowledge writes.
+    lease: Lease,
     /// The offset of loaded data that the state machine does not know of yet.
     arrival: Mutex<Option<u64>>,
     /// The open slot imports of the files that are being loaded.
@@ -87,6 +86,8 @@ struct State {
     machine: Cluster,
     outbox: Outbox,
     pending: VecDeque<Action>,
+    /// When the machine last got an event. Its timer is one, ten times a second.
+    last_event: i64,
 }
 
 impl State {
@@ -108,7 +109,7 @@ impl ClusterNode {
         }
         let file = NodesFile::open(platform.disk.clone(), config)?;
         let copies = file.read()?;
-        let (now, seed) = (UnixMillis(platform.clock.unix_millis()), platform.host.entropy());
+        let (now, seed) = (read_clocks(&*platform.clock), platform.host.entropy());
         let start = |newest: Option<&[u8]>| {
             let mut outbox = Outbox::new();
             let machine = Cluster::new(settings(config), Saved { newest, previous: None }, seed, now, &mut outbox)?;
@@ -131,18 +132,16 @@ impl ClusterNode {
                 started
             }
         };
-        Ok(Self::new(machine, outbox, file))
+        Ok(Self::new(machine, outbox, file, platform.clock.clone()))
     }
 
     /// The node around a machine; `outbox` is what its birth has asked for.
-    pub fn new(machine: Cluster, outbox: Outbox, file: NodesFile) -> Self {
-        let mut state = State { machine, outbox, pending: VecDeque::new() };
+    fn new(machine: Cluster, outbox: Outbox, file: NodesFile, clock: Arc<dyn Clock>) -> Self {
+        let mut state = State { machine, outbox, pending: VecDeque::new(), last_event: i64::MAX };
         state.gather();
-        let deafness_ms = state.machine.config().deafness_ms();
         ClusterNode {
-            heard: AtomicI64::new(i64::MAX),
-            deafness_ms: AtomicI64::new(deafness_ms),
-            lease_until: AtomicI64::new(i64::MAX),
+            clock,
+            lease: Lease::new(Lease::UNLIMITED),
             state: Mutex::new(state),
             hand: Mutex::default(),
             wire: Mutex::default(),
@@ -171,19 +170,26 @@ impl ClusterNode {
         let mut state = self.state.lock();
         let State { machine, outbox, .. } = &mut *state;
         let result = f(machine, outbox);
-        self.deafness_ms.store(machine.config().deafness_ms(), Ordering::Relaxed);
         state.gather();
         self.publish_lease(&state);
         result
     }
 
-    /// Hands the lease to the data plane. It is not extended while commands are still routed by an older view.
+    /// Hands the lease to the data plane. It also ends if the machine gets no event for so long that the process may have been paused.
+    /// It is not extended while commands are still routed by an older view.
     fn publish_lease(&self, state: &State) {
-        let until = state.machine.lease_until().0;
-        let extends = until > self.lease_until.load(Ordering::Relaxed);
+        let unpaused_until = state.last_event.saturating_add(state.machine.config().longest_pause_ms());
+        let last = state.machine.lease_until().min(unpaused_until);
+        let deadline = u64::try_from(last).map_or(0, |last| last + 1);
+        let extends = deadline > self.lease.deadline();
         if !extends || !state.pending.iter().any(|action| matches!(action, Action::ViewChanged(_))) {
-            self.lease_until.store(until, Ordering::Relaxed);
+            self.lease.set(deadline);
         }
+    }
+
+    /// The time, as the machine wants it.
+    pub fn now(&self) -> Now {
+        read_clocks(&*self.clock)
     }
 
     /// Commands are routed by the newest view from now on, so the lease may be extended.
@@ -231,15 +237,20 @@ impl ClusterNode {
     }
 
     /// Tells the machine what has happened.
-    pub fn tell(&self, now: UnixMillis, event: Event<'_>) {
-        self.with(|machine, out| machine.handle(now, event, out));
-        self.heard.store(now.0, Ordering::Relaxed);
+    pub fn tell(&self, event: Event<'_>) {
+        let mut state = self.state.lock();
+        let now = self.now();
+        let State { machine, outbox, last_event, .. } = &mut *state;
+        machine.handle(now, event, outbox);
+        *last_event = now.monotonic;
+        state.gather();
+        self.publish_lease(&state);
     }
 
-    /// Whether this node may have been replaced without knowing it: its lease has expired, or the process was paused.
-    pub fn is_deaf(&self, now: UnixMillis) -> bool {
-        now.0 > self.lease_until.load(Ordering::Relaxed)
-            || now.0.saturating_sub(self.heard.load(Ordering::Relaxed)) > self.deafness_ms.load(Ordering::Relaxed)
+    /// Until when no other node can have replaced this one.
+    #[inline]
+    pub fn lease(&self) -> &Lease {
+        &self.lease
     }
 
     /// Whether the machine has claimed the slots of an import that is still running in `published`. `CLUSTER NODES` would then
@@ -265,9 +276,9 @@ impl ClusterNode {
         Ok(())
     }
 
-    /// When the machine wants to be told the time.
-    pub fn deadline(&self) -> Option<UnixMillis> {
-        self.ask(Cluster::deadline)
+    /// When the machine wants to be told the time, in monotonic milliseconds.
+    pub fn deadline(&self) -> u64 {
+        u64::try_from(self.ask(Cluster::deadline)).unwrap_or(0)
     }
 
     /// The data are loaded, and end at this replication offset. The state machine has yet to be informed.
@@ -286,9 +297,9 @@ impl ClusterNode {
     }
 
     /// A load has replaced the data set, and with it the open slot imports.
-    pub fn finish_loading_imports(&self, now: UnixMillis) {
+    pub fn finish_loading_imports(&self) {
         let imports = std::mem::take(&mut *self.loaded_imports.lock());
-        self.with(|machine, out| machine.data_replaced(now, &imports, out));
+        self.with(|machine, out| machine.data_replaced(self.now(), &imports, out));
     }
 
     /// Whether that is still to be done.
@@ -305,6 +316,10 @@ impl ClusterNode {
     pub fn take_wire(&self, into: &mut VecDeque<(u64, Action)>) {
         into.append(&mut self.wire.lock());
     }
+}
+
+fn read_clocks(clock: &dyn Clock) -> Now {
+    Now { monotonic: (clock.nanos() / 1_000_000) as i64, unix: UnixMillis(clock.unix_millis()) }
 }
 
 /// What stands between an action and its being carried out.

@@ -12,10 +12,10 @@
 //! be looked for, and that is done when their shard is held; so no key can leave between the look and the command.
 
 use ::cluster::{Asker, Hold, NodeIndex, Slot, View};
+use authority::Reason;
 use command::row::{Flags, Row};
 use engine::lease::Lease;
 use keyspace::{DbIndex, OnExpired};
-use replication::durability::Gate;
 use resp::args::Args;
 use resp::error::{self, Error};
 use session::{Client, Flag};
@@ -69,8 +69,8 @@ struct Asked {
 /// Judges a command; an error redirects its client. What depends on the keys of a slot that is on its way is left to
 /// [`open_slot`].
 ///
-/// `flags` are the command's, or those of the script that it runs. A primary whose bus is deaf takes no writes, because
-/// somebody else may take them by now.
+/// `flags` are the command's, or those of the script that it runs. A primary whose lease has expired takes no writes, because
+/// another node may take them by now.
 pub fn route(
     control: &Control,
     view: &View,
@@ -78,7 +78,7 @@ pub fn route(
     row: &Row,
     flags: Flags,
     args: Args<'_>,
-    bus_is_deaf: bool,
+    lease_has_expired: bool,
 ) -> Result<(), Error> {
     let Some(asked) = asked(client, row, flags, &args)? else { return Ok(()) };
     let slot = asked.slot;
@@ -89,10 +89,10 @@ pub fn route(
     if open != Open::No && moves_between_databases(client, row, &args) {
         return Err(error::cluster::TRYAGAIN);
     }
-    if view.is_recovering() && owner == view.my_index() && !shard_message && !control.loading {
+    if control.authority.applies(Reason::ClusterRecovering) && owner == view.my_index() && !shard_message {
         return Err(error::cluster::DOWN);
     }
-    if !view.is_ok() {
+    if control.authority.applies(Reason::ClusterDown) {
         let cluster = &control.config.cluster;
         if shard_message {
             if !cluster.allow_pubsubshard_when_down {
@@ -104,7 +104,7 @@ pub fn route(
             return Err(error::cluster::DOWN_READONLY);
         }
     }
-    if bus_is_deaf && writes && view.me().is_primary && view.nodes().len() > 1 {
+    if lease_has_expired && writes {
         return Err(error::cluster::DOWN);
     }
     if open != Open::No && row.name() == "migrate" && view.me().is_primary {
@@ -138,7 +138,7 @@ pub fn is_held(
     match view.hold(slot).filter(|_| !is_message) {
         None => Ok(false),
         // The target may have newer values already.
-        Some(Hold::Granted) if control.gate != Gate::Off => Ok(true),
+        Some(Hold::Granted) if control.authority.awaits_commits() => Ok(true),
         Some(Hold::Throttled | Hold::Writes | Hold::Granted) => {
             Ok(flags.contains(Flags::WRITE) || flags.contains(Flags::MAY_REPLICATE))
         }
@@ -268,9 +268,6 @@ fn redirect(kind: fn(u16, &[u8], u16) -> Error, view: &View, asker: Asker, slot:
 
 #[cfg(test)]
 mod tests {
-    use ::cluster::{Cluster, Event, Loaded, Outbox, Saved, SlotSet};
-
-    use crate::cluster::settings;
     use crate::testing::Node;
 
     const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
@@ -279,25 +276,7 @@ mod tests {
     /// its `nodes.conf`.
     fn restarted(others: &str) -> Node<'static> {
         let mut node = Node::start("cluster-enabled yes\ncluster-node-timeout 500\ncluster-allow-reads-when-down yes");
-        let file = format!(
-            "{} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 1-16383\n\
-             {OTHER} 10.0.0.2:7000@17000,,tls-port=7443 master - 0 0 2 connected 0\n\
-             {others}vars currentEpoch 2 lastVoteEpoch 0\n",
-            "a".repeat(40)
-        );
-        let server = node.server;
-        let now = server.engine.now();
-        server.cluster.as_ref().expect("it is a node").with(|machine, out| {
-            let saved = Saved { newest: Some(file.as_bytes()), previous: None };
-            let config = settings(&server.control.load().config);
-            *machine = Cluster::new(config, saved, 1, now, &mut Outbox::new()).expect("the file is valid");
-            machine.loaded(now, Loaded { offset: 0, slots: &SlotSet::new(), saved_at: None }, out);
-        });
-        node.pass(2000);
-        server.cluster.as_ref().expect("it is a node").tell(server.engine.now(), Event::Timer);
-        let admin = node.connect();
-        // A command that changes the cluster also publishes the new view.
-        node.say(admin, "CLUSTER MEET 10.0.0.9 7000");
+        node.restart_in_cluster(others);
         node
     }
 

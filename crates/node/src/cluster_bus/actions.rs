@@ -65,12 +65,12 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             let view = node.view();
             executor.bring_back(|slot| view.is_mine(slot));
             let held = executor.held_slots();
-            node.with(|machine, out| machine.adopt(now, &held, out));
+            node.with(|machine, out| machine.adopt(node.now(), &held, out));
         }
         Action::PauseWrites { until } => {
             executor.publish_control(|control| control.begin_pause(PauseReason::Failover, Pause::Writes, until));
             let offset = server.journal.end().0;
-            node.tell(now, Event::WritesPaused { offset });
+            node.tell(Event::WritesPaused { offset });
         }
         Action::Unpause => executor.publish_control(|control| control.end_pause(PauseReason::Failover)),
         Action::DropSlotKeys { slots } => executor.discard_slots(&slots, true),
@@ -203,7 +203,7 @@ pub(super) fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     let held = executor.held_slots();
     let saved_at = UnixMillis(server.persistence.loading.figures().saved_at.saturating_mul(1000));
     let saved_at = (!executor.control().config.aof.appendonly).then_some(saved_at);
-    let now = server.engine.now();
+    let now = node.now();
     node.with(|machine, out| {
         machine.handle(now, Event::Replication(standing(server)), out);
         machine.loaded(now, Loaded { offset, slots: &held, saved_at }, out);

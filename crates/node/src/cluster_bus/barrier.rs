@@ -6,7 +6,6 @@
 //! Under `durability replicated` the offset must also be committed. On the source, that makes every exported write final.
 
 use ::cluster::{Barrier, View};
-use replication::durability::Gate;
 
 use crate::run::Executor;
 use crate::server::Server;
@@ -47,7 +46,7 @@ impl Wait {
     /// After a change of epoch it never is, and the job times out.
     fn is_committed(&self, server: &Server) -> bool {
         let (offset, epoch) = self.commit;
-        let is_off = server.control.load().gate == Gate::Off;
+        let is_off = !server.control.load().authority.awaits_commits();
         is_off || server.journal.committed.get().0 >= offset && server.journal.epoch() == epoch
     }
 

@@ -290,7 +290,7 @@ impl Bus {
 
 fn tell(server: &Server, event: Event<'_>) {
     if let Some(node) = &server.cluster {
-        node.tell(server.engine.now(), event);
+        node.tell(event);
     }
 }
 
@@ -311,7 +311,7 @@ pub fn note_standing(server: &Server) {
 /// The machine is told the time, if it wants to be.
 pub fn note_time(server: &Server) {
     if let Some(node) = &server.cluster
-        && node.deadline().is_some_and(|at| at <= server.engine.now())
+        && node.deadline() <= server.monotonic_ms()
     {
         let view = node.view();
         for info in view.jobs().iter().filter_map(|job| server.clients.connected.get(job.client?)) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ::cluster::{NodeId, Participation, View};
 use parking_lot::Mutex;
-use replication::durability::{Gate, WitnessFile};
+use replication::durability::WitnessFile;
 use roster::{GroupId, Promotion, Record, Request, Witnesses};
 
 use crate::cluster::ClusterNode;
@@ -26,6 +26,8 @@ pub(super) struct Witness {
     waiting: Vec<(NodeId, GroupId, Request)>,
     /// The view that the roster's machine was last told of.
     view: Option<Arc<View>>,
+    /// Added to the time in a poll, so that the answer to a poll of an earlier process is not taken for a recent one.
+    salt: Option<u64>,
 }
 
 #[derive(Default)]
@@ -44,11 +46,15 @@ impl Witness {
         let (messages, candidacy) = node.with(|it, _| (it.take_durability_messages(), it.take_candidacy()));
         let view = node.view();
         let (me, group) = (view.me().id, GroupId::named(view.me().shard.as_bytes()));
-        let (mut requests, mut records) = (Vec::new(), Vec::new());
+        let (mut requests, mut records, mut polls) = (Vec::new(), Vec::new(), Vec::new());
         for (sender, message) in messages {
             match parse(&message) {
                 Some((of, Message::Request(request))) => requests.push((sender, of, request)),
                 Some((of, Message::Record(record))) if of == group => records.push((sender, record)),
+                Some((of, Message::Poll(stamp))) => polls.push((sender, of, stamp)),
+                Some((of, Message::Polled(stamp, record))) if of == group => {
+                    self.polled(server, sender, stamp, &record)
+                }
                 _ => {}
             }
         }
@@ -84,6 +90,8 @@ impl Witness {
                 break;
             }
         }
+        self.poll(server, &view, polls, &mut outgoing);
+        let is_deposed = server.control.load().authority.is_deposed();
         let part = server.durability.with(|state, at| {
             match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
                 Some(Promotion::Refused(reason)) => {
@@ -91,18 +99,58 @@ impl Witness {
                 }
                 Some(Promotion::Now | Promotion::Pending) | None => {}
             }
-            let is_deposed = matches!(state.gate(at.now), Gate::Deposed(_));
             Participation {
                 is_active: state.member.roster().is_some(),
                 is_member: state.member.is_member(),
                 is_deposed,
             }
         });
-        let now = server.engine.now();
+        let now = node.now();
         node.with(|machine, out| {
             machine.participate(now, part.unwrap_or_default(), out);
             outgoing.iter().for_each(|(to, message)| machine.send_durability(now, to, message.as_bytes(), out));
         });
+    }
+
+    /// Answers the polls with which leaders renew their read leases, and sends this server's own if they are due. A poll that finds
+    /// the records in use is not answered; the next follows soon.
+    fn poll(
+        &mut self,
+        server: &Server,
+        view: &View,
+        mut polls: Vec<(NodeId, GroupId, u64)>,
+        outgoing: &mut Vec<(NodeId, String)>,
+    ) {
+        let due = server.durability.with(|state, at| {
+            let roster = state.take_poll(at.now).then(|| state.member.roster().cloned()).flatten()?;
+            Some((at.now, roster))
+        });
+        let me = view.me().id;
+        if let Some((now, roster)) = due.flatten() {
+            let stamp = now.wrapping_add(*self.salt.get_or_insert_with(|| server.host.entropy()));
+            for to in roster.witnesses.iter().filter_map(|seat| NodeId::parse(seat.name.as_bytes())) {
+                match to == me {
+                    true => polls.push((me, roster.group, stamp)),
+                    false => outgoing.push((to, format!("{} poll {stamp}", roster.group))),
+                }
+            }
+        }
+        for (asker, of, stamp) in polls {
+            let record = self.memory.lock().loaded.as_ref().and_then(|(_, all)| all.get(&of.to_string()).cloned());
+            match record {
+                Some(record) if asker == me => self.polled(server, me, stamp, &record),
+                Some(record) => outgoing.push((asker, format!("{of} polled {stamp} {record}"))),
+                None => {}
+            }
+        }
+    }
+
+    /// A witness has answered a poll.
+    fn polled(&self, server: &Server, witness: NodeId, stamp: u64, record: &Record) {
+        let asked_at = self.salt.map(|salt| stamp.wrapping_sub(salt)).filter(|at| *at <= server.monotonic_ms());
+        if let Some(asked_at) = asked_at {
+            server.durability.with(|state, _| state.polled(witness.as_str(), asked_at, record));
+        }
     }
 
     /// Applies requests. Returns the answers, to these or earlier ones, that are durable.
@@ -164,6 +212,9 @@ impl Witness {
 enum Message {
     Request(Request),
     Record(Record),
+    /// Asks for the record, with a stamp that the answer repeats. Earlier releases ignore it.
+    Poll(u64),
+    Polled(u64, Record),
 }
 
 fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
@@ -171,6 +222,11 @@ fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
     let message = match rest.split_once(' ')? {
         ("request", text) => Message::Request(text.parse().ok()?),
         ("record", text) => Message::Record(text.parse().ok()?),
+        ("poll", stamp) => Message::Poll(stamp.parse().ok()?),
+        ("polled", text) => {
+            let (stamp, record) = text.split_once(' ')?;
+            Message::Polled(stamp.parse().ok()?, record.parse().ok()?)
+        }
         _ => return None,
     };
     Some((group.parse().ok()?, message))

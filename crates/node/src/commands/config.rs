@@ -74,8 +74,8 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
     }
     let config = Arc::new(update.config);
-    let gate = crate::takeover::configure(call.executor, &config);
-    call.executor.publish_control(|control| *control = Control { gate, ..control.with_config(config.clone()) });
+    crate::takeover::configure(call.executor, &config);
+    call.executor.publish_control(|control| *control = control.with_config(config.clone()));
     crate::takeover::apply(call.executor);
     for directive in update.changed {
         take(call.executor, directive.effect, &config);
@@ -84,8 +84,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         call.executor.await_files(server.files.submit(|server| server.persistence.aof.catch_up()));
     }
     if let Some(node) = &server.cluster {
-        let now = server.engine.now();
-        node.with(|machine, out| machine.configure(now, crate::cluster::settings(&config), out));
+        node.with(|machine, out| machine.configure(node.now(), crate::cluster::settings(&config), out));
         crate::cluster_bus::carry_out(call.executor);
     }
     server.stats.configure(&config);
@@ -128,7 +127,7 @@ fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
         Effect::Backlog => server.journal.set_backlog_size(config.replication.repl_backlog_size),
         Effect::Guard => {
             if config.replication.sentinel_guard_ms == 0 {
-                executor.publish_control(|control| control.guard = None);
+                executor.observe(authority::Evidence::RoleConfirmed);
             }
         }
         Effect::Read

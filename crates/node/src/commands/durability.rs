@@ -47,7 +47,7 @@ fn force(call: &mut Call<'_, '_>) -> Done {
         server.enter_shard(state, at);
         state.member.force(at, unix_ms);
     });
-    call.executor.publish_control(|control| control.guard = None);
+    call.executor.observe(authority::Evidence::RoleConfirmed);
     takeover::apply(call.executor);
     call.client.out.ok();
     Ok(())
@@ -112,8 +112,7 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
     let answer = server.durability.with(|state, at| {
-        state.add_sentinel(at.now, call.client.id(), &name, sentinels.into());
-        state.member.hear(at, &name, &record);
+        state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
         (state.member.standing(at.now).name(), state.member.is_member(), state.member.take_request(&name))
     });
     let (state, is_member, request) = answer.unwrap_or(("loading", false, None));

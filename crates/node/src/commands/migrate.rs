@@ -16,7 +16,6 @@ use session::Waiting;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, keys};
-use crate::control::Gate;
 use crate::migrate::{Order, Prepared};
 use crate::run::prepare;
 
@@ -74,7 +73,7 @@ impl<'a> Options<'a> {
 
 fn migrate(call: &mut Call<'_, '_>) -> Done {
     let options = Options::parse(&call.args)?;
-    if call.executor.in_exec() && call.executor.control().gate != Gate::Off {
+    if call.executor.in_exec() && call.executor.control().authority.awaits_commits() {
         return Err(error::replication::MIGRATE_UNCOMMITTED);
     }
     let Some(prepared) = encode_keys(call, &options) else {

@@ -12,7 +12,7 @@ use session::{Flag, Mailbox, Message, Waiting};
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, global};
-use crate::control::{Gate, Role};
+use crate::control::Role;
 use crate::replication::role::change_role;
 use crate::replication::{failover, primary, wait, watched};
 use crate::run::Executor;
@@ -264,7 +264,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         return Err(error::replication::SYNC_WITHOUT_LINK);
     }
     let announced = server.replication.with(|state| state.announced(client.id()));
-    if call.executor.control().gate != Gate::Open
+    if !call.executor.control().authority.leads()
         && !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary))
     {
         return Err(error::replication::SYNC_WHILE_STALE);
@@ -375,7 +375,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         } else if !control.is_replica() {
             server.watched.with(|monitored| monitored.role_confirmed(server.engine.now().0));
             server.watched.stop_heartbeat();
-            call.executor.publish_control(|control| control.guard = None);
+            call.executor.observe(authority::Evidence::RoleConfirmed);
         }
         call.client.out.ok();
         return Ok(());

@@ -33,7 +33,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     let server = executor.server;
     crate::drive::pause::follow_clock(executor, std::mem::replace(&mut attempts.last_tick, now), now);
     crate::drive::pause::end_if_due(executor, now);
-    crate::drive::pause::end_guard_if_due(executor, now);
+    crate::drive::pause::end_guard_if_due(executor);
     crate::replication::watched::tick(executor, now);
     crate::takeover::tick(executor, &mut attempts.takeover);
     crate::replication::failover::tick(executor, &mut attempts.failover);

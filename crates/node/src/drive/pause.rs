@@ -3,18 +3,18 @@
 //! A pause is part of the control value, so when its OK leaves no write is under way. It ends by CLIENT UNPAUSE or by the
 //! clock; then everybody who waits tries again.
 
+use authority::Evidence;
 use keyspace::UnixMillis;
 
-use crate::control::{Change, Guard, Pause};
+use crate::control::{Change, Pause};
 use crate::run::Executor;
 use crate::server::LogLevel;
 
-/// Ends the guard of a server that nobody has told its role in time.
-pub fn end_guard_if_due(executor: &mut Executor<'_>, now: UnixMillis) {
-    if matches!(executor.control().guard, Some(Guard::Refuses(until)) if until <= now) {
-        executor.later(Change::new(|control| control.guard = None));
-        executor.make_changes();
-        if executor.control().guard.is_none() {
+/// Ends the `sentinel-guard-ms` of a server whose role was not confirmed in time.
+pub fn end_guard_if_due(executor: &mut Executor<'_>) {
+    if executor.is_news(Evidence::Tick) {
+        executor.observe_soon(Evidence::Tick);
+        if !executor.present().authority.awaits_confirmation() {
             executor.server.host.log(LogLevel::Notice, log_text::start::UNGUARDED);
         }
     }

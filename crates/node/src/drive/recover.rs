@@ -1,9 +1,10 @@
 //! Loading at startup. Clients connect meanwhile, and get `LOADING` until `Control::loading` is cleared.
 
+use authority::{Evidence, Verdict};
 use engine::background::Sleeper;
 use persistence::load::{LoadError, Reader, Recovery, peek};
+use roster::Standing;
 
-use crate::control::{Gate, Guard};
 use crate::import::{Files, Loading};
 use crate::run::Executor;
 use crate::run::call::ControlTable;
@@ -48,29 +49,30 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         Recovery::Altered => server.watched.with(|monitored| monitored.loaded_altered()),
     }
     if let Some(node) = &server.cluster {
-        node.finish_loading_imports(server.engine.now());
+        node.finish_loading_imports();
         crate::cluster_bus::carry_out(&mut executor);
         node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
     }
-    let (now, waits) = (server.engine.now(), server.recall_sentinels(&executor.control()));
+    let has_sentinels = server.recall_sentinels(&executor.control());
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
     server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);
     server.durability.with(|state, at| server.enter_shard(state, at));
     server.write_files();
+    let (now, guard_ms) = (server.monotonic_ms(), executor.control().config.replication.sentinel_guard_ms);
     executor.publish_control(|control| {
         (control.loading, control.recovering) = (false, false);
         if server.durability.is_on() && !control.is_replica() {
-            control.gate = Gate::Waits;
+            control.authority.observe(now, Evidence::Roster(Standing::TakingOver));
         }
-        control.start_guard(now, waits);
+        control.authority.observe(now, Evidence::Loaded { guard_ms, has_sentinels });
     });
-    let control = executor.control();
-    match control.guard {
-        Some(Guard::Refuses(_)) => {
-            server.host.log(LogLevel::Notice, &log_text::start::guarded(control.config.replication.sentinel_guard_ms));
-        }
-        Some(Guard::Waits | Guard::Stale) => server.host.log(LogLevel::Notice, log_text::start::WAITS_FOR_SENTINELS),
-        None => {}
+    if executor.control().authority.awaits_confirmation() {
+        let line = if matches!(executor.control().authority.on_writes(), Verdict::Hold(_)) {
+            log_text::start::WAITS_FOR_SENTINELS
+        } else {
+            &log_text::start::guarded(guard_ms)
+        };
+        server.host.log(LogLevel::Notice, line);
     }
     executor.lease.release();
     Ok(offset)

@@ -106,6 +106,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("disk_slow_calls", "disk_slow_calls_total", Counter, Same, "Disk calls that took two seconds or more."),
     ("disk_stall_seconds", "disk_stall_seconds", Gauge, Same, "Age of the oldest slow disk call that is running."),
     ("durability_mode", "durability_replicated", Gauge, Word("replicated"), "Whether durability is set to replicated."),
+    ("serving_state", "serving", Gauge, Word("open"), "Whether the role and the data of this server are beyond doubt."),
     ("durability_state", "durability_leading", Gauge, Word("leading"), "Whether this primary commits writes."),
     ("durability_state", "durability_stalled", Gauge, Word("stalled"), "Whether this primary cannot commit."),
     ("durability_state", "durability_outside", Gauge, Word("outside"), "Whether this server is outside its roster."),

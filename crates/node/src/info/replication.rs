@@ -8,6 +8,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     // Sentinels of every make leave out a replica of priority 0.
     let is_outside =
         server.durability.with(|it, _| it.member.roster().is_some() && !it.member.is_member()) == Some(true);
+    let (verdict, lease_ms) = (server.verdict(&control), server.lease_left_ms(&control));
     let put = &mut |name: &str, value: String| match name {
         "slave_priority" if is_outside => page.field(name, 0u64),
         _ => page.field(name, value),
@@ -16,4 +17,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
     server.watched.with(|monitored| monitored.info(put));
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
+    put("serving_state", verdict.name().to_owned());
+    put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
+    put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));
 }

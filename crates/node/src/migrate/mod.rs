@@ -39,7 +39,7 @@ use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::Message;
 
-use crate::control::{Gate, Pause};
+use crate::control::Pause;
 use crate::frozen::{Migration, Uncommitted};
 use crate::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
@@ -66,7 +66,7 @@ pub(crate) fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIn
     }
     let migration = Arc::new(Migration { client, db, names, copies, stays_in_site, sent: OnceLock::new() });
     executor.pending.migrations.push(migration.clone());
-    if executor.control().gate == Gate::Off {
+    if !executor.control().authority.awaits_commits() {
         return send(executor, migration, order);
     }
     let (offset, epoch) = (executor.server.durability.needed_for(u64::MAX), executor.server.journal.epoch());

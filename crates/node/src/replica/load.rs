@@ -124,10 +124,10 @@ impl Applier<'_> {
         self.go_online();
         if let Some(node) = &server.cluster {
             if let Some(open) = told.open_slots.as_deref().map(crate::cluster::parse_open_slots) {
-                node.with(|machine, out| machine.open_slots(server.engine.now(), &open, out));
+                node.with(|machine, out| machine.open_slots(node.now(), &open, out));
             }
             node.load_imports(&told.slot_imports);
-            node.finish_loading_imports(server.engine.now());
+            node.finish_loading_imports();
             crate::cluster_bus::carry_out(&mut self.executor);
         }
         Staged::wake_blocked_clients(&mut self.executor, db);

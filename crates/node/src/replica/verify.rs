@@ -6,10 +6,10 @@
 //!
 //! An error ends the link with the data and the offset untouched, and the next attempt follows after the usual pause.
 
+use authority::dataset::Dataset;
 use journal::{ReplId, ReplOffset};
 use replication::follower::LinkError;
 use roster::{Greeting, Upstream};
-use sentinel::dataset::Dataset;
 use sentinel::monitored::{Own, Refusal};
 
 use crate::cluster_bus::sync_checks;
@@ -60,7 +60,7 @@ impl Check {
         let hands_over = server.replication.with(|state| state.is_handing_over());
         let verdict = server.durability.with(|state, at| {
             server.enter_shard(state, at);
-            state.member.judge(at, greeting.as_ref(), hands_over)
+            state.judge(at, greeting.as_ref(), hands_over)
         });
         match verdict.ok_or(LinkError::Lost)? {
             Err(why) => Err(untrusted(format!("Durability: refusing to sync from the primary, because {why}"))),

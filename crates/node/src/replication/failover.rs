@@ -12,7 +12,7 @@ use structures::number;
 
 use super::primary;
 use super::role::{change_role, unblock_all};
-use crate::control::{Gate, Pause, PauseReason, Role};
+use crate::control::{Pause, PauseReason, Role};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 
@@ -45,7 +45,7 @@ fn parse<'a>(args: &Args<'a>) -> Result<FailoverRequest<'a>, Error> {
 /// Starts a failover. The executor holds the global lock.
 pub(crate) fn begin(executor: &mut Executor<'_>, args: &Args<'_>) -> Result<(), Error> {
     let (server, mut request) = (executor.server, parse(args)?);
-    let member = if executor.control().gate == Gate::Off { None } else { choose_member(server, request)? };
+    let member = if executor.control().authority.awaits_commits() { choose_member(server, request)? } else { None };
     request.target = member.as_ref().map(|(host, port)| (host.as_bytes(), i64::from(*port))).or(request.target);
     let text = server.replication.with(|state| state.begin_failover(request, server.engine.now().0))?;
     server.host.log(LogLevel::Notice, &text);
@@ -117,7 +117,7 @@ fn next_step(server: &Server) -> FailoverStep {
             if server.durability.is_on()
                 && server.replication.with(|state| state.is_failing_over() && !state.is_handing_over())
                 && server.journal.committed.get().0 >= end
-                && server.durability.needed_for(0) != 0 =>
+                && server.durability.with(|state, at| at.now >= state.member.lease_until()) == Some(true) =>
         {
             FailoverStep::GiveUp
         }

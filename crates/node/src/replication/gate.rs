@@ -1,13 +1,14 @@
-//! A primary's side of `durability replicated`: the gate for commands on data, giving up held replies, and heartbeats.
+//! A primary's side of `durability replicated`: evidence for the authority, giving up held replies, and heartbeats.
 //!
 //! A heartbeat is a `PING` in the stream. One that carries the roster tells the replicas which reign the stream belongs to.
 
+use authority::{Evidence, Verdict};
 use journal::Kind;
 use resp::args::Args;
 use resp::encode;
 use roster::Announcement;
 
-use crate::control::{Gate, Pause, PauseReason};
+use crate::control::{Pause, PauseReason};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
@@ -22,38 +23,33 @@ pub(crate) fn abandon_replies(server: &Server) {
     server.durability.abandon(connected.len() + server.clients.held());
 }
 
-/// The gate that the roster asks for.
-pub(crate) fn wanted(server: &Server) -> Option<Gate> {
-    server.durability.with(|state, at| state.gate(at.now))
-}
-
-/// Publishes that gate. The executor holds the global lock.
+/// Passes the roster's standing on to the authority. The executor holds the global lock.
 pub(crate) fn update(executor: &mut Executor<'_>) {
-    let (server, before) = (executor.server, executor.control().gate);
-    let Some(gate) = wanted(server) else { return };
-    if gate != Gate::Off {
+    let (server, before) = (executor.server, executor.control().authority);
+    let Some(standing) = server.durability.with(|state, at| state.standing(at.now)) else { return };
+    let now = server.monotonic_ms();
+    let after = before.after(now, Evidence::Roster(standing));
+    if after.awaits_commits() {
         server.journal.wake(replication_id(&*server.host));
     }
     heartbeat(executor);
-    if gate == before {
+    if after == before {
         return;
     }
-    if gate == Gate::Open {
+    if after.leads() {
         // Every read now reveals an offset, even of a key that was loaded or inherited.
         let end = server.journal.end().0.max(1);
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
+        server.host.log(LogLevel::Notice, "Durability: this server leads its group");
     }
-    match gate {
-        Gate::Stalled(reason) | Gate::Deposed(reason) => {
-            server.host.log(LogLevel::Warning, &format!("Durability: commands on data are refused: {}", reason.text()));
-        }
-        Gate::Open => server.host.log(LogLevel::Notice, "Durability: this server leads its group"),
-        Gate::Off | Gate::Waits => {}
+    if let Verdict::Refuse(reason) = after.on_data() {
+        let what = if reason.allows_committed_reads() { "writes" } else { "commands on data" };
+        server.host.log(LogLevel::Warning, &format!("Durability: {what} are refused: {}", reason.text()));
     }
-    if matches!(gate, Gate::Deposed(_)) {
+    if after.is_deposed() {
         abandon_replies(server);
     }
-    executor.publish_control(|control| control.gate = gate);
+    executor.publish_control(|control| control.authority.observe(now, Evidence::Roster(standing)));
 }
 
 /// Whether a heartbeat is due. During a planned failover the stream stands still, so that the successor can reach its end.

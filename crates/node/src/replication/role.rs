@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use authority::Evidence;
 use command::registry::RowId;
 use command::row::Flags;
 use resp::error;
+use roster::Standing;
 use session::Flag;
 
-use crate::control::{Control, Gate, Role};
+use crate::control::{Control, Role};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
@@ -22,7 +24,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         server.enter_shard(state, at);
         state.role_changed(at, promoted);
     });
-    if executor.control().gate != Gate::Off {
+    if executor.control().authority.awaits_commits() {
         super::gate::abandon_replies(server);
     }
     server.host.role_changed(!promoted);
@@ -52,8 +54,10 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         config.replication.replicaof = endpoint.filter(|_| !config.cluster.enabled);
         control.config = Arc::new(config);
         control.role = role.clone();
-        control.guard = None;
-        control.gate = if promoted && server.durability.is_on() { Gate::Waits } else { Gate::Off };
+        let standing = if promoted && server.durability.is_on() { Standing::TakingOver } else { Standing::Off };
+        for evidence in [Evidence::RoleConfirmed, Evidence::Roster(standing)] {
+            control.authority.observe(server.monotonic_ms(), evidence);
+        }
         control.loading = control.recovering;
         control.async_loading = false;
     });

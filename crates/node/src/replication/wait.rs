@@ -3,7 +3,6 @@
 use resp::error;
 use session::{Client, Flag, Waiting};
 
-use crate::control::Gate;
 use crate::run::Executor;
 
 /// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
@@ -43,7 +42,8 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
         }
         Waiting::Replicated { wanted, offset, .. } => {
             // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.
-            let is_committed = executor.seen.latest().gate == Gate::Off || server.journal.committed.get().0 >= offset;
+            let is_committed =
+                !executor.seen.latest().authority.awaits_commits() || server.journal.committed.get().0 >= offset;
             if is_committed && server.replicas_at(offset) >= wanted && (timed_out || server.journal.end().0 >= offset) {
                 if let Waiting::Replicated { args, .. } = std::mem::take(&mut client.waiting) {
                     client.waiting = Waiting::Parked(args);

@@ -1,14 +1,13 @@
-//! Raises and lifts the guard that holds a primary's writes until its Sentinels confirm its role. The rules are in
-//! [`sentinel::monitored`].
+//! Passes what a primary learns from its Sentinels on to the authority. The rules are in [`sentinel::monitored`].
 
 use std::sync::atomic::Ordering;
 
+use authority::{Evidence, Sentinels};
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk;
 use sentinel::monitored::{Admission, Verdict};
 
-use crate::control::{Change, Guard};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use crate::watched::file_name;
@@ -55,13 +54,14 @@ pub(crate) fn check_stall(executor: &mut Executor<'_>, now: UnixMillis) {
 fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
     let server = executor.server;
     if now - last >= STALL_MS {
-        // Every thread comes here until the guard is raised. The first one starts the wait.
+        // Every thread comes here until writes are held. The first one starts the wait.
         if server.watched.with(|monitored| monitored.stalled(now, last)) {
             server.host.log(LogLevel::Warning, &log_text::start::stalled(now - last));
         }
-        if executor.control().guard.is_none() {
+        if !executor.present().authority.awaits_confirmation() {
             executor.lease.release();
-            if !set_guard(executor, Some(Guard::Waits)) {
+            executor.observe_soon(Evidence::Sentinels(Sentinels::Unconfirmed));
+            if !executor.present().authority.awaits_confirmation() {
                 return;
             }
         }
@@ -69,14 +69,7 @@ fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
     server.watched.beat(last, now);
 }
 
-/// False if the change is still queued for the global lock. Commands that start now run after it.
-fn set_guard(executor: &mut Executor<'_>, guard: Option<Guard>) -> bool {
-    executor.later(Change::new(move |control| control.guard = guard.filter(|_| !control.is_replica())));
-    executor.make_changes();
-    executor.control().guard == guard
-}
-
-/// Ten times a second: raises or lifts the guard, and keeps the file up to date.
+/// Ten times a second: informs the authority, and keeps the file up to date.
 pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     check_stall(executor, now);
     let (server, control, now) = (executor.server, executor.control(), now.0);
@@ -85,7 +78,7 @@ pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     }
     let is_saved = server.watched.save_pass.load(Ordering::Relaxed) <= server.files.thread.done();
     let decided = server.watched.with(|monitored| {
-        let verdict = monitored.tick(now, control.is_replica(), control.guard.is_some())?;
+        let verdict = monitored.tick(now, control.is_replica(), control.authority.awaits_confirmation())?;
         match monitored.watches_for_stalls(now) {
             true => server.watched.beat(0, now),
             false => server.watched.stop_heartbeat(),
@@ -93,17 +86,14 @@ pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
         Some((verdict, (verdict == Verdict::Open).then(|| monitored.unwritten(now, file_name(&control))).flatten()))
     });
     let Some((verdict, unwritten)) = decided else { return };
-    let wanted = match verdict {
-        Verdict::Released(line) => {
-            set_guard(executor, None);
-            return server.host.log(LogLevel::Notice, line);
-        }
-        Verdict::Open => None,
-        Verdict::Waits => Some(Guard::Waits),
-        Verdict::Stale => Some(Guard::Stale),
-    };
-    if wanted != control.guard && !matches!(control.guard, Some(Guard::Refuses(_))) {
-        set_guard(executor, wanted);
+    executor.observe_soon(match verdict {
+        Verdict::Released(_) => Evidence::RoleConfirmed,
+        Verdict::Open => Evidence::Sentinels(Sentinels::NoDoubt),
+        Verdict::Waits => Evidence::Sentinels(Sentinels::Unconfirmed),
+        Verdict::Stale => Evidence::Sentinels(Sentinels::Stale),
+    });
+    if let Verdict::Released(line) = verdict {
+        return server.host.log(LogLevel::Notice, line);
     }
     if let Some((name, text)) = unwritten.filter(|_| is_saved) {
         let pass = server.files.submit(move |server| save(server, now, name, text));
@@ -194,6 +184,24 @@ mod tests {
             assert_eq!(node.heard(client), "+OK\r\n");
             assert_eq!(node.say(sentinel, "PING"), "+PONG\r\n");
         }
+    }
+
+    #[test]
+    fn a_primary_that_has_started_empty_is_ready_when_no_group_claims_it() {
+        use crate::server::Readiness::{Ready, Undecided, Unready};
+        let mut alone = Node::start("");
+        alone.server.recall_sentinels(&alone.server.control.load());
+        assert_eq!(alone.server.readiness(), Undecided);
+        alone.pass(1_200);
+        assert_eq!(alone.server.readiness(), Ready);
+
+        let (mut node, sentinel, replica) = started();
+        node.pass(1_200);
+        assert!(matches!(node.server.readiness(), Unready(_)), "a Sentinel is connected, and has not named it");
+        hellos(&mut node, sentinel, 6379, 0);
+        assert_eq!(node.server.readiness(), Ready);
+        node.say(replica, "REPLCONF capa newer-data");
+        assert!(matches!(node.server.readiness(), Unready(_)));
     }
 
     #[test]

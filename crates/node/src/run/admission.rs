@@ -2,6 +2,7 @@
 //! the error that users know.
 
 use acl::{Asked, Denied, User, Users};
+use authority::{Reason, Verdict};
 use command::context::Env;
 use command::registry::RowId;
 use command::row::{Flags, Row};
@@ -12,9 +13,9 @@ use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag};
 
-use super::write_check::{Refusal, check_disk, check_write};
+use super::write_check::{Refusal, check_disk, check_write, error_for};
 use crate::cluster::route;
-use crate::control::{Control, Gate, Guard, PRODUCT, Pause, PauseReason, Role};
+use crate::control::{Control, PRODUCT, Pause, PauseReason, Role};
 use crate::server::Server;
 use crate::watched;
 
@@ -23,6 +24,8 @@ use crate::watched;
 pub enum Admission {
     /// It runs.
     Run,
+    /// It is a read, and runs. If its reply would wait for a commit, the client gets the error for this reason instead.
+    ReadCommitted(Reason),
     /// It waits for the end of the pause.
     Pause,
     /// The client gets this error; an open transaction is aborted.
@@ -38,8 +41,8 @@ pub enum Admission {
 pub struct Circumstances {
     /// Memory in use is above `maxmemory`.
     pub out_of_memory: bool,
-    /// The bus has not been looked at for so long that the others may have replaced this node.
-    pub bus_is_deaf: bool,
+    /// The other nodes of the cluster may have replaced this one.
+    pub lease_has_expired: bool,
     /// The command comes from EXEC: the pause was asked for the transaction as a whole.
     pub in_exec: bool,
     /// What a script says of itself, in place of what the table says of its command.
@@ -127,7 +130,7 @@ pub fn judge(
     if let Some(view) = &control.cluster
         && !how.in_exec
         && route::concerns(row)
-        && let Err(error) = route::route(control, view, client, row, flags, args, how.bus_is_deaf)
+        && let Err(error) = route::route(control, view, client, row, flags, args, how.lease_has_expired)
     {
         return Admission::Redirect(error);
     }
@@ -162,13 +165,16 @@ pub fn judge(
         () => Ok(()),
     };
     match verdict {
-        Ok(()) | Err(Refusal::RoleUnconfirmed) => {}
+        Ok(()) | Err(Refusal::Held(_)) => {}
         // A write that arrives while a coordinated failover is paused waits like the earlier ones: it will be redirected, or run
         // if the failover is aborted.
         Err(Refusal::ReadOnlyReplica) if is_held(control, client) => {}
         Err(refusal) => return Refuse(refusal.for_command()),
     }
-    if control.guard == Some(Guard::Stale) && row.is(Traits::TELLS_HEALTH) && watched::is_sentinel(&client.info) {
+    if row.is(Traits::TELLS_HEALTH)
+        && control.authority.applies(Reason::StaleData)
+        && watched::is_sentinel(&client.info)
+    {
         return Refuse(error::replication::STALE_PRIMARY);
     }
     if client.is_subscribed() && client.out.proto == Proto::Resp2 && !row.is(Traits::WHILE_SUBSCRIBED) {
@@ -210,15 +216,26 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
-    if control.waits_for_its_role() && starts_to_write(client, row, flags) {
+    if matches!(control.authority.on_writes(), Verdict::Hold(_)) && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }
-    match control.gate {
-        Gate::Off | Gate::Open => Admission::Run,
+    match control.authority.on_data() {
+        Verdict::Open => Admission::Run,
         _ if !is_on_data(server, client, row) => Admission::Run,
-        Gate::Waits => Admission::Pause,
-        Gate::Stalled(reason) => Refuse(error::replication::cannot_commit(reason.text())),
-        Gate::Deposed(reason) => Refuse(error::replication::cannot_lead(reason.text())),
+        Verdict::Hold(_) => Admission::Pause,
+        Verdict::Refuse(reason) if reason.allows_committed_reads() && only_reads(client, row, flags) => {
+            Admission::ReadCommitted(reason)
+        }
+        Verdict::Refuse(reason) => Refuse(error_for(reason)),
+    }
+}
+
+/// Whether this request has no effect but its reply.
+fn only_reads(client: &Client, row: &Row, flags: Flags) -> bool {
+    let has_effects = |flags: Flags| flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE));
+    match &client.multi {
+        Some(multi) => multi.common.contains(Flags::READONLY) && !has_effects(multi.flags),
+        None => (flags.contains(Flags::READONLY) || row.is(Traits::RUNS_SCRIPT)) && !has_effects(flags),
     }
 }
 

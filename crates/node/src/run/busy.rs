@@ -226,7 +226,7 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
     let refused = match judge(server, &control, client, id, row, args, &how) {
         Admission::Refuse(e) | Admission::Redirect(e) => Some(e),
         Admission::Deny(denied) => Some(crate::run::denials::note(executor, client, row, &args, denied)),
-        Admission::Run | Admission::Pause => None,
+        Admission::Run | Admission::ReadCommitted(_) | Admission::Pause => None,
     };
     if let Some(e) = refused {
         executor.refuse(client, Some(id), e);

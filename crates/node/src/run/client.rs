@@ -42,6 +42,7 @@ impl Executor<'_> {
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
         (self.op.cost, self.op.reply_offset, self.op.skips_commit) = (Cost::default(), 0, false);
+        self.op.needs_committed_data = None;
         self.op.actor = client.id();
         let outcome = self.dispatch(client, row, args, meanwhile);
         self.op.actor = 0;
@@ -219,8 +220,8 @@ impl Executor<'_> {
         let room = self.make_room(control);
         let how = Circumstances {
             out_of_memory: room == eviction::Room::None,
-            bus_is_deaf: (row.has(Flags::WRITE) || client.multi.is_some())
-                && self.server.cluster.as_ref().is_some_and(|node| node.is_deaf(self.server.engine.now())),
+            lease_has_expired: (row.has(Flags::WRITE) || client.multi.is_some())
+                && self.server.lease_has_expired(control),
             in_exec: false,
             flags: row.is(Traits::RUNS_SCRIPT).then(|| self.flags_of(row, &args)),
         };
@@ -241,6 +242,10 @@ impl Executor<'_> {
                 client.attempt.reset();
                 self.lease.end_operation();
                 Err(Outcome::Parked)
+            }
+            Admission::ReadCommitted(reason) => {
+                self.op.needs_committed_data = Some((client.out.len(), reason));
+                Ok(())
             }
             Admission::Refuse(e) => {
                 self.lease.end_operation();

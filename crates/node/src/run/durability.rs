@@ -14,7 +14,7 @@ use platform::event_loop::{self, Exemption};
 use session::Client;
 
 use super::Executor;
-use crate::control::{Change, Gate};
+use crate::control::Change;
 use crate::server::{LogLevel, Server};
 
 impl Executor<'_> {
@@ -28,7 +28,7 @@ impl Executor<'_> {
     fn levels(&mut self, aof: bool) -> Levels {
         let control = self.present();
         let always = aof && control.config.aof.appendfsync == AppendFsync::Always;
-        let is_replicated = control.gate != Gate::Off;
+        let is_replicated = control.authority.awaits_commits();
         Levels::NONE.with(Level::Written, aof).with(Level::Fsynced, always).with(Level::Committed, is_replicated)
     }
 
@@ -68,11 +68,29 @@ impl Executor<'_> {
         if self.op.reply_offset != 0 {
             let offset = std::mem::take(&mut self.op.reply_offset);
             let skipped = Levels::NONE.with(Level::Committed, self.op.skips_commit);
-            self.hold_without(client, start, offset, skipped);
+            if self.op.needs_committed_data.is_none() || !self.refuse_uncommitted(client, start, offset) {
+                self.hold_without(client, start, offset, skipped);
+            }
         }
         if self.pending.rests_on_nodes || self.pending.file_pass != 0 {
             self.hold_for_files(client, start);
         }
+    }
+
+    /// Replaces the reply to a read by an error if it would wait for a commit that is not in sight. Returns whether it has.
+    #[cold]
+    fn refuse_uncommitted(&mut self, client: &mut Client, start: usize, offset: u64) -> bool {
+        let (server, Some((admitted_at, reason))) = (self.server, self.op.needs_committed_data) else { return false };
+        let start = start.max(admitted_at);
+        let is_committed = server.durability.needed_for(offset) <= server.journal.committed.get().0;
+        if is_committed || client.out.len() <= start || client.replies.exempt.contains(Level::Committed) {
+            return false;
+        }
+        let error = super::write_check::error_for(reason);
+        self.note_error(error.code());
+        client.out.bytes.cut(start);
+        client.out.error(&error);
+        true
     }
 
     /// The reply to the request in progress waits for this pass of the disk thread.
@@ -109,7 +127,7 @@ impl Executor<'_> {
         let levels = self.reply_levels().with(Level::Committed, durability.has_abandoned(client.replies.epoch));
         let levels = levels.without(client.replies.exempt.union(skipped));
         self.flush_up_to(offset);
-        if levels.contains(Level::Committed) && offset != 0 && self.present().gate != Gate::Off {
+        if levels.contains(Level::Committed) && offset != 0 && self.present().authority.awaits_commits() {
             let offset = durability.needed_for(offset);
             if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
                 client.replies.hold(start, offset, levels);

@@ -13,6 +13,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use authority::{Evidence, Reason};
 use command::context::Random;
 use engine::background::Background;
 use engine::control::Copied;
@@ -75,6 +76,8 @@ pub(crate) struct Operation {
     pub(super) reply_offset: u64,
     /// The request is not about data, so its reply does not wait for a commit. Sentinels depend on that.
     pub(super) skips_commit: bool,
+    /// The request is a read on a primary that cannot commit, and its reply begins here or later.
+    pub(super) needs_committed_data: Option<(usize, Reason)>,
     /// An import has met metadata of an active-active site, which this server is not.
     pub(crate) has_skipped_site_note: bool,
 }
@@ -101,7 +104,7 @@ pub enum OwnTask {
     EndMigrations,
     /// A step of FAILOVER.
     Failover,
-    /// A promotion or a new gate under `durability replicated`.
+    /// A promotion or a new standing under `durability replicated`.
     Takeover,
     /// The hand-over to a replica at shutdown.
     Shutdown,
@@ -187,9 +190,8 @@ impl<'s> Executor<'s> {
         let before = self.control();
         let mut control = Control::clone(&before);
         change(&mut control);
-        let eased = control.pause < before.pause
-            || control.guard.is_none() && before.guard.is_some()
-            || control.gate != before.gate;
+        control.update_authority();
+        let eased = control.pause < before.pause || control.authority != before.authority;
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
         if let Some(archive) = &self.server.archive {
@@ -201,6 +203,27 @@ impl<'s> Executor<'s> {
         self.server.control.publish(global, Arc::new(control));
         if eased {
             self.server.recheck();
+        }
+    }
+
+    /// Gives evidence to the authority. The executor holds the global lock.
+    pub(crate) fn observe(&mut self, evidence: Evidence) {
+        let now = self.server.monotonic_ms();
+        self.publish_control(|control| control.authority.observe(now, evidence));
+    }
+
+    /// Whether this evidence would change the authority.
+    pub(crate) fn is_news(&mut self, evidence: Evidence) -> bool {
+        let (now, authority) = (self.server.monotonic_ms(), self.present().authority);
+        authority.after(now, evidence) != authority
+    }
+
+    /// Gives evidence to the authority as soon as the global lock can be had. Commands that start from now on run after that.
+    pub(crate) fn observe_soon(&mut self, evidence: Evidence) {
+        if self.is_news(evidence) {
+            let now = self.server.monotonic_ms();
+            self.later(Change::new(move |control| control.authority.observe(now, evidence)));
+            self.make_changes();
         }
     }
 

@@ -50,6 +50,7 @@ impl Executor<'_> {
             return 0;
         }
         (self.op.actor, self.op.reply_offset, self.op.skips_commit) = (client.id(), 0, false);
+        self.op.needs_committed_data = None;
         let ran = self.run_behind_gate(client, &control, requests, input, ranges);
         self.op.actor = 0;
         ran

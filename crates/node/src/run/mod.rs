@@ -38,7 +38,7 @@ use smallvec::SmallVec;
 use self::admission::narrowed;
 use self::busy::Meanwhile;
 use self::call::Call;
-use crate::control::{Control, Gate};
+use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::hooks::NodeHooks;
 use crate::server::Server;
@@ -46,6 +46,8 @@ use crate::server::Server;
 mod accounts;
 pub mod admission;
 pub(crate) mod ahead;
+#[cfg(test)]
+mod authority_tests;
 mod blocking;
 pub mod busy;
 pub mod call;
@@ -352,12 +354,12 @@ impl<'s> Executor<'s> {
     pub(crate) fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let mut committed = self.commit(client.db);
-            if row.has(command::row::Flags::PUBSUB) && self.seen.latest().gate == Gate::Off {
+            if row.has(command::row::Flags::PUBSUB) && !self.seen.latest().authority.awaits_commits() {
                 // The AOF does not store a message. Its writer only has to step over it.
                 self.flush_up_to(std::mem::take(&mut committed.hold));
             }
             self.settle(client, committed);
-        } else if self.seen.latest().gate != Gate::Off && admission::reveals_data(row) {
+        } else if self.seen.latest().authority.awaits_commits() && admission::reveals_data(row) {
             self.hold(self.server.journal.end().0);
         }
     }

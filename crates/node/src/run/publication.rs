@@ -75,8 +75,7 @@ impl Publication<'_> {
         if let Some(node) = &server.cluster
             && !from.info.is(Flag::Primary)
         {
-            let now = server.engine.now();
-            node.with(|machine, out| machine.publish(now, self.channel, self.message, self.is_sharded, out));
+            node.with(|machine, out| machine.publish(node.now(), self.channel, self.message, self.is_sharded, out));
             server.host.wake_control();
         }
     }

@@ -224,9 +224,7 @@ impl Executor<'_> {
             }
             Note::Migration(record) => match &self.server.cluster {
                 Some(node) if self.op.purpose == Purpose::Replay => node.load_migration_record(*record),
-                Some(node) => {
-                    node.with(|machine, out| machine.follow_migration(self.server.engine.now(), *record, out))
-                }
+                Some(node) => node.with(|machine, out| machine.follow_migration(node.now(), *record, out)),
                 None => {}
             },
         }
@@ -386,7 +384,7 @@ mod tests {
         executor.publish_control(move |control| control.role = role.clone());
         Replay::default().execute(&mut executor, args("SET {k}new 1").as_args()).expect("it is set");
         let machine = node.server.cluster.as_ref().expect("it is a node");
-        let now = node.server.engine.now();
+        let now = machine.now();
         machine.with(|machine, out| machine.add_slots(now, &[slot], out)).expect("the slot is free");
         assert!(crate::cluster_bus::carry_out(&mut executor));
         assert!(executor.control().cluster.as_ref().is_some_and(|view| view.is_my_shards(slot)));

@@ -200,7 +200,7 @@ impl Executor<'_> {
                 denials::note(self, client, row, &args, denied);
                 Some(denied.error_in_exec())
             }
-            Admission::Run | Admission::Pause => None,
+            Admission::Run | Admission::ReadCommitted(_) | Admission::Pause => None,
         };
         if let Some(e) = refused {
             self.report_error(e.code());

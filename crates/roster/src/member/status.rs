@@ -116,7 +116,27 @@ pub struct Status {
     pub drops: u64,
 }
 
+/// A reign in which `durability-min-copies` lets no member be dropped, from the roster or from the leader's open proposal.
+#[derive(Clone, Copy, Debug)]
+pub struct MinimalReign<'a> {
+    pub roster: &'a Roster,
+    /// When this server began to lead.
+    pub since: u64,
+    /// The shortest timeout that a successor may know.
+    pub timeout_ms: u64,
+}
+
 impl Member {
+    /// This server's reign, if it is such a one.
+    pub fn minimal_reign(&self) -> Option<MinimalReign<'_>> {
+        let (State::Leading(leader), 2..) = (&self.state, self.settings.min_copies) else { return None };
+        let terms = self.terms()?;
+        let (roster, next) = (terms.roster, terms.proposal.unwrap_or(terms.roster));
+        let is_minimal = roster.members.len().max(next.members.len()) <= terms.min_copies && next.is_active;
+        let timeout_ms = roster.timeout_ms.min(next.timeout_ms).into();
+        is_minimal.then_some(MinimalReign { roster, since: leader.since, timeout_ms })
+    }
+
     pub fn standing(&self, now: u64) -> Standing {
         let is_stalled = self.stood_still(now, STALL_TIMEOUTS);
         match (&self.state, self.roster()) {

@@ -68,7 +68,7 @@ impl ControlThread<'_> {
         if let Some(node) = &self.server.cluster {
             let limit = self.cron.executor.control().config.cluster.node_timeout as i64;
             if let Some(stalled) = self.pulse.look(now, limit) {
-                node.tell(self.server.engine.now(), Event::Stalled(stalled));
+                node.tell(Event::Stalled(stalled));
             }
         }
     }
@@ -142,11 +142,11 @@ impl Handler for ControlThread<'_> {
     }
 
     fn deadline(&self) -> Option<i64> {
-        let cluster = self.server.cluster.as_ref().and_then(|node| node.deadline());
-        let next = self.cron.next_tick().min(self.cron.next_defrag().unwrap_or(u64::MAX));
+        let cluster = self.server.cluster.as_ref().map_or(u64::MAX, |node| node.deadline());
+        let next = self.cron.next_tick().min(self.cron.next_defrag().unwrap_or(u64::MAX)).min(cluster);
         let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
         let migration = self.bus.as_ref().and_then(Bus::deadline);
-        [Some(tick), cluster.map(|at| at.0), migration].into_iter().flatten().min()
+        [Some(tick), migration].into_iter().flatten().min()
     }
 
     fn timeout(&mut self, _: i64, io: &mut dyn Reenter) {

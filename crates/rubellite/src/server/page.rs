@@ -4,18 +4,19 @@
 //! |---|---|
 //! | `/metrics` | INFO as metrics ([`node::info::metrics`]); 403 to other hosts while protected mode refuses them |
 //! | `/healthz` | 200 as long as the process answers |
-//! | `/readyz` | 200 if it serves data: nothing is loading, and a replica is in sync; otherwise 503 with the reason |
+//! | `/readyz` | 200 if the server has joined its group and has its data ([`Server::readiness`]); otherwise 503 with the reason |
 //!
 //! The two probes reveal no data and come from other hosts under Kubernetes, so protected mode does not apply to them. They are
-//! answered on the port's I/O thread ([`console::http`]), ahead of any queued request.
+//! answered on the port's I/O thread ([`console::http`]), ahead of any queued request. Only in the first second of a primary
+//! that has started empty does `/readyz` wait, until it is known whether the server has a group.
 
 use std::net::TcpListener;
+use std::time::Duration;
 
 use config::Config;
 use console::http::{self, Request, Response, Service};
-use node::control::Role;
 use node::info::metrics;
-use node::server::Server;
+use node::server::{Readiness, Server};
 use runtime::listen::{self, Listener, TcpOptions};
 use runtime::log;
 
@@ -82,27 +83,28 @@ impl Service for Monitoring {
             "/metrics" if request.is_local() => None,
             "/metrics" => protected_mode_refusal(self.0),
             "/healthz" => Some(Response::text(200, "ok\n")),
-            "/readyz" => Some(match unready(self.0) {
-                None => Response::text(200, "ok\n"),
-                Some(why) => Response::text(503, format!("{why}\n")),
-            }),
+            "/readyz" => readyz(self.0),
             _ => Some(Response::text(404, "not found; use /metrics, /healthz or /readyz\n")),
         }
     }
 
     fn answer(&self, request: &Request) -> Response {
+        while request.path == "/readyz" {
+            match readyz(self.0) {
+                Some(response) => return response,
+                None => std::thread::sleep(Duration::from_millis(20)),
+            }
+        }
         let open = request.accepts("application/openmetrics-text");
         Response::new(200, if open { OPENMETRICS } else { PROMETHEUS }, metrics::page(self.0, open))
     }
 }
 
-/// Why data cannot be asked for.
-fn unready(server: &Server) -> Option<&'static str> {
-    let control = server.control.load();
-    match &control.role {
-        _ if control.loading => Some("loading the dataset"),
-        _ if server.is_over() => Some("shutting down"),
-        Role::Replica { online: false, .. } => Some("the link to the primary is down, or a full sync is in progress"),
-        _ => None,
+/// The response to `/readyz`; `None` while the server cannot tell.
+fn readyz(server: &Server) -> Option<Response> {
+    match server.readiness() {
+        Readiness::Ready => Some(Response::text(200, "ok\n")),
+        Readiness::Unready(why) => Some(Response::text(503, format!("{why}\n"))),
+        Readiness::Undecided => None,
     }
 }

@@ -16,11 +16,12 @@
 //!
 //! If the primary forbids INFO, the decision is made at `+FULLRESYNC`, where any other replication ID is refused.
 
+use authority::compare::Loss;
 use journal::{History, ReplId, ReplOffset};
 use log_text::replica as text;
 
 use super::{FAILOVER_MS, Monitored};
-use crate::dataset::{Dataset, Loss, Origin};
+use crate::dataset::{Dataset, Origin};
 
 /// A replica without keys avoids another deployment's primary only while it has heard its own Sentinels this recently.
 const RECENT_MS: i64 = 30_000;

@@ -342,9 +342,8 @@ impl<'s> ServerProgram<'s> {
         };
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
         let job = [self.flush_at, self.files_at, self.sync_at].into_iter().flatten().fold(job, Micros::min);
-        let node = self.server.cluster.as_ref().and_then(|node| node.deadline());
-        let node = node.map(|at| at.0).into_iter().chain(self.bus.as_ref().and_then(BusSide::deadline)).min();
-        let node = node.map_or(Micros::MAX, |at| self.clock.at_wall(at));
+        let bus = self.bus.as_ref().and_then(BusSide::deadline).map_or(Micros::MAX, |at| self.clock.at_wall(at));
+        let node = self.server.cluster.as_ref().map_or(Micros::MAX, |node| node.deadline() * 1000).min(bus);
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
         let tick = (self.cron.next_tick() * 1000).min(self.site.as_ref().map_or(Micros::MAX, SiteSide::deadline));
         tick.min(watcher).min(worker).min(link).min(job).min(node).min(self.migrator.deadline())
@@ -585,7 +584,7 @@ impl<'s> ServerProgram<'s> {
 
     /// Whether it leads under a durability roster.
     pub fn leads(&self) -> bool {
-        self.server.control.load().gate == node::control::Gate::Open
+        self.server.control.load().authority.leads()
     }
 
     /// Whether it takes writes.

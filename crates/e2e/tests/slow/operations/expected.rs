@@ -20,22 +20,6 @@ struct Expected {
 
 const EXPECTED: &[Expected] = &[
     Expected {
-        fault: "/readyz succeeds on a cluster node that has not joined its cluster",
-        topologies: &[Cluster],
-        features: &[],
-        steps: &["replace-replica", "replace-primary", "remove-and-return", "scale-out-and-in"],
-        checks: &[Check::Status],
-        texts: &["is ready, but answers (error) CLUSTERDOWN Hash slot not served"],
-    },
-    Expected {
-        fault: "/readyz succeeds on a primary that has restarted without its data",
-        topologies: &[Sentinel],
-        features: &[],
-        steps: &["primary-crashes", "primary-dies", "primary-loses-disk", "host-dies"],
-        checks: &[Check::Status],
-        texts: &["Server", "is ready, but answers (nil)"],
-    },
-    Expected {
         fault: "a site that has not received its data yet serves clients and is ready",
         topologies: ANY,
         features: &[Sites],

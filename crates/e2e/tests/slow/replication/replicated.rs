@@ -99,6 +99,21 @@ fn lost_witnesses_are_reported_until_the_members_have_replaced_them() {
 }
 
 #[test]
+fn reads_without_enough_copies_last_as_long_as_the_witness_majority() {
+    let (primary, replica, sentinels) = group();
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    primary.connect().expect("SET key value", "OK");
+    replica.signal("STOP");
+    primary.wait_for_info("serving_reason", "too-few-copies");
+    wait::until("a read", || !primary.run("GET key").is_error());
+    // These two could make the replica the primary.
+    sentinels[..2].iter().for_each(|sentinel| sentinel.signal("STOP"));
+    wait::until("the lease to end", || primary.run("GET key").to_string().contains("NOREPLICAS"));
+    sentinels[0].signal("CONT");
+    wait::until("a read", || primary.run("GET key").to_string().contains("value"));
+}
+
+#[test]
 fn a_replica_is_not_dropped_while_a_script_blocks_its_primary() {
     let mode = ["--durability", "replicated", "--durability-timeout", "3000", "--threads", "1"];
     let primary = Server::start(&mode);

@@ -24,6 +24,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     persistence::EXAMPLES,
     memory::EXAMPLES,
     durability::EXAMPLES,
+    serving::EXAMPLES,
     replication::EXAMPLES,
     cluster::EXAMPLES,
     sentinel::EXAMPLES,

@@ -48,7 +48,7 @@ pub(super) fn replicas(call: &mut Call<'_, '_>) -> Done {
 }
 
 pub(super) fn count_failure_reports(call: &mut Call<'_, '_>) -> Done {
-    let now = call.executor.server.engine.now();
+    let now = node(call)?.now();
     let reports = node(call)?.ask(|machine| machine.count_failure_reports(now, call.args.at(2)))?;
     call.client.out.integer(reports as i64);
     Ok(())

@@ -13,7 +13,6 @@ mod slot_stats;
 mod slots;
 
 use ::cluster::{Cluster, Outbox, Slot};
-use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use session::Flag;
 use structures::number;
@@ -82,15 +81,14 @@ fn node<'s>(call: &Call<'_, 's>) -> Result<&'s ClusterNode, Error> {
 /// Lets the machine do something, and carries out what it asks for. The lease has the global lock.
 fn change<R>(
     call: &mut Call<'_, '_>,
-    f: impl FnOnce(&mut Cluster, UnixMillis, &dyn ::cluster::Keys, &mut Outbox) -> Result<R, Error>,
+    f: impl FnOnce(&mut Cluster, ::cluster::Now, &dyn ::cluster::Keys, &mut Outbox) -> Result<R, Error>,
 ) -> Result<R, Error> {
     let node = node(call)?;
-    let now = call.executor.server.engine.now();
     // What was asked for before may bear on what the machine finds.
     crate::cluster_bus::carry_out(call.executor);
     let result = {
         let keys = HeldKeys::of(call.executor);
-        node.with(|machine, out| f(machine, now, &keys, out))
+        node.with(|machine, out| f(machine, node.now(), &keys, out))
     };
     crate::cluster_bus::carry_out(call.executor);
     result

@@ -9,7 +9,6 @@ use session::{Flag, Waiting};
 use structures::number;
 
 use super::{Call, Done, change, node, slot_at, syntax};
-use crate::control::Gate;
 
 /// How long SETSLOT waits for replicas when it does not say.
 const SETSLOT_TIMEOUT_MS: i64 = 2000;
@@ -98,7 +97,12 @@ pub(super) fn flushslot(call: &mut Call<'_, '_>) -> Done {
 
 /// Refuses to list keys while a replica may have more of them: a resharding tool would take the slot for empty.
 fn require_current_keys(call: &Call<'_, '_>) -> Done {
-    if node(call)?.view().is_recovering() { Err(error::cluster::DOWN) } else { Ok(()) }
+    node(call)?;
+    if call.executor.seen.latest().authority.applies(authority::Reason::ClusterRecovering) {
+        Err(error::cluster::DOWN)
+    } else {
+        Ok(())
+    }
 }
 
 pub(super) fn countkeysinslot(call: &mut Call<'_, '_>) -> Done {
@@ -137,7 +141,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     if !from_primary && matches!(what, SetSlot::Migrating(to) if node.ask(|machine| machine.would_downgrade(&to))) {
         return Err(error::cluster::SETSLOT_NOT_DURABLE);
     }
-    if !from_primary && call.executor.in_exec() && call.executor.control().gate != Gate::Off {
+    if !from_primary && call.executor.in_exec() && call.executor.control().authority.awaits_commits() {
         return Err(error::cluster::SETSLOT_UNCOMMITTED);
     }
     let timeout = timeout(call, options)?;
@@ -148,7 +152,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
         call.executor.log(call.client.db, &words, true);
         let server = call.executor.server;
         // With a roster the wait is for the commit, which covers every replica that can be promoted.
-        let commits = call.executor.control().gate != Gate::Off;
+        let commits = call.executor.control().authority.awaits_commits();
         let online = if commits { 0 } else { server.replication.with(|state| state.online().count()) };
         if (online > 0 || commits) && !call.executor.in_exec() {
             call.executor.commit_control(call.client, call.row);

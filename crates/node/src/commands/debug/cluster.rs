@@ -80,9 +80,8 @@ fn clusterlink(call: &mut Call<'_, '_>) -> Done {
         b"all" => Direction::All,
         _ => return Err(error::cluster::unknown_direction(call.args.at(3))),
     };
-    let now = call.executor.server.engine.now();
     let name = call.args.at(4);
-    node.with(|machine, out| machine.kill_links(now, direction, name, out))?;
+    node.with(|machine, out| machine.kill_links(node.now(), direction, name, out))?;
     crate::cluster_bus::carry_out(call.executor);
     call.client.out.ok();
     Ok(())

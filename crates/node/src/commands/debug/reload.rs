@@ -97,7 +97,7 @@ fn loadaof(call: &mut Call<'_, '_>) -> Done {
 
 fn finish_loading_imports(executor: &mut Executor<'_>) {
     if let Some(node) = &executor.server.cluster {
-        node.finish_loading_imports(executor.server.engine.now());
+        node.finish_loading_imports();
         crate::cluster_bus::carry_out(executor);
     }
 }

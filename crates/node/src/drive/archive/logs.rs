@@ -11,7 +11,7 @@ use resp::error::persistence::{ARCHIVE_NOT_BEGUN, ARCHIVE_ON_REPLICA};
 
 use super::{POLL, answer, failure, monotonic_ms, startup};
 use crate::archive::{Archive, Goal, Work, shard_name};
-use crate::control::{Control, Gate, Role};
+use crate::control::{Control, Role};
 use crate::server::{LogLevel, Server};
 
 /// The pause after a failure, in ms.
@@ -138,10 +138,7 @@ fn situation(server: &Server, control: &Control, now: i64) -> Situation {
         is_linked: matches!(control.role, Role::Replica { online: true, .. }),
         fsynced: (aof.is_on() && !aof.is_incomplete()).then(|| server.journal.fsynced.get().0),
         is_primary: !control.is_replica(),
-        may_begin: control.guard.is_none()
-            && matches!(control.gate, Gate::Off | Gate::Open)
-            && !control.loading
-            && control.cluster.as_ref().is_none_or(|view| view.is_ok()),
+        may_begin: control.authority.verdict(false) == authority::Verdict::Open,
         committed: if server.durability.is_on() { server.journal.committed.get().0 } else { u64::MAX },
         // Early by one poll, so that no write waits longer than the interval.
         interval: i64::from(control.config.archive.interval) * 1000 - POLL.as_millis() as i64,

@@ -3,7 +3,6 @@
 use ::cluster::{Hold, Slot};
 use command::registry::RowId;
 use command::row::{Flags, Row};
-use replication::durability::Gate;
 use resp::args::Args;
 use resp::error::{self, Error, script as text};
 
@@ -63,8 +62,8 @@ impl Calls<'_, '_> {
             return None;
         }
         let executor = &mut *self.executor;
-        let is_deaf = executor.server.cluster.as_ref().is_some_and(|node| node.is_deaf(executor.server.engine.now()));
-        let here = route::route(control, view, &self.client, row, row.flags, args, is_deaf).and_then(|()| {
+        let lease_has_expired = executor.server.lease_has_expired(control);
+        let here = route::route(control, view, &self.client, row, row.flags, args, lease_has_expired).and_then(|()| {
             route::open_slot(
                 &mut executor.lease,
                 control,
@@ -84,7 +83,7 @@ impl Calls<'_, '_> {
         // Declared keys have waited at admission. A script that has started cannot, so another key counts as gone already.
         let is_leaving = Slot::new(slot).and_then(|slot| view.hold(slot)).is_some_and(|hold| match hold {
             Hold::Throttled => false,
-            Hold::Granted if control.gate != Gate::Off => true,
+            Hold::Granted if control.authority.awaits_commits() => true,
             Hold::Writes | Hold::Granted => row.has(Flags::WRITE),
             Hold::All | Hold::Refused => true,
         });

@@ -1,0 +1,131 @@
+//! What a server's INFO says about its data set.
+
+use std::net::{IpAddr, SocketAddr};
+
+use crate::guesses;
+pub use crate::origin::Origin;
+
+/// A Sentinel whose hellos a server has received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watcher {
+    pub id: Vec<u8>,
+    /// Both ends of the Sentinel's connection as the server sees them: the Sentinel's IP address and its own address.
+    pub route: Option<(IpAddr, SocketAddr)>,
+}
+
+/// A server's data set. Fields that INFO lacks keep their defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Dataset {
+    pub runid: Option<Vec<u8>>,
+    pub uptime_ms: Option<i64>,
+    /// `master_replid`, then `master_replid2` if there is one.
+    pub history: Vec<Vec<u8>>,
+    /// The last offset that belongs to `master_replid2`.
+    pub fork: Option<u64>,
+    /// `master_repl_offset`.
+    pub end: u64,
+    pub keys: u64,
+    pub origin: Origin,
+    /// The other fields are not final yet.
+    pub loading: bool,
+    /// It is a primary that holds writes until its role is confirmed.
+    pub holds_writes: bool,
+    /// It has deleted expired keys while loading a snapshot, and nothing was written since.
+    pub has_only_expired: bool,
+    pub watchers: Vec<Watcher>,
+}
+
+/// How many `sentinel_watcherN` lines are read.
+const MOST_WATCHERS: usize = 256;
+
+impl Dataset {
+    /// Reads the reply to INFO.
+    pub fn parse(info: &[u8]) -> Dataset {
+        let mut it = Dataset::default();
+        let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
+        let (mut has_expired, mut has_written) = (false, false);
+        let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
+        for (name, value) in fields(info) {
+            match name {
+                b"run_id" => it.runid = value.get(..40).map(<[u8]>::to_vec),
+                b"uptime_in_seconds" => it.uptime_ms = resp::integer::parse(value).map(|n| n.clamp(0, 1 << 40) * 1000),
+                b"master_replid" | b"master_replid2" if value.len() == 40 && value != [b'0'; 40] => {
+                    it.history.extend((it.history.len() < 2).then(|| value.to_vec()));
+                }
+                b"second_repl_offset" => it.fork = number(value).and_then(|next| next.checked_sub(1)),
+                b"master_repl_offset" => it.end = number(value).unwrap_or(0),
+                b"loading" => it.loading = value == b"1",
+                b"aof_enabled" => has_aof = value == b"1",
+                b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
+                b"rdb_last_load_keys_expired" => has_expired = value != b"0",
+                b"rdb_changes_since_last_save" | b"rdb_saves" => has_written |= value != b"0",
+                b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
+                b"master_repl_origin" => {
+                    let all = [Origin::Empty, Origin::Loaded, Origin::Untracked, Origin::Unverified];
+                    origin = all.into_iter().find(|origin| origin.name().as_bytes() == value);
+                }
+                _ if name.starts_with(b"sentinel_watcher") && it.watchers.len() < MOST_WATCHERS => {
+                    let route = parsed(value, b"ip=").zip(parsed(value, b"laddr="));
+                    it.watchers.extend(item(value, b"id=").map(|id| Watcher { id: id.to_vec(), route }));
+                }
+                _ if name.starts_with(b"db") => {
+                    it.keys = it.keys.saturating_add(item(value, b"keys=").and_then(number).unwrap_or(0));
+                }
+                _ => {}
+            }
+        }
+        it.has_only_expired = has_expired && !has_written && !has_aof;
+        it.origin = origin.unwrap_or(guesses::origin(has_aof, it.keys, has_loaded));
+        it
+    }
+
+    /// The uptime, if a low offset of this server shows that it has lost data.
+    pub fn comparable_uptime_ms(&self) -> Option<i64> {
+        self.uptime_ms.filter(|_| guesses::offset_is_meaningful(self.origin, self.fork.is_some()))
+    }
+
+    /// Whether the process was certainly running `span_ms` ago. INFO counts whole seconds.
+    pub fn is_older_than(&self, span_ms: i64) -> bool {
+        self.uptime_ms.is_some_and(|uptime| uptime > span_ms + 2_000)
+    }
+}
+
+/// The names and values of an INFO text.
+pub fn fields(text: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    text.split(|byte| *byte == b'\n').filter_map(|line| {
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let colon = line.iter().position(|byte| *byte == b':')?;
+        Some((&line[..colon], &line[colon + 1..]))
+    })
+}
+
+/// The value of one `name=value` item of a comma-separated field.
+fn item<'a>(field: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    field.split(|byte| *byte == b',').find_map(|item| item.strip_prefix(name))
+}
+
+fn parsed<T: std::str::FromStr>(field: &[u8], name: &[u8]) -> Option<T> {
+    std::str::from_utf8(item(field, name)?).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outdated_replica_defers_to_a_primary_that_loaded_keys_without_an_offset() {
+        let uptime =
+            |more: &str| Dataset::parse(format!("uptime_in_seconds:2\r\n{more}\r\n").as_bytes()).comparable_uptime_ms();
+        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1\r\ndb0:keys=6,expires=0"), None);
+        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:-1"), None);
+        assert_eq!(uptime("rdb_last_load_keys_loaded:6\r\nsecond_repl_offset:401"), Some(2000));
+        assert_eq!(uptime("aof_enabled:1\r\nsecond_repl_offset:-1"), Some(2000));
+    }
+
+    #[test]
+    fn watchers_are_read_with_and_without_a_route() {
+        let it = Dataset::parse(b"sentinel_watcher0:id=x,ip=::1,laddr=[::1]:6379\r\nsentinel_watcher1:id=y\r\n");
+        let route = "::1".parse().ok().zip("[::1]:6379".parse().ok());
+        assert_eq!(it.watchers, [Watcher { id: b"x".to_vec(), route }, Watcher { id: b"y".to_vec(), route: None }]);
+    }
+}

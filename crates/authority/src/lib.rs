@@ -1,0 +1,37 @@
+//! Whether a server may serve: one state machine for all topologies, without I/O.
+//!
+//! ```text
+//!   Sentinel hellos ─┐                            ┌─► admission
+//!   cluster bus ─────┼─ evidence ─► Authority ────┼─► INFO, and through it doctor
+//!   roster ──────────┤              Open, Hold(reason) or Refuse(reason), and a lease
+//!   operators ───────┘                            └─► /readyz
+//! ```
+//!
+//! The protocols gather the evidence, and only [`Authority`] turns it into a [`Verdict`]. `docs/internals/authority.md` has the design.
+//!
+//! | Topic | File |
+//! |---|---|
+//! | The reasons not to serve | `reason.rs` |
+//! | The state machine | `state.rs` |
+//! | A deadline that all threads check | `lease.rs` |
+//! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
+//! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
+//! | What must be guessed about Redis and Valkey | `guesses.rs` |
+//!
+//! Times are milliseconds of a monotonic clock.
+
+#![forbid(unsafe_code)]
+
+pub mod compare;
+pub mod dataset;
+mod guesses;
+mod lease;
+mod origin;
+mod reason;
+mod state;
+mod witness_lease;
+
+pub use lease::Lease;
+pub use reason::{Reason, Verdict};
+pub use state::{Authority, ClusterState, Evidence, Sentinels, Situation};
+pub use witness_lease::WitnessLease;
