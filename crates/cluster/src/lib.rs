@@ -11,7 +11,7 @@
 //! randomness comes from a seed, and requested actions go to an [`Outbox`]. Tests therefore run many nodes over a simulated
 //! network.
 //!
-//! `now` is Unix time in milliseconds, and may step in either direction (`clock.rs`).
+//! Each call is given both clocks ([`Now`]). Timers use only the monotonic one, so the wall clock may step in either direction.
 #![forbid(unsafe_code)]
 
 mod action;

@@ -513,7 +513,7 @@ mod tests {
                 Slot::all().take(slots).for_each(|slot| cluster.slots.give(&mut cluster.nodes, slot, key));
                 key
             });
-            let mut turn = Turn { now: 2, out: &mut out, verbosity: LogLevel::Notice };
+            let mut turn = Turn { now: crate::Now::at(2).timer(), out: &mut out, verbosity: LogLevel::Notice };
             assert_eq!(cluster.hear_demotion(&mut turn, sender, Some(primary), Epoch(1)), believed);
             assert_eq!(cluster.nodes[sender].is_replica(), believed);
         }

@@ -211,7 +211,7 @@ mod tests {
         }
         for (now, owner) in [(300, source), (100_000, cluster.nodes.me)] {
             cluster.health.ok = true;
-            let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+            let mut t = Turn { now: Now::at(now).timer(), out: &mut out, verbosity: newtypes::LogLevel::Warning };
             cluster.claim(&mut t, source, crate::id::Epoch(0), &newtypes::SlotSet::new());
             assert_eq!(cluster.slots.owner(slot), Some(owner), "at {now} ms");
         }
@@ -229,14 +229,14 @@ mod tests {
             let slot = Slot::new(7).unwrap();
             cluster.slots.give(&mut cluster.nodes, slot, former);
             if has_heard_claim {
-                let mut t = Turn { now: 2, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+                let mut t = Turn { now: Now::at(2).timer(), out: &mut out, verbosity: newtypes::LogLevel::Warning };
                 cluster.claim(&mut t, source, crate::id::Epoch(1), &[slot].into_iter().collect());
                 cluster.set_slot(Now::at(2), slot, SetSlot::Node(id), &NoKeys, false, &mut out).unwrap();
             }
             cluster.set_slot(Now::at(2), slot, SetSlot::Importing(id), &NoKeys, false, &mut out).unwrap();
             for (now, is_complete) in [(300, false), (100_000, true)] {
                 cluster.health.ok = true;
-                let mut t = Turn { now, out: &mut out, verbosity: newtypes::LogLevel::Warning };
+                let mut t = Turn { now: Now::at(now).timer(), out: &mut out, verbosity: newtypes::LogLevel::Warning };
                 cluster.claim(&mut t, source, crate::id::Epoch(0), &newtypes::SlotSet::new());
                 let is_mine = cluster.slots.owner(slot) == Some(cluster.nodes.me);
                 assert_eq!(is_mine, is_complete, "at {now} ms, claim heard: {has_heard_claim}");

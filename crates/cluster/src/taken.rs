@@ -121,7 +121,7 @@ mod tests {
         cluster.health.may_vote = true;
         cluster.epochs.current = Epoch(9);
         cluster.nodes[giver].config_epoch = Epoch(9);
-        let mut t = Turn { now: 100_000, out: &mut out, verbosity: LogLevel::Warning };
+        let mut t = Turn { now: crate::Now::at(100_000).timer(), out: &mut out, verbosity: LogLevel::Warning };
         cluster.remember_giver(&t, slot, giver);
         cluster.outbid_giver(&mut t, giver, Epoch(4), &SlotSet::new(), true);
         cluster.outbid_giver(&mut t, giver, Epoch(9), &[slot].into_iter().collect(), true);

@@ -132,11 +132,11 @@ fn too_few_copies_leave_committed_data_readable() {
 
     let mut client = primary.connect();
     client.expect("GET committed", "\"1\"");
-    client.expect("EVAL_RO return(redis.call('GET',KEYS[1])) 1 committed", "\"1\"");
+    client.expect("EVAL_RO return(redis.call([[GET]],KEYS[1])) 1 committed", "\"1\"");
     client.expect("MULTI", "OK");
     client.expect("STRLEN committed", "QUEUED");
     client.expect("EXEC", "1) (integer) 1");
-    for line in ["SET committed 2", "GETDEL committed", "EVAL return(redis.call('DEL',KEYS[1])) 1 committed"] {
+    for line in ["SET committed 2", "GETDEL committed", "EVAL return(redis.call([[DEL]],KEYS[1])) 1 committed"] {
         assert!(refusal(&primary, line).contains("NOREPLICAS"), "{line}");
     }
     for line in ["GET uncommitted", "DBSIZE", "KEYS *", "SCAN 0"] {
