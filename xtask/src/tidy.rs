@@ -69,6 +69,7 @@ pub struct Member {
 
 /// Checks every rule on the workspace at `root`.
 pub fn run(root: &Path) -> Vec<Finding> {
+    families::install();
     let members = members(root);
     let mut findings = Vec::new();
     layers::check(root, &members, &mut findings);

@@ -133,6 +133,14 @@ impl User {
         let mut keys = None;
         self.all_selectors().any(|selector| selector.reads_everything() && selector.check(asked, &mut keys).is_ok())
     }
+
+    /// A test for the keys that the selectors which allow this command let it read.
+    pub fn readable_keys(&self, asked: &Asked<'_>) -> impl Fn(&[u8]) -> bool + Send + Sync + use<> {
+        let mut keys = None;
+        let allowing = self.all_selectors().filter(|selector| selector.check(asked, &mut keys).is_ok());
+        let selectors: Vec<Selector> = allowing.cloned().collect();
+        move |key| selectors.iter().any(|selector| selector.all_keys || selector.allows_key(key, KeyFlags::ACCESS))
+    }
 }
 
 struct Refusal {

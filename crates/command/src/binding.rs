@@ -33,6 +33,15 @@ pub struct Binding {
     pub handler: Handler,
 }
 
+/// The data commands, for a harness that runs them without a server.
+#[derive(Clone, Copy)]
+pub struct Handlers {
+    /// The handler of a command, by its full name.
+    pub find: fn(&str) -> Option<&'static Binding>,
+    /// What a command with these arguments locks.
+    pub class_of: fn(Class, &resp::Args<'_>) -> Class,
+}
+
 /// A command that locks its keys.
 pub const fn keys(name: &'static str, handler: Handler) -> Binding {
     Binding { name, class: Class::Keys, handler }

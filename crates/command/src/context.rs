@@ -21,6 +21,8 @@
 //!
 //! A handler that answers an error has changed nothing: it looks before it changes.
 
+mod extension;
+
 use std::sync::Arc;
 
 use keyspace::{DbIndex, Deletion, Expiry, Key, Note, Space, Typed, UnixMillis, Wanted};
@@ -29,6 +31,7 @@ use resp::error::Error;
 use resp::reply::Reply;
 use value::{Limits, SHARED_MIN, StringRef};
 
+pub use self::extension::Readable;
 use crate::effects::{Effects, Event, class};
 use crate::row::Row;
 use crate::unpacked::Unpacked;
@@ -90,6 +93,10 @@ pub struct Env {
     pub limits: Limits,
     /// Longest string, in bytes (`proto-max-bulk-len`).
     pub max_string: usize,
+    /// `maxmemory`, or 0.
+    pub max_memory: u64,
+    /// Whether the eviction policy makes room at that limit.
+    pub evicts: bool,
     /// `stream-idmp-duration` and `stream-idmp-maxsize`.
     pub idmp_limits: (u32, u32),
     /// Enabled keyspace events, as bits of [`class`].
@@ -104,6 +111,8 @@ pub struct Env {
     pub obey: bool,
     /// Whether only keys may be read that the arguments name (SORT's BY and GET): the user may not read every key.
     pub named_keys_only: bool,
+    /// With `named_keys_only`: the keys that the user may read.
+    pub readable: Option<Readable>,
     /// Whether a command that would block answers as after its timeout (MULTI, scripts, replication).
     pub deny_blocking: bool,
     /// Whether accesses are counted for an LFU policy (OBJECT FREQ) or an LRU one (OBJECT IDLETIME).
@@ -137,6 +146,9 @@ impl Default for Env {
         Env {
             limits: Limits::default(),
             max_string: 512 << 20,
+            max_memory: 0,
+            evicts: false,
+            readable: None,
             idmp_limits: (100, 100),
             notify: 0,
             databases: 16,

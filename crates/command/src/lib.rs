@@ -16,6 +16,7 @@
 pub mod binding;
 pub mod context;
 pub mod effects;
+pub mod family;
 pub mod keyspec;
 pub mod registry;
 pub mod row;

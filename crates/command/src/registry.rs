@@ -76,7 +76,7 @@ struct Slot {
 }
 
 const EMPTY: u16 = u16::MAX;
-const SLOTS: usize = 2048;
+const SLOTS: usize = 4096;
 /// The container of commands that are no subcommands.
 const TOP: u16 = u16::MAX;
 

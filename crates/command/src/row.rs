@@ -50,6 +50,8 @@ pub enum Group {
     Bitmap,
     VectorSet,
     Array,
+    /// A group of a [family](crate::family), with its name.
+    Family(&'static str),
 }
 
 impl Group {
@@ -74,13 +76,14 @@ impl Group {
             Group::Bitmap => "bitmap",
             Group::VectorSet => "vector_set",
             Group::Array => "array",
+            Group::Family(name) => name,
         }
     }
 }
 
 /// Defines a set of named bits: the type, its members, and the names that clients see, in their order.
 macro_rules! bits {
-    ($(#[$doc:meta])* $set:ident($int:ty) { $($(#[$member_doc:meta])* $member:ident = $bit:expr, $name:expr;)* }) => {
+    ($(#[$doc:meta])* $set:ident($int:ty) $(and $more:path)? { $($(#[$member_doc:meta])* $member:ident = $bit:expr, $name:expr;)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
         pub struct $set(pub $int);
@@ -134,14 +137,17 @@ macro_rules! bits {
 
             /// The shown names of the members present, in the order of their definition.
             pub fn names(self) -> impl Iterator<Item = &'static str> {
-                let shown = move |(bit, name): &&($set, &str)| self.contains(*bit) && !name.is_empty();
-                Self::ALL.iter().filter(shown).map(|(_, name)| *name)
+                Self::named().filter(move |(bit, _)| self.contains(*bit)).map(|(_, name)| *name)
+            }
+
+            /// Every member that has a name.
+            pub fn named() -> impl Iterator<Item = &'static ($set, &'static str)> {
+                Self::ALL.iter().filter(|(_, name)| !name.is_empty())$(.chain($more()))?
             }
 
             /// The member with this name, in any case.
             pub fn by_name(name: &[u8]) -> Option<$set> {
-                let mut named = Self::ALL.iter().filter(|(_, known)| !known.is_empty());
-                named.find(|(_, known)| known.as_bytes().eq_ignore_ascii_case(name)).map(|(bit, _)| *bit)
+                Self::named().find(|(_, known)| known.as_bytes().eq_ignore_ascii_case(name)).map(|(bit, _)| *bit)
             }
         }
 
@@ -198,7 +204,7 @@ bits! {
 
 bits! {
     /// ACL categories.
-    Categories(u32) {
+    Categories(u64) and family_categories {
         KEYSPACE = 0, "keyspace";
         READ = 1, "read";
         WRITE = 2, "write";
@@ -222,6 +228,17 @@ bits! {
         SCRIPTING = 20, "scripting";
         ARRAY = 21, "array";
     }
+}
+
+impl Categories {
+    /// A category of a family. No two families use the same number, which is below 32.
+    pub const fn of_family(number: u32) -> Categories {
+        Categories(1 << (32 + number))
+    }
+}
+
+fn family_categories() -> impl Iterator<Item = &'static (Categories, &'static str)> {
+    crate::family::all().flat_map(|family| family.categories)
 }
 
 bits! {

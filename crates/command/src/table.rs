@@ -72,9 +72,9 @@ static SUBJECTS: &[&[Row]] = &[
     sentinel::ROWS,
 ];
 
-/// Every row; containers before their subcommands.
+/// Every row; containers before their subcommands. Those of the installed families come last.
 pub fn rows() -> impl Iterator<Item = &'static Row> + Clone {
-    SUBJECTS.iter().flat_map(|subject| subject.iter())
+    SUBJECTS.iter().flat_map(|subject| subject.iter()).chain(crate::family::all().flat_map(|family| family.rows()))
 }
 
 #[cfg(test)]

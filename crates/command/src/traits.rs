@@ -21,6 +21,8 @@ bits! {
         UNPACKS = 4, "";
         /// Runs a script, which may do whatever its flags allow, to keys that nobody has named too.
         RUNS_SCRIPT = 5, "";
+        /// Also uses the keys that the values of its keys link to (`DataType::links`).
+        FOLLOWS_LINKS = 6, "";
     }
 }
 

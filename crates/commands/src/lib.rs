@@ -30,7 +30,7 @@ mod zset;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use command::binding::{Binding, Class};
+use command::binding::{Binding, Class, Handlers};
 use resp::args::Args;
 
 pub use keys::clusterscan::ClusterScan;
@@ -53,12 +53,15 @@ pub const TABLE: &[&[Binding]] = &[
     zset::TABLE,
 ];
 
-/// The handler of a command, by its full name.
+/// The handler of a command, which may be a family's, by its full name.
 pub fn find(name: &str) -> Option<&'static Binding> {
     static BY_NAME: LazyLock<BTreeMap<&str, &Binding>> =
         LazyLock::new(|| TABLE.iter().flat_map(|list| list.iter()).map(|binding| (binding.name, binding)).collect());
-    BY_NAME.get(name).copied()
+    BY_NAME.get(name).copied().or_else(|| command::family::handler(name))
 }
+
+/// [`find`] and [`class_of`], for the harness in crate `conformance`.
+pub const HANDLERS: Handlers = Handlers { find, class_of };
 
 /// What a command with these arguments locks: [`Class::Patterns`] is decided here.
 pub fn class_of(class: Class, args: &Args<'_>) -> Class {

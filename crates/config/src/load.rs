@@ -16,8 +16,8 @@
 //! A user or a primary that an included file declares may be declared again by the file that includes it:
 //! that is how CONFIG REWRITE, which writes no included file, keeps what has changed.
 //!
-//! Modules cannot be loaded: `loadmodule` and settings of modules (`name.setting`) stop the start instead of leaving
-//! a server without the commands that its users rely on.
+//! Modules cannot be loaded. A `loadmodule` line without arguments is accepted if it names a module that is built in. Any other,
+//! and settings of modules (`name.setting`), stop the start instead of leaving a server without what its users rely on.
 
 use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
@@ -205,6 +205,7 @@ impl Loader<'_> {
             (b"sentinel", 0) => {}
             (b"sentinel", _) if self.mode == Mode::Sentinel => self.loaded.sentinel.push(line.clone()),
             (b"sentinel", _) => return Err(reason::NOT_SENTINEL),
+            (b"loadmodule", 1) if command::family::Family::of_library(&values[0]).is_some() => {}
             (b"loadmodule", 1..) => return Err(reason::NO_MODULES),
             (name, _) if name.contains(&b'.') => return Err(reason::NO_MODULES),
             _ => return Err(unknown(name, &line.place)),

@@ -64,6 +64,7 @@
 #![forbid(unsafe_code)]
 
 mod bless;
+pub mod local;
 pub mod observer;
 mod pattern;
 mod proxied;

@@ -99,15 +99,15 @@ impl fmt::Display for Malformed {
 /// Every page beside the data commands, the control commands and those of a Sentinel.
 pub fn all_pages() -> Vec<Spec> {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    ["commands/src", "node/src/commands", "sentinel/src/commands"]
-        .iter()
-        .flat_map(|folder| collect(&crates.join(folder)))
-        .collect()
+    let control = ["node/src/commands", "sentinel/src/commands"];
+    data_pages().into_iter().chain(control.iter().flat_map(|folder| collect(&crates.join(folder)))).collect()
 }
 
 /// Every page beside the data commands.
 pub fn data_pages() -> Vec<Spec> {
-    collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../commands/src"))
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let homes = ["commands", "json", "sketches", "timeseries"];
+    homes.iter().flat_map(|name| collect(&crates.join(name).join("src"))).collect()
 }
 
 /// Reads every spec page in a folder and below it; panics on a page that is malformed.

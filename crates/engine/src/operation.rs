@@ -454,6 +454,7 @@ impl<'u> Operation<'u> {
         for (_, shard) in self.space.shards_mut() {
             last = last.max(shard.last_offset);
             shard.last_time = time;
+            shard.publish_changes();
         }
         let hold = self.scratch.footprint.offset(last).max(end.unwrap_or(0));
         Committed { hold, end, logged: self.scratch.logged }

@@ -47,6 +47,11 @@ impl ShardMap {
         self.by_slot
     }
 
+    /// Whether a command on one key may use the other as well: in a cluster they must be in one slot.
+    pub fn may_link(self, from: &Key<'_>, to: &Key<'_>) -> bool {
+        !self.by_slot || slot_of_hash(from.hash) == slot_of_hash(to.hash)
+    }
+
     /// How many shards there are.
     pub fn shards(self) -> usize {
         usize::from(self.mask) + 1

@@ -19,7 +19,8 @@
 //! 3. An empty collection is never stored: removing the last element removes the key.
 //! 4. A table slot's flag is set exactly when its entry has a TTL.
 //! 5. Each database has an index of the hashes that have fields with a TTL (`timed.rs`).
-//! 6. Databases beyond the configured number are hidden ([`shadow`]). They are not counted.
+//! 6. Subscribers of the [change feed](feed) learn of every change, whatever its source.
+//! 7. Databases beyond the configured number are hidden ([`shadow`]). They are not counted.
 //!
 //! The crate does no I/O, reads no clock and knows no client: the caller passes `now` and the policy.
 #![forbid(unsafe_code)]
@@ -28,9 +29,11 @@ mod counts;
 mod databases;
 mod db;
 mod defrag;
+pub mod feed;
 mod kept;
 mod key;
 mod ledger;
+mod links;
 mod mutation;
 mod offsets;
 mod rdb_features;
@@ -41,6 +44,7 @@ mod slots;
 mod snapshot;
 mod space;
 mod tables;
+mod terms;
 mod timed;
 mod tracked;
 mod undo;
@@ -59,10 +63,11 @@ pub use rdb_features::RdbFeatures;
 pub use sample::Among;
 pub use shard::{Shard, WalkCursor};
 pub use snapshot::{BigHead, BigSink, HandOver, LargeEntry, SnapshotId};
-pub use space::{AccessClock, Expiry, Lookup, Note, OnExpired, Space, SpaceStats, Typed, View, Wanted};
+pub use space::{AccessClock, Expiry, Lookup, Note, OnExpired, Space, SpaceStats, View, Wanted};
 pub use structures::defrag::Heap;
 pub use timed::ExpiredFields;
 pub use tracked::{Changed, Changes, Readers, Tracked, TrackedTotals};
 pub use undo::Undo;
+pub use value::Typed;
 pub use waiting::{Lane, WaitEntry, WaitKeys, WaitState, Waiting};
 pub use watched::{WatchFlag, Watched};

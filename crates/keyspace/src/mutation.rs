@@ -53,6 +53,13 @@ impl Removed {
     pub fn expire(&self) -> Option<UnixMillis> {
         self.entry.expire().map(UnixMillis)
     }
+
+    /// Drops the value's links to other keys, which do not come with it.
+    pub fn unlink(&mut self) {
+        if let PayloadMut::Value(Value::Extension(value)) = self.entry.payload_mut() {
+            value.unlink();
+        }
+    }
 }
 
 impl Space<'_> {
@@ -66,14 +73,14 @@ impl Space<'_> {
 
     /// Changes a collection in place, or a new empty one. The command must leave something in it, or call
     /// [`Space::remove_if_empty`]. One probe of the table, two where keys expire.
-    pub fn edit_or_create<T: Typed>(&mut self, key: &Key<'_>) -> Result<&mut T, Error> {
+    pub fn edit_or_create<T: Typed + Default>(&mut self, key: &Key<'_>) -> Result<&mut T, Error> {
         if self.drop_expired(key).is_none() || self.wanted.new && !self.alive(key) {
-            self.insert_value(key, T::empty().wrap(), Expiry::None);
+            self.insert_value(key, T::default().wrap(), Expiry::None);
         }
         // A key of another type must not change the version of files.
-        let db = self.db.index();
-        if T::FEATURES != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(T::FEATURES) && !self.alive(key) {
-            self.note_features(key, T::FEATURES);
+        let (db, features) = (self.db.index(), RdbFeatures::of_new::<T>());
+        if features != RdbFeatures::NONE && !self.shard(key).dbs[db].features.has(features) && !self.alive(key) {
+            self.note_features(key, features);
         }
         let access = self.access(key);
         let (table, mut observers) = self.change(key);
@@ -83,7 +90,7 @@ impl Space<'_> {
                 found
             }
             Probe::Vacant(vacant) => {
-                let entry = Entry::new_value(key.bytes, T::empty().wrap(), None);
+                let entry = Entry::new_value(key.bytes, T::default().wrap(), None);
                 let mut found = vacant.insert(entry, &mut observers);
                 access.begin(&mut found);
                 found
@@ -536,6 +543,9 @@ impl Space<'_> {
         }
         let db = self.db;
         let shard = self.shard(key);
+        if let Some(feed) = &mut shard.feed {
+            feed.note(db, key);
+        }
         if shard.in_snapshot() {
             shard.before_change(db, key.hash, key.bytes);
         }

@@ -3,15 +3,16 @@
 //! The version of a file stands at its beginning, so it must be known before the keys are walked. Each database therefore remembers
 //! what has ever come into it. Nothing is counted when a key goes: the answer may name too much, never too little.
 
+use std::any::TypeId;
 use std::ops::{BitOr, BitOrAssign};
 
-use value::Value;
+use value::{Stream, Typed, Value, ValueType};
 
 use crate::Shard;
 
 /// A set of such things.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RdbFeatures(u8);
+pub struct RdbFeatures(u32);
 
 impl RdbFeatures {
     /// Only what everybody knows.
@@ -24,12 +25,26 @@ impl RdbFeatures {
     pub const PRODUCERS: Self = Self(1 << 2);
     /// Streams with deliveries that were given back.
     pub const GIVEN_BACK: Self = Self(1 << 3);
-    /// Vector sets.
-    pub const VECTOR_SETS: Self = Self(1 << 4);
-    /// Arrays.
-    pub const ARRAYS: Self = Self(1 << 5);
     /// Slots that an atomic migration is importing. The shards do not know of them.
-    pub const SLOT_IMPORTS: Self = Self(1 << 6);
+    pub const SLOT_IMPORTS: Self = Self(1 << 4);
+    /// All types that have a descriptor.
+    pub const EXTENSIONS: Self = Self(u32::MAX << 8);
+
+    /// Values of this type. Types that are not registered share one bit.
+    pub fn of_type(descriptor: &ValueType) -> Self {
+        Self(descriptor.index().map_or(1 << 31, |index| 1 << (8 + index)))
+    }
+
+    /// What a new value of this type needs.
+    #[inline]
+    pub(crate) fn of_new<T: Typed>() -> Self {
+        T::value_type().map_or(Self::STREAMS.when(TypeId::of::<T>() == TypeId::of::<Stream>()), Self::of_type)
+    }
+
+    /// The registered types in the set.
+    pub fn types(self) -> impl Iterator<Item = &'static ValueType> {
+        value::extension::types().iter().copied().filter(move |known| self.has(Self::of_type(known)))
+    }
 
     /// What may be in these shards.
     pub fn among<'s>(shards: impl Iterator<Item = &'s mut Shard>) -> Self {
@@ -55,8 +70,7 @@ impl RdbFeatures {
                     | Self::PRODUCERS.when(stream.producers.is_some())
                     | Self::GIVEN_BACK.when(stream.has_nobody())
             }
-            Value::VectorSet(_) => Self::VECTOR_SETS,
-            Value::Array(_) => Self::ARRAYS,
+            Value::Extension(value) => Self::of_type(value.descriptor()),
         }
     }
 

@@ -8,6 +8,7 @@ use value::{RawString, Value};
 
 use crate::counts::{Counter, Counts};
 use crate::databases::Databases;
+use crate::feed::Feed;
 use crate::key::slot_of_hash;
 use crate::offsets::KeyOffsets;
 use crate::snapshot::{Big, Noted, Observers, Sinks, word};
@@ -37,6 +38,8 @@ pub struct Shard {
     pub(crate) bigs: VecDeque<Big>,
     /// Big collections that are to be begun before the next change.
     pub(crate) noted: Vec<Noted>,
+    /// Present once the change feed has a subscriber.
+    pub(crate) feed: Option<Box<Feed>>,
 }
 
 impl Shard {
@@ -55,6 +58,7 @@ impl Shard {
             sinks: [None, None],
             bigs: VecDeque::new(),
             noted: Vec::new(),
+            feed: None,
         }
     }
 
@@ -95,6 +99,8 @@ impl Shard {
         self.dbs.swap(a, b);
         self.counts.note(a);
         self.counts.note(b);
+        self.publish_replaced(a, None);
+        self.publish_replaced(b, None);
         self.publish_counts();
     }
 
@@ -108,6 +114,7 @@ impl Shard {
         }
         let old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
         self.counts.note(db);
+        self.publish_replaced(db, None);
         self.publish_counts();
         self.offer_to_snapshots(old)
     }
@@ -145,6 +152,7 @@ impl Shard {
         old.timed = part.timed.split_off(&table, map);
         old.features = part.features;
         old.tables.put_slot(slot, table);
+        self.publish_replaced(db, Some(slot));
         self.counts.note(db);
         self.publish_counts();
         // The keys may be put back: they keep a copy of what a snapshot goes on with.
@@ -166,6 +174,7 @@ impl Shard {
             part.tables.put_slot(slot, table);
             part.timed.join(content.timed, self.map);
             part.features |= content.features;
+            self.publish_replaced(db, Some(slot));
             self.counts.note(db);
             self.publish_counts();
         }
@@ -175,6 +184,7 @@ impl Shard {
     pub fn put_db(&mut self, db: DbIndex, content: Db) {
         debug_assert!(self.dbs[db.index()].is_empty(), "nothing is lost");
         self.dbs[db.index()] = content;
+        self.publish_replaced(db, None);
         self.counts.note(db);
         self.publish_counts();
     }

@@ -56,6 +56,7 @@ impl Shard {
         });
         self.counts.note(db);
         self.publish_counts();
+        slots.iter().for_each(|slot| self.publish_replaced(db, Some(*slot)));
         inspect(&mut self.watched, &old);
         self.offer_to_snapshots(old)
     }

@@ -10,9 +10,8 @@ use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
 use structures::table::Found;
-use value::{Array, Hash, List, Set, Stream, StringRef, Value, VectorSet, Zset};
+use value::{StringRef, Typed, Value};
 
-use crate::rdb_features::RdbFeatures;
 use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
 
 /// What happens to a key that is met after its time.
@@ -159,41 +158,6 @@ impl std::ops::AddAssign for SpaceStats {
         self.expired_fields += other.expired_fields;
     }
 }
-
-/// One of the collection types, as [`Space::read`] and [`Space::edit`] are asked for it.
-pub trait Typed: Sized + 'static {
-    /// What a reader of snapshots must know for the sake of a new one.
-    const FEATURES: RdbFeatures;
-    /// The collection inside a value, if the value is of this type.
-    fn of(value: &Value) -> Option<&Self>;
-    /// The same, to be changed.
-    fn of_mut(value: &mut Value) -> Option<&mut Self>;
-    /// An empty collection.
-    fn empty() -> Self;
-    /// The collection as a value.
-    fn wrap(self) -> Value;
-}
-
-macro_rules! typed {
-    ($($ty:ident: $features:ident),*) => {$(
-        impl Typed for $ty {
-            const FEATURES: RdbFeatures = RdbFeatures::$features;
-            fn of(value: &Value) -> Option<&Self> {
-                if let Value::$ty(v) = value { Some(v) } else { None }
-            }
-            fn of_mut(value: &mut Value) -> Option<&mut Self> {
-                if let Value::$ty(v) = value { Some(v) } else { None }
-            }
-            fn empty() -> Self {
-                $ty::new()
-            }
-            fn wrap(self) -> Value {
-                Value::$ty(self)
-            }
-        }
-    )*};
-}
-typed!(List: NONE, Set: NONE, Hash: NONE, Zset: NONE, Stream: STREAMS, VectorSet: VECTOR_SETS, Array: ARRAYS);
 
 /// An entry that was found: its key, its value, its expiry and its access word.
 pub struct View<'s>(pub(crate) Found<'s, Entry<Value>>);
@@ -388,6 +352,12 @@ impl<'a> Space<'a> {
     #[inline]
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         self.map.key(bytes)
+    }
+
+    /// The memory that the server's keyspace has declared.
+    pub fn declared_memory(&self) -> u64 {
+        let ledger = self.shards.first().and_then(|(_, shard)| shard.counts.ledger.as_ref());
+        ledger.map_or(0, |ledger| ledger.bytes(crate::Account::Keyspace))
     }
 
     /// The map of keys to shards.

@@ -28,6 +28,9 @@ use crate::{DbIndex, Deletion, Key, Space};
 /// Steps that are looked through one by one.
 const FEW: usize = 12;
 
+/// What a clone that shares its structure is taken to cost, with the parts that a change then copies.
+const SHARED_CLONE: usize = 1024;
+
 /// What is about to change under a key.
 pub(crate) enum Extent {
     /// All of it: the value leaves.
@@ -187,7 +190,8 @@ impl Space<'_> {
                     recorder.record(&undo.meter);
                     return elsewhere(true);
                 }
-                undo.meter.add(value.memory());
+                // The clone of an extension type shares its structure.
+                undo.meter.add(if let Value::Extension(_) = value { SHARED_CLONE } else { value.memory() });
                 Entry::new_value(key.bytes, value.clone(), expire)
             }
         };

@@ -332,6 +332,8 @@ fn env_of(config: &Config) -> Env {
     Env {
         limits,
         max_string: config.clients.proto_max_bulk_len as usize,
+        max_memory: config.memory.maxmemory,
+        evicts: config.memory.maxmemory_policy != config::directives::MaxmemoryPolicy::Noeviction,
         idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
         notify: config.events.notify_keyspace_events.bits(),
         databases: match config.cluster.enabled {

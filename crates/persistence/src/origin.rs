@@ -7,7 +7,7 @@
 //! The field carries the origin across restarts and to replicas. Redis and Valkey ignore it. An AOF base that is made of commands
 //! has an annotation of the same name instead.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use ::aof::Annotation;
 use config::Config;
@@ -101,17 +101,17 @@ impl Persistence {
 
 /// The types that were reported as unreadable by the origin, a bit for each.
 #[derive(Debug, Default)]
-pub(crate) struct Warned(AtomicU8);
+pub(crate) struct Warned(AtomicU32);
 
 /// A file with these types is being written: warns, once for each, about those that the origin cannot read.
 pub(crate) fn warn(warned: &Warned, platform: &Platform, config: &Config, features: RdbFeatures) {
-    const TYPES: [(RdbFeatures, &str, RedisVersion); 3] = [
-        (RdbFeatures::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4)),
-        (RdbFeatures::VECTOR_SETS, "vector sets", RedisVersion(8, 0)),
-        (RdbFeatures::ARRAYS, "arrays", RedisVersion(8, 8)),
-    ];
+    let field_times = (RdbFeatures::FIELD_TIMES, "hash fields with a TTL", RedisVersion(7, 4));
+    let types = value::extension::types().iter().map(|known| {
+        let (major, minor) = known.redis_since;
+        (RdbFeatures::of_type(known), known.plural, RedisVersion(major.into(), minor.into()))
+    });
     let Some(redis) = config.snapshot.rdb_compatible_with.inherited() else { return };
-    for (bit, (kind, name, since)) in TYPES.into_iter().enumerate() {
+    for (bit, (kind, name, since)) in std::iter::once(field_times).chain(types).enumerate() {
         if features.has(kind) && redis < since && warned.0.fetch_or(1 << bit, Ordering::Relaxed) & 1 << bit == 0 {
             platform.warning(log_text::snapshot::origin_lacks(&redis.to_string(), name));
         }

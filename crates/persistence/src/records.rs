@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A collection becomes commands of at most 64 elements and about 256 KiB, a stream one command for each entry and for each
-//! delivery, and a vector set one `RESTORE`, since no other command gives it the same graph. Either way a record is contiguous, and
+//! delivery, and a module type one `RESTORE`, since no other command gives it the same state. Either way a record is contiguous, and
 //! records may stand in any order if each begins by selecting its database.
 
 mod commands;
@@ -19,6 +19,7 @@ use rdb::encode::{FieldTimes, Form, Meta, Pieces, Steps};
 use resp::encode;
 use structures::entry::Payload;
 use structures::number;
+use value::extension::Subject;
 use value::{Element, Value};
 
 use self::commands::Batch;
@@ -116,7 +117,7 @@ impl Records {
             Records::Rdb(form) => {
                 let kind = form.begin_record(&mut out, &key, &meta, Payload::Value(&value))?;
                 Steps::new(|pieces| async move {
-                    form.value_in_pieces(&mut out, kind, &value, &pieces).await;
+                    form.value_in_pieces(&mut out, Subject::stored(&key), kind, &value, &pieces).await;
                     out
                 })
             }

@@ -45,7 +45,7 @@ pub fn newest_rdb(with: RdbCompatibleWith) -> Version {
 
 /// The oldest version that holds these things for one who reads up to `newest`.
 fn oldest(features: RdbFeatures, newest: Version) -> Version {
-    if features.has(RdbFeatures::ARRAYS)
+    if features.has(RdbFeatures::of_type(&value::array::TYPE))
         || features.has(RdbFeatures::GIVEN_BACK) && newest.is_redis_since(Version::REDIS_8_8)
     {
         Version::REDIS_8_8

@@ -27,7 +27,7 @@ use value::{Limits, Value};
 use crate::read::{Halt, Reader};
 use crate::{Acceptance, Content, Damage, Error, Event, Header, Kind, Record, Refusal, Summed, producers};
 
-pub(crate) use build::{Begun, Build, Done, array, vectors as vector_set};
+pub(crate) use build::{Begun, Build, Done, array};
 use step::{State, Token};
 
 /// What is done while a file is read; the checking program tells it.

@@ -9,23 +9,29 @@
 use structures::crc64::crc64;
 use structures::entry::Payload;
 use structures::number;
-use value::{Limits, Value};
+use value::extension::Subject;
+use value::{Limits, Value, ValueType};
 
 use crate::decode::{Begun, Build};
-use crate::encode::TooNew;
+use crate::encode::{TooNew, is_array};
 use crate::read::{Halt, Reader, Text};
-use crate::{Acceptance, Content, Damage, Error, Form, Kind, Version};
+use crate::{Acceptance, Content, Damage, Error, Form, Kind, Version, module};
 
 const FOOTER: usize = 10;
 
 /// Appends the payload of a value, in the oldest version that can hold it. Nothing is appended if the form's version is too old
 /// for it. O(value).
 pub fn write(form: Form, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Result<(), TooNew> {
+    write_for(form, out, Subject::default(), content)
+}
+
+/// [`write`] for a key whose name some types store.
+pub fn write_for(form: Form, out: &mut Vec<u8>, subject: Subject<'_>, content: Payload<'_, Value>) -> Result<(), TooNew> {
     let start = out.len();
     // An array has one form, whoever is to read it.
     let form =
-        if let Payload::Value(Value::Array(_)) = content { Form { version: Version::REDIS_8_8, ..form } } else { form };
-    form.typed(out, content)?;
+        if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
+    form.typed(out, subject, content)?;
     seal(out, start, form.version_for(content));
     Ok(())
 }
@@ -40,6 +46,12 @@ pub(crate) fn seal(out: &mut Vec<u8>, start: usize, version: Version) {
 /// Whether a payload has a type that Valkey cannot read.
 pub fn is_of_redis_type(payload: &[u8]) -> bool {
     payload.first().is_some_and(|byte| Kind(*byte) == Kind::MODULE_2 || Kind(*byte).is_of_redis())
+}
+
+/// The registered module type that a payload claims to hold.
+pub fn module_type(payload: &[u8]) -> Option<&'static ValueType> {
+    let id = Reader::new(payload, 1).length().ok().filter(|_| Kind(payload[0]) == Kind::MODULE_2)?;
+    ValueType::named(module::name(id).as_bytes())
 }
 
 /// Why a payload is refused.
@@ -60,6 +72,17 @@ pub fn read<'a>(
     acceptance: Acceptance,
     check_sum: bool,
 ) -> Result<Content<'a>, Refused> {
+    read_within(payload, limits, acceptance, check_sum, usize::MAX)
+}
+
+/// [`read`] that refuses a module's string of more than `longest` bytes before it is decompressed.
+pub fn read_within<'a>(
+    payload: &'a [u8],
+    limits: &Limits,
+    acceptance: Acceptance,
+    check_sum: bool,
+    longest: usize,
+) -> Result<Content<'a>, Refused> {
     let (body, version) = open(payload, acceptance, check_sum).ok_or(Refused::Seal)?;
     let refuse = |offset: usize, damage| Refused::Value(Error { offset: offset as u64, damage });
     let &byte = body.first().ok_or_else(|| refuse(0, Damage::Truncated))?;
@@ -76,6 +99,7 @@ pub fn read<'a>(
         return Err(refuse(0, Damage::Type(byte)));
     }
     let mut reader = Reader::new(body, 1);
+    reader.longest_field = longest;
     let result = read_value(kind, &mut reader, limits);
     match result {
         Ok(content) if reader.at() == body.len() => Ok(content),

@@ -14,10 +14,10 @@
 //! Listpacks, intsets and compressed nodes are written as they are in memory.
 
 mod array_form;
+mod module_form;
 mod pieces;
 mod stream_form;
 mod value_form;
-mod vectors_form;
 
 use structures::{crc64, lzf, number};
 use value::Item;
@@ -25,10 +25,14 @@ use value::Item;
 use crate::{Header, Kind, Version, kind};
 
 pub use pieces::{PIECE, Pieces, Steps};
+pub(crate) use value_form::is_array;
 pub use value_form::{FieldTimes, TooNew};
 
 /// Strings up to this length do not become smaller.
 const MIN_COMPRESSED: usize = 21;
+
+/// Strings up to this length are written in one step.
+const WHOLE: usize = 8 * PIECE;
 
 /// How to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,35 +148,53 @@ impl Form {
         }
     }
 
-    /// [`Form::blob`] in pieces. The compressed length comes first, so a long string is compressed twice: once to measure it.
+    /// [`Form::blob`] in pieces.
     async fn long_blob(self, out: &mut Vec<u8>, bytes: &[u8], pieces: &Pieces) {
-        if bytes.len() <= 8 * PIECE {
+        if bytes.len() <= WHOLE {
             self.blob(out, bytes);
             return pieces.offer(out).await;
         }
-        let (mut packed, mut scratch) = (0, Vec::new());
+        self.long_parts(out, &[bytes], pieces).await;
+    }
+
+    /// Appends the concatenation of `parts` as one string. The compressed length comes first, so it is compressed twice: once to
+    /// measure it.
+    async fn long_parts(self, out: &mut Vec<u8>, parts: &[&[u8]], pieces: &Pieces) {
+        let parts: Vec<&[u8]> = parts.iter().flat_map(|part| part.chunks(PIECE)).collect();
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        let (mut packed, mut scratch, mut visited) = (0, Vec::new(), 0);
+        let mut ends_step = |part: &[u8]| {
+            let before = visited / PIECE;
+            visited += part.len();
+            visited / PIECE > before
+        };
         if self.compress {
-            for part in bytes.chunks(PIECE) {
+            for part in &parts {
                 scratch.clear();
                 lzf::compress_part(&mut scratch, part);
                 packed += scratch.len();
-                pieces.end_step(out).await;
+                if ends_step(part) {
+                    pieces.end_step(out).await;
+                }
             }
         }
-        let compresses = self.compress && packed < bytes.len() - 4;
+        let compresses = self.compress && packed < len - 4;
         if compresses {
             out.push(0xC3);
             length(out, packed as u64);
         }
-        length(out, bytes.len() as u64);
-        for part in bytes.chunks(PIECE) {
+        length(out, len as u64);
+        for part in &parts {
             if compresses {
                 lzf::compress_part(out, part)
             } else {
                 out.extend_from_slice(part)
             }
-            pieces.end_step(out).await;
+            if ends_step(part) {
+                pieces.end_step(out).await;
+            }
         }
+        pieces.end_step(out).await;
     }
 
     /// [`Form::item`] in pieces.

@@ -43,8 +43,12 @@ pub enum Damage {
     Structure(Kind),
     /// A stream that commands could not have made.
     Stream(StreamDamage),
-    /// A vector set whose elements do not belong together.
-    VectorSet,
+    /// A value that its type's loader refuses, with the reason.
+    Invalid(&'static str),
+    /// A value of a known module type in an encoding version that is not read.
+    ModuleVersion(Box<str>, u16),
+    /// A compressed string of a module's value that would exceed the caller's limit.
+    TooLarge,
     /// A collection holds an element twice.
     Duplicate(Kind),
     /// A sorted set with a score that is no number.
@@ -160,7 +164,11 @@ impl fmt::Display for Damage {
                 write!(f, "{} integrity check failed. Type {} ({})", words(*kind), kind.0, kind.name())
             }
             Self::Stream(damage) => damage.fmt(f),
-            Self::VectorSet => write!(f, "Vector set node index loading error"),
+            Self::Invalid(reason) => f.write_str(reason),
+            Self::ModuleVersion(name, version) => {
+                write!(f, "Unsupported encoding version {version} of the module type '{name}'")
+            }
+            Self::TooLarge => write!(f, "Module value with a string above proto-max-bulk-len"),
             Self::Duplicate(kind) => write!(f, "Duplicate elements in a value of type {} ({})", kind.0, kind.name()),
             Self::Score(_) => write!(f, "Zset with NAN score detected"),
             Self::FieldExpiry => write!(f, "Hash field with an invalid expiry"),

@@ -35,6 +35,7 @@ mod error;
 mod event;
 pub mod functions;
 pub mod kind;
+mod module;
 mod old;
 mod producers;
 mod read;

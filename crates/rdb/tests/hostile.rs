@@ -94,11 +94,13 @@ fn use_it(entry: &Entry<Value>) {
                 assert!(group.is_owned());
             }
         }
-        Value::Array(array) => {
+        Value::Extension(other) if other.get::<VectorSet>().is_none() => {
+            let array = other.get_mut::<value::Array>().unwrap();
             let len = array.len();
             assert_eq!(array.remove(0..=array.end() - 1), len);
         }
-        Value::VectorSet(set) => {
+        Value::Extension(set) => {
+            let set = set.get_mut::<VectorSet>().unwrap();
             let names: Vec<Vec<u8>> = set.places().map(|at| set.name(at).to_vec()).collect();
             let vector = Vector::new(&vec![1.0; set.dim()], set.quant()).unwrap();
             assert_eq!(set.search_all(&vector, usize::MAX, &mut |_| true).len(), names.len());

@@ -69,8 +69,13 @@ impl Announced {
         if self.rdb_channel || self.port == 0 {
             return None;
         }
-        let types = [(RdbFeatures::VECTOR_SETS, "vector sets"), (RdbFeatures::ARRAYS, "arrays")];
-        types.into_iter().find(|(kind, _)| features.has(*kind) && !self.knows.has(*kind)).map(|(_, name)| name)
+        features.types().find(|known| !self.knows.has(RdbFeatures::of_type(known))).map(|known| known.plural)
+    }
+
+    /// Notes a `REPLCONF capa` that may declare data types.
+    pub fn declare(&mut self, capability: &[u8]) {
+        let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
+        types.for_each(|known| self.knows |= RdbFeatures::of_type(known));
     }
 
     /// Whether it stores the snapshot as a file, and never asks for the stream.

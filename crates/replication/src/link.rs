@@ -272,7 +272,10 @@ impl Link {
             send(out, &[b"REPLCONF", b"ip-address", ip]);
             replies += 1;
         }
-        let capabilities = [&b"eof"[..], b"psync2", b"vector-sets", b"arrays", b"verifies-primary"];
+        let mut capabilities = vec![&b"eof"[..], b"psync2"];
+        capabilities.extend(keyspace::RdbFeatures::EXTENSIONS.types().map(|known| known.capability.as_bytes()));
+        capabilities.dedup();
+        capabilities.push(b"verifies-primary");
         let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);
         let words = capabilities.into_iter().chain(dual).flat_map(|name| [&b"capa"[..], name]);
         let words = words.chain([&b"rdb-only"[..], b"1", b"rdb-channel", b"1"].into_iter().filter(|_| self.is_channel));

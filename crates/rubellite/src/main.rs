@@ -108,6 +108,7 @@ impl Program {
 }
 
 fn main() -> ExitCode {
+    families::install();
     let args: Vec<OsString> = std::env::args_os().collect();
     let Some((program, args)) = choose(&args) else {
         let asked_for_help = matches!(args.get(1).and_then(|word| word.to_str()), Some("-h" | "--help" | "help"));

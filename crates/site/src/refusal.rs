@@ -22,7 +22,7 @@ pub fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
         "hsetex" => sets_field_ttl(args, 2),
         "hgetex" => sets_field_ttl(args, 1),
         "restore" | "restore-asking" => args.get(3).and_then(<[u8]>::first).is_some_and(|it| is_unmergeable(Kind(*it))),
-        _ => matches!(row.group, Group::Stream | Group::Array | Group::VectorSet),
+        _ => row.group == Group::Stream || !row.value_types().is_empty(),
     };
     is_refused.then(|| error::site::unsupported(row.fullname))
 }
@@ -62,8 +62,7 @@ impl Unmergeable {
     pub(crate) fn of(db: DbIndex, view: &View<'_>) -> Option<Self> {
         let what = match view.payload() {
             Payload::Value(Value::Stream(_)) => "a stream",
-            Payload::Value(Value::VectorSet(_)) => "a vector set",
-            Payload::Value(Value::Array(_)) => "an array",
+            Payload::Value(Value::Extension(value)) => value.descriptor().singular,
             Payload::Value(Value::Hash(hash)) if hash.expiring() > 0 => "a hash with expiring fields",
             _ => return None,
         };

@@ -13,7 +13,7 @@ pub(crate) fn kind(view: &View<'_>) -> Option<Kind> {
         Payload::Value(Value::Set(_)) => Some(Kind::Set),
         Payload::Value(Value::Zset(_)) => Some(Kind::SortedSet),
         Payload::Value(Value::List(_)) => Some(Kind::List),
-        Payload::Value(Value::Stream(_) | Value::VectorSet(_) | Value::Array(_)) => None,
+        Payload::Value(Value::Stream(_) | Value::Extension(_)) => None,
     }
 }
 

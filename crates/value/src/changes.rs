@@ -162,7 +162,7 @@ impl Sorted {
 }
 
 impl Value {
-    /// The part of the value that has the undo log; `None` for a listpack or an intset.
+    /// The part of the value that has the undo log; `None` for a listpack, an intset, or a type whose clones are cheap.
     pub fn recorder(&mut self) -> Option<&mut dyn Record> {
         match self {
             Value::Raw(raw) => Some(raw),
@@ -172,8 +172,7 @@ impl Value {
             Value::Hash(hash) => Some(hash.big()?),
             Value::Zset(zset) => Some(zset.sorted()?),
             Value::Stream(stream) => Some(stream),
-            Value::VectorSet(set) => Some(set),
-            Value::Array(array) => Some(array),
+            Value::Extension(value) => value.recorder(),
         }
     }
 

@@ -45,11 +45,6 @@ const SET: u32 = 2;
 const ZSET: u32 = 3;
 const HASH: u32 = 4;
 const STREAM: u32 = 6;
-const VECTOR_SET: u32 = 7;
-const ARRAY: u32 = 7;
-
-/// The empty indexes of an array count one by one while it has no more indexes than this for each element.
-const SPARSE: u64 = 1024;
 
 impl Digest {
     /// Adds data whose order does not matter.
@@ -64,7 +59,14 @@ impl Digest {
         self.0 = Sha1::digest(self.0).into();
     }
 
-    fn type_code(&mut self, code: u32) {
+    /// [`Digest::mix`] of the concatenation of `parts`.
+    pub(crate) fn mix_parts(&mut self, parts: &[&[u8]]) {
+        let hash = parts.iter().fold(Sha1::new(), |hash, part| hash.chain_update(part)).finalize();
+        self.0.iter_mut().zip(hash).for_each(|(a, b)| *a ^= b);
+        self.0 = Sha1::digest(self.0).into();
+    }
+
+    pub(crate) fn type_code(&mut self, code: u32) {
         self.mix(&code.to_be_bytes());
     }
 
@@ -114,33 +116,7 @@ impl Digest {
                     }
                 }
             }
-            Value::Array(array) => {
-                self.type_code(ARRAY);
-                let (is_sparse, mut next) = (array.end() / SPARSE > array.len() as u64, 0);
-                for (index, item) in array.iter() {
-                    if is_sparse {
-                        self.mix(&index.to_be_bytes());
-                    } else {
-                        (next..index).for_each(|_| self.mix(b"(null)"));
-                    }
-                    self.mix(&item.text());
-                    next = index + 1;
-                }
-            }
-            Value::VectorSet(set) => {
-                self.type_code(VECTOR_SET);
-                let mut raw = Vec::new();
-                for at in set.places() {
-                    raw.clear();
-                    set.raw(at, &mut raw);
-                    let mut element = Self::default();
-                    element.mix(set.name(at));
-                    element.mix(&raw);
-                    element.mix(&set.norm(at).to_le_bytes());
-                    element.mix(set.attributes(at).unwrap_or_default());
-                    self.add(&element.0);
-                }
-            }
+            Value::Extension(value) => value.digest(self),
         }
     }
 

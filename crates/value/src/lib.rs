@@ -15,6 +15,8 @@
 //! | [`VectorSet`] | `raw` | Redis' name; it is an HNSW graph |
 //! | [`Array`] | `sliced-array` | packed slices in order |
 //!
+//! The last two, and the types of other crates, attach through a descriptor ([`extension`]).
+//!
 //! What all types have in common:
 //!
 //! - `new`, `len`, `is_empty`, `encoding`, `memory`, `free_effort`, `iter`; `random`, `sample`, `scan` where there is no order.
@@ -33,6 +35,7 @@ mod big;
 mod bounds;
 mod changes;
 pub mod digest;
+pub mod extension;
 pub mod hash;
 mod limits;
 pub mod list;
@@ -41,6 +44,7 @@ mod raw;
 pub mod set;
 mod snapshot;
 pub mod stream;
+mod typed;
 pub mod vectors;
 pub mod zset;
 
@@ -51,6 +55,7 @@ use structures::number;
 
 pub use self::array::Array;
 pub use self::bounds::{LexBound, ScoreBound};
+pub use self::extension::{DataType, Extension, ValueType};
 pub use self::hash::{Alive, FieldView, Hash, Met};
 pub use self::limits::Limits;
 pub use self::list::{End, List};
@@ -58,6 +63,7 @@ pub use self::raw::{RawString, SHARED_MIN};
 pub use self::set::Set;
 pub use self::snapshot::Element;
 pub use self::stream::{Stream, StreamId};
+pub use self::typed::Typed;
 pub use self::vectors::VectorSet;
 pub use self::zset::{Change, Zset};
 pub use structures::item::{Item, ItemText};
@@ -80,10 +86,8 @@ pub enum Value {
     Zset(Zset),
     /// A stream.
     Stream(Stream),
-    /// A vector set.
-    VectorSet(VectorSet),
-    /// An array.
-    Array(Array),
+    /// A value of a type that has a descriptor, such as a vector set or an array.
+    Extension(Extension),
 }
 
 macro_rules! from {
@@ -95,7 +99,13 @@ macro_rules! from {
         }
     )*};
 }
-from!(Raw(RawString), List(List), Set(Set), Hash(Hash), Zset(Zset), Stream(Stream), VectorSet(VectorSet), Array(Array));
+from!(Raw(RawString), List(List), Set(Set), Hash(Hash), Zset(Zset), Stream(Stream));
+
+impl<T: DataType> From<T> for Value {
+    fn from(inner: T) -> Self {
+        Self::extension(inner)
+    }
+}
 
 impl Footprint for Value {
     #[inline]
@@ -105,8 +115,21 @@ impl Footprint for Value {
 }
 
 impl Value {
-    /// All that [`Value::type_name`] answers.
-    pub const TYPE_NAMES: [&str; 8] = ["string", "list", "set", "zset", "hash", "stream", "vectorset", "array"];
+    /// Every reply of [`Value::type_name`].
+    pub fn type_names() -> impl Iterator<Item = &'static str> {
+        let core = ["string", "list", "set", "zset", "hash", "stream"];
+        core.into_iter().chain(extension::types().iter().map(|known| known.name))
+    }
+
+    /// A value of a type that has a descriptor.
+    pub fn extension<T: DataType>(value: T) -> Self {
+        Self::Extension(Extension::new(value))
+    }
+
+    /// The value, if it is a `T`.
+    pub fn get<T: Typed>(&self) -> Option<&T> {
+        T::of(self)
+    }
 
     /// The type's name, as TYPE answers it.
     pub fn type_name(&self) -> &'static str {
@@ -117,8 +140,7 @@ impl Value {
             Self::Hash(_) => "hash",
             Self::Zset(_) => "zset",
             Self::Stream(_) => "stream",
-            Self::VectorSet(_) => "vectorset",
-            Self::Array(_) => "array",
+            Self::Extension(value) => value.descriptor().name,
         }
     }
 
@@ -131,8 +153,7 @@ impl Value {
             Self::Hash(hash) => hash.encoding(),
             Self::Zset(zset) => zset.encoding(),
             Self::Stream(stream) => stream.encoding(),
-            Self::VectorSet(set) => set.encoding(),
-            Self::Array(array) => array.encoding(),
+            Self::Extension(value) => value.descriptor().encoding,
         }
     }
 
@@ -146,8 +167,7 @@ impl Value {
             Self::Hash(hash) => hash.memory(),
             Self::Zset(zset) => zset.memory(),
             Self::Stream(stream) => stream.memory(),
-            Self::VectorSet(set) => set.memory(),
-            Self::Array(array) => array.memory(),
+            Self::Extension(value) => value.memory(),
         }
     }
 
@@ -160,21 +180,24 @@ impl Value {
             Self::Hash(hash) => hash.len(),
             Self::Zset(zset) => zset.len(),
             Self::Stream(stream) => stream.len(),
-            Self::VectorSet(set) => set.len(),
-            Self::Array(array) => array.len(),
+            Self::Extension(value) => value.elements(),
         }
     }
 
     /// Whether there is nothing in it: the key of a collection goes then. An empty string, and a stream without entries, are
     /// values like others.
     pub fn is_empty(&self) -> bool {
-        !matches!(self, Self::Raw(_) | Self::Stream(_)) && self.len() == 0
+        match self {
+            Self::Raw(_) | Self::Stream(_) => false,
+            Self::Extension(value) => value.is_void(),
+            _ => self.len() == 0,
+        }
     }
 
     /// The listpack that holds all elements, if one does.
     pub fn listpack(&self) -> Option<&Listpack> {
         match self {
-            Self::Raw(_) | Self::Stream(_) | Self::VectorSet(_) | Self::Array(_) => None,
+            Self::Raw(_) | Self::Stream(_) | Self::Extension(_) => None,
             Self::List(list) => match list.storage() {
                 list::ListStorage::Listpack(pack) => Some(pack),
                 list::ListStorage::Quicklist(_) => None,
@@ -202,8 +225,7 @@ impl Value {
                     .iter()
                     .for_each(|entry| f(entry.pairs().map(|(name, value)| name.len() + value.len()).sum()));
             }
-            Self::VectorSet(set) => set.places().for_each(|at| f(set.name(at).len() + set.quant().bytes(set.dim()))),
-            Self::Array(array) => array.iter().for_each(|(_, item)| f(item.len())),
+            Self::Extension(value) => value.sizes(&mut f),
         }
     }
 
@@ -211,7 +233,7 @@ impl Value {
     pub fn write_effort(&self) -> usize {
         match self {
             Self::Stream(stream) => stream.write_effort(),
-            Self::Array(array) => array.len(),
+            Self::Extension(value) => value.write_effort(),
             _ => self.free_effort(),
         }
     }
@@ -225,8 +247,7 @@ impl Value {
             Self::Hash(hash) => hash.free_effort(),
             Self::Zset(zset) => zset.free_effort(),
             Self::Stream(stream) => stream.free_effort(),
-            Self::VectorSet(set) => set.free_effort(),
-            Self::Array(array) => array.free_effort(),
+            Self::Extension(value) => value.free_effort(),
         }
     }
 }
@@ -279,8 +300,7 @@ impl Value {
             Value::Hash(hash) => hash.defrag(defrag),
             Value::Zset(zset) => zset.defrag(defrag),
             Value::Stream(stream) => stream.defrag(defrag),
-            Value::VectorSet(set) => set.defrag(defrag),
-            Value::Array(array) => array.defrag(defrag),
+            Value::Extension(value) => value.defrag_all(defrag),
         }
     }
 }

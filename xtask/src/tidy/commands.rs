@@ -52,7 +52,8 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
 fn specs(root: &Path, findings: &mut Vec<Finding>) -> BTreeMap<String, PathBuf> {
     let known: BTreeSet<String> = command::table::rows().map(|row| container(row.fullname).to_uppercase()).collect();
     let mut described: BTreeMap<String, PathBuf> = BTreeMap::new();
-    for spec in files_under(&root.join(HOME), "md") {
+    let families = super::layers::FAMILIES.iter().map(|name| root.join(format!("crates/{name}/src")));
+    for spec in families.chain([root.join(HOME)]).flat_map(|home| files_under(&home, "md")) {
         let path = spec.strip_prefix(root).expect("found under the root").to_path_buf();
         let text = std::fs::read_to_string(&spec).unwrap_or_default();
         let mut complain = |line, text: String| findings.push(Finding::new(&path, line, text));

@@ -1,4 +1,4 @@
-//! Texts of errors that go to clients stand in `resp::error` and nowhere else.
+//! Texts of errors that go to clients stand in `resp::error`, or in the `error` module of a family, and nowhere else.
 //!
 //! Users match on these texts, and so does the peer's suite; in one file they can be read, compared and kept.
 //! Programs and tests are free to name them: they are readers of errors, not writers.
@@ -50,7 +50,8 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
     for member in members.iter().filter(|m| !READERS.contains(&m.name.as_str())) {
         for source in &member.sources {
             let path = source.path.to_string_lossy();
-            if path.starts_with("crates/resp/src/error") || ALLOWED.iter().any(|(file, _)| path == *file) {
+            let is_home = |name: &&str| path.starts_with(&format!("crates/{name}/src/error"));
+            if is_home(&"resp") || super::layers::FAMILIES.iter().any(is_home) || ALLOWED.iter().any(|(file, _)| path == *file) {
                 continue;
             }
             for literal in source.literals.iter().filter(|l| is_error(&l.text)) {

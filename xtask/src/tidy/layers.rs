@@ -37,11 +37,16 @@ const LAYERS: &[(&str, &[&str])] = &[
             "node",
         ],
     ),
+    ("families", FAMILIES),
+    ("list of families", &["families"]),
     ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
     ("proof", &["sim", "e2e", "conformance", "hostile"]),
     ("chores", &["xtask"]),
 ];
+
+/// The crates that each add data types and their commands.
+pub const FAMILIES: &[&str] = &["json", "sketches", "timeseries"];
 
 /// Edges that the order allows and the design does not.
 const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"], &["node", "proxy"]];

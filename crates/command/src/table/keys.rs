@@ -141,6 +141,7 @@ pub static ROWS: &[Row] = &[
         .categories(&[C::KEYSPACE])
         .tips(&["request_policy:all_shards", "response_policy:special", "nondeterministic_output"]),
     Row::new("rename", Group::Generic, "1.0.0", 3)
+        .traits(Traits::FOLLOWS_LINKS)
         .summary("Rename a key, overwriting the destination")
         .complexity("O(1)")
         .flags(&[F::WRITE])
@@ -148,6 +149,7 @@ pub static ROWS: &[Row] = &[
         .keys(&[KeySpec::at(1).flags(&[K::RW, K::ACCESS, K::DELETE]), KeySpec::at(2).flags(&[K::OW, K::UPDATE])])
         .args(&[key("key", 0), key("newkey", 1)]),
     Row::new("renamenx", Group::Generic, "1.0.0", 3)
+        .traits(Traits::FOLLOWS_LINKS)
         .summary("Rename a key unless the destination exists")
         .complexity("O(1)")
         .flags(&[F::WRITE, F::FAST])

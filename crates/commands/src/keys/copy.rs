@@ -41,7 +41,8 @@ pub(super) fn copy(ctx: &mut Context<'_, '_>) -> Done {
     }
     let found = ctx.space.find(&from).is_some();
     let copies = found && (ctx.in_db(db, |ctx| ctx.space.find_to_write(&to).is_none()) || replace);
-    if copies && let Some(value) = ctx.space.duplicate(&from, to.bytes) {
+    if copies && let Some(mut value) = ctx.space.duplicate(&from, to.bytes) {
+        value.unlink();
         ctx.in_db(db, |ctx| {
             ctx.overwrite(&to, |ctx| {
                 ctx.space.put(&to, value);

@@ -7,6 +7,7 @@
 use command::context::{Context, Done};
 use rdb::encode::Form;
 use rdb::{Version, dump};
+use value::extension::Subject;
 
 pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
@@ -14,7 +15,7 @@ pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     let mut payload = Vec::new();
     match ctx.space.find(&key) {
         None => ctx.reply.null(),
-        Some(view) => match dump::write(form, &mut payload, view.payload()) {
+        Some(view) => match dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()) {
             Ok(()) => ctx.reply.bulk(&payload),
             // No server is told to write versions that cannot hold what it holds.
             Err(rdb::encode::TooNew) => ctx.reply.null(),

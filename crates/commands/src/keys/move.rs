@@ -13,7 +13,8 @@ pub(super) fn r#move(ctx: &mut Context<'_, '_>) -> Done {
     }
     let key = ctx.key(1);
     let moves = ctx.space.find_to_write(&key).is_some() && ctx.in_db(to, |ctx| ctx.space.find_to_write(&key).is_none());
-    if moves && let Some(value) = ctx.space.take(&key) {
+    if moves && let Some(mut value) = ctx.space.take(&key) {
+        value.unlink();
         ctx.in_db(to, |ctx| ctx.space.put(&key, value));
         ctx.changed(&key, class::GENERIC, "move_from", 0);
         ctx.in_db(to, |ctx| ctx.changed(&key, class::GENERIC, "move_to", 1));

@@ -34,6 +34,7 @@ fn change_name(ctx: &mut Context<'_, '_>, only_if_free: bool) -> Result<bool, er
     if let Some(value) = ctx.space.take(&from) {
         ctx.overwrite(&to, |ctx| {
             ctx.space.put(&to, value);
+            ctx.space.follow_rename(&from, &to);
             ctx.changed(&from, class::GENERIC, "rename_from", 0);
             ctx.changed(&to, class::GENERIC, "rename_to", 1);
         });

@@ -116,7 +116,9 @@ pub(super) fn restore(ctx: &mut Context<'_, '_>) -> Done {
 
 fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>, Error> {
     let acceptance = if ctx.env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
-    match dump::read(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum) {
+    let longest = if ctx.env.obey { usize::MAX } else { ctx.env.max_string };
+    match dump::read_within(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum, longest) {
+        Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge => Err(error::keys::VALUE_TOO_LARGE),
         Ok(Content::Empty | Content::Skipped(_)) => Err(error::keys::BAD_DATA),
         Err(Refused::Value(e)) => {
             ctx.effects.log.push(log_text::snapshot::damaged(e.offset, &e.damage.to_string()));

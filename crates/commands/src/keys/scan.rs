@@ -68,7 +68,7 @@ impl<'a> ScanOptions<'a> {
                 }
                 Some(next) if is(word, "MATCH") => options.pattern = Some(next).filter(|&p| p != b"*"),
                 Some(next) if is(word, "TYPE") && matches!(of, Scanned::Keyspace | Scanned::Cluster) => {
-                    let kind = value::Value::TYPE_NAMES.into_iter().find(|name| is(next, name));
+                    let kind = value::Value::type_names().find(|name| is(next, name));
                     options.kind = Some(kind.ok_or_else(|| error::keys::unknown_type(next))?);
                 }
                 Some(next) if is(word, "SLOT") && of == Scanned::Cluster => {

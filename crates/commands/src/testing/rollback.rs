@@ -34,9 +34,10 @@ const EXTRA: &[&str] = &[
 
 impl Keyspace {
     fn space(&mut self) -> Space<'_> {
-        let held = (0u16..).map(ShardId).zip(self.shards.iter_mut()).collect();
-        let mut space = Space::new(self.map, held, self.db, UnixMillis(self.now));
-        space.undo = self.undo.take();
+        let inner = &mut self.0;
+        let held = (0u16..).map(ShardId).zip(inner.shards.iter_mut()).collect();
+        let mut space = Space::new(inner.map, held, inner.db, UnixMillis(inner.now));
+        space.undo = inner.undo.take();
         space
     }
 
@@ -70,7 +71,7 @@ fn contents(value: &Value) -> String {
         Value::Set(set) => sorted(set.iter()),
         Value::Hash(hash) => format!("{} {}", hash.expiring(), sorted(hash.iter())),
         Value::Zset(zset) => format!("{:?}", zset.iter().collect::<Vec<_>>()),
-        Value::Array(array) => format!("{array:?}"),
+        Value::Extension(other) if other.get::<value::VectorSet>().is_none() => format!("{other:?}"),
         Value::Stream(stream) => {
             let groups = stream.groups.iter().map(|(name, group)| {
                 let first = value::StreamId::MIN;
@@ -79,7 +80,8 @@ fn contents(value: &Value) -> String {
             });
             format!("{:?} {} {:?}", stream.log, sorted(groups), stream.producers)
         }
-        Value::VectorSet(set) => {
+        Value::Extension(set) => {
+            let set = set.get::<value::VectorSet>().unwrap();
             let elements = set.places().map(|at| {
                 let links: Vec<Vec<_>> = (0..=set.level(at)).map(|level| set.neighbours(at, level).collect()).collect();
                 (at, set.name(at), set.find(set.name(at)), set.attributes(at), set.components(at), links)

@@ -49,7 +49,7 @@ impl Footprint {
     #[inline(never)]
     pub(super) fn trace_call(&mut self, space: &Space<'_>, call: &Call<'_>, logged: bool) {
         let keys = call.row.keys_of(&call.args).unwrap_or_default();
-        if keys.is_empty() || call.row.is(Traits::READS_BY_PATTERN) {
+        if keys.is_empty() || call.row.traits.intersects(Traits::READS_BY_PATTERN.union(Traits::FOLLOWS_LINKS)) {
             return self.cover_shards();
         }
         for at in keys {

@@ -221,6 +221,16 @@ pub fn open_slot(
                 true => present = true,
                 false => missing = true,
             }
+            // A linked key that has moved, or has not come yet, would miss the write.
+            if row.is(command::traits::Traits::FOLLOWS_LINKS)
+                && row.has(Flags::WRITE)
+                && let Some(shard) = space.shard_ref(space.map().of(key.hash))
+            {
+                shard.links(db, &key, |linked| {
+                    several = true;
+                    missing |= space.glance(&linked).is_none();
+                });
+            }
         }
     }
     match open {

@@ -82,7 +82,7 @@ impl Outgoing {
         let server = executor.server;
         let mut filter = SlotFilter::new(slots.clone());
         if to_valkey {
-            filter.refused_types = RdbFeatures::VECTOR_SETS | RdbFeatures::ARRAYS;
+            filter.refused_types = RdbFeatures::EXTENSIONS;
             filter.accepts = Arc::new(valkey_accepts);
         }
         let (scope, form) = (Scope::Slots(filter), Records::Commands);
@@ -212,7 +212,7 @@ fn valkey_accepts(row: &Row, args: &Args<'_>) -> bool {
     // Valkey went from 8.1 to 9.0, so any other 8 is a release of Redis.
     let is_of_redis = row.since.starts_with("8.") && !["8.0.", "8.1."].iter().any(|own| row.since.starts_with(own));
     let restores_foreign_type = row.fullname.starts_with("restore") && rdb::dump::is_of_redis_type(args.at(3));
-    !is_of_redis && row.group != Group::VectorSet && !restores_foreign_type
+    !is_of_redis && !matches!(row.group, Group::VectorSet | Group::Family(_)) && !restores_foreign_type
 }
 
 fn reason(error: ExportError) -> String {

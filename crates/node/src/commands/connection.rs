@@ -160,7 +160,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
         out.bulk(if control.is_replica() { b"replica" } else { b"master" });
     }
     out.bulk(b"modules");
-    out.array(0);
+    super::module::describe(out, is_sentinel);
     if !zone.is_empty() {
         out.bulk(b"availability_zone");
         out.bulk(zone);

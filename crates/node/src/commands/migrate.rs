@@ -120,7 +120,7 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
         }
         let Some(view) = space.glance(&space.key(name)).filter(|view| !view.is_expired(now)) else { continue };
         payload.clear();
-        if dump::write(form, &mut payload, view.payload()).is_err() {
+        if dump::write_for(form, &mut payload, value::extension::Subject::stored(name), view.payload()).is_err() {
             continue;
         }
         let ttl = view.expire().map_or(0, |UnixMillis(at)| (at - now.0).max(1));

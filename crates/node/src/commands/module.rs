@@ -1,6 +1,9 @@
-//! MODULE: monitoring tools and client libraries ask which modules there are. There are none, and none can be loaded.
+//! MODULE: monitoring tools and client libraries ask which modules there are. They are the built-in families; none can be
+//! loaded.
 
+use command::family;
 use resp::error;
+use resp::reply::Reply;
 
 use super::{Call, ControlBinding, Done, free};
 
@@ -13,8 +16,25 @@ pub(super) const TABLE: &[ControlBinding] = &[
 ];
 
 fn list(call: &mut Call<'_, '_>) -> Done {
-    call.client.out.array(0);
+    describe(&mut call.client.out, false);
     Ok(())
+}
+
+/// The list of modules, as `MODULE LIST` and `HELLO` have it.
+pub(super) fn describe(out: &mut Reply, is_sentinel: bool) {
+    let modules = family::all().filter(|_| !is_sentinel);
+    out.array(modules.clone().count());
+    for family in modules {
+        out.map(4);
+        out.bulk(b"name");
+        out.bulk(family.module.as_bytes());
+        out.bulk(b"ver");
+        out.integer(family.version.into());
+        out.bulk(b"path");
+        out.bulk(b"");
+        out.bulk(b"args");
+        out.array(0);
+    }
 }
 
 fn refuse(_: &mut Call<'_, '_>) -> Done {

@@ -66,12 +66,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                     let config = &call.executor.control().config.replication;
                     announced.dual_channel = config.dual_channel_replication_enabled && config.repl_diskless_sync;
                 }
-                b"vector-sets" => announced.knows |= keyspace::RdbFeatures::VECTOR_SETS,
-                b"arrays" => announced.knows |= keyspace::RdbFeatures::ARRAYS,
                 b"verifies-primary" => announced.verifies_primary = true,
                 NEWER_DATA => watched::claim(server),
                 // Who knows more than we do finds out by what it is answered.
-                _ => {}
+                other => announced.declare(other),
             },
             b"version" => match version(value) {
                 Some(version) => announced.version = Some(version),

@@ -159,7 +159,7 @@ impl Drop for Restore<'_> {
 
 fn dump(view: &View<'_>) -> Result<Vec<u8>, String> {
     let (form, mut payload) = (Form { version: rdb::Version::REDIS_8_8, compress: true }, Vec::new());
-    rdb::dump::write(form, &mut payload, view.payload())
+    rdb::dump::write_for(form, &mut payload, value::extension::Subject::stored(view.key()), view.payload())
         .map_err(|_| format!("cannot serialize the key {}", view.key().escape_ascii()))?;
     Ok(payload)
 }

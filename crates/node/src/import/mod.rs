@@ -142,6 +142,8 @@ impl<'a> Resolved<'a> {
                     commands.push((server.registry.row(id), args));
                     executor.plan_part(id, args)
                 }
+                // The planner looks for links only in the databases that it is shown.
+                Step::Select if self.follows_links(server) => None,
                 _ => continue,
             };
             let Some(planned) = planned else { return executor.lease.take_global_lock(&mut client.attempt) };
@@ -155,6 +157,11 @@ impl<'a> Resolved<'a> {
             Taken::Yes => executor.take(client, &mut shards, &commands),
             other => other,
         }
+    }
+
+    fn follows_links(&self, server: &Server) -> bool {
+        let follows = |id: &RowId| server.registry.row(*id).is(command::traits::Traits::FOLLOWS_LINKS);
+        self.steps.iter().any(|(step, _)| matches!(step, Step::Run(id) if follows(id)))
     }
 
     /// Runs the commands under the locks, discarding their replies. Except for a file, [`Resolved::commit`] follows.

@@ -70,9 +70,14 @@ pub fn narrowed(
     if control.users.is_free(client.user) || !row.is(Traits::READS_BY_PATTERN) {
         return None;
     }
-    let may_read = |user: &User| user.may_read_everything(&asked(control, client, id, row, args));
-    let narrow = !control.users.get(client.user).is_some_and(may_read);
-    narrow.then(|| Env { named_keys_only: true, ..env.clone() })
+    let (user, asked) = (control.users.get(client.user), asked(control, client, id, row, args));
+    if user.is_some_and(|user: &User| user.may_read_everything(&asked)) {
+        return None;
+    }
+    let allowed = user.map(|user| user.readable_keys(&asked));
+    let readable = move |key: &[u8]| allowed.as_ref().is_some_and(|allowed| allowed(key));
+    let readable = Some(command::context::Readable(std::sync::Arc::new(readable)));
+    Some(Env { named_keys_only: true, readable, ..env.clone() })
 }
 
 /// Whether a client may use DEBUG with these arguments.

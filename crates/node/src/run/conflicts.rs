@@ -53,6 +53,7 @@ impl Executor<'_> {
     pub(super) fn needed_keys(&self, db: DbIndex, commands: &[(&Row, Args<'_>)]) -> Hashes {
         let mut keys = self.reached_keys(self.fed_keys(db, commands));
         keys.extend(commands.iter().flat_map(|(row, args)| hashes_of(self.server.engine.map, row, *args)));
+        self.links(db, commands, |_, linked| keys.push(linked.hash));
         keys
     }
 

@@ -14,6 +14,7 @@ use resp::args::Args;
 use session::Client;
 use structures::number;
 
+use super::links::follows_links;
 use crate::run::{Executor, Shards};
 use crate::server::Server;
 
@@ -97,7 +98,7 @@ impl Executor<'_> {
     pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.lease.take(shards, &mut client.attempt);
         let server = self.server;
-        if taken == Taken::Yes && (self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.queue.is_idle())
+        if taken == Taken::Yes && (follows_links(commands) || self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.queue.is_idle())
         {
             return self.mind_others(client, shards, commands);
         }
@@ -113,7 +114,7 @@ impl Executor<'_> {
         commands: &[(&Row, Args<'_>)],
     ) -> Taken {
         match self.lease.take(shards, &mut client.attempt) {
-            Taken::Yes if self.is_awaited(shards) => self.take_wide(client, shards, commands),
+            Taken::Yes if follows_links(commands) || self.is_awaited(shards) => self.take_wide(client, shards, commands),
             taken => taken,
         }
     }
@@ -157,13 +158,15 @@ impl Executor<'_> {
                 }
             }
         }
+        let mut is_linked = false;
+        self.links(db, commands, |db, linked| is_linked |= server.frozen.holds(db, linked.bytes));
         let reached = self.reached(self.fed_keys(db, commands));
-        reached.iter().any(|(db, keys)| keys.all().iter().any(|name| server.frozen.holds(*db, name)))
+        is_linked || reached.iter().any(|(db, keys)| keys.all().iter().any(|name| server.frozen.holds(*db, name)))
     }
 
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let mut widened = 0;
-        while self.widen(client.db, shards, commands) {
+        while self.widen_by_links(client.db, shards, commands) || self.widen(client.db, shards, commands) {
             if widened == 2 {
                 *shards = self.every_shard();
             }

@@ -61,6 +61,7 @@ mod fieldsets;
 mod file_input;
 pub mod hooks;
 pub mod limits;
+mod links;
 mod locks;
 mod lookup;
 #[cfg(test)]
@@ -270,7 +271,7 @@ impl<'s> Executor<'s> {
         let writes = row.has(Flags::WRITE);
         let sink = self.sink(control);
         // A command that ends its operation needs all shards of it, for those who wait.
-        let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys;
+        let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys && !row.is(Traits::FOLLOWS_LINKS);
         let key = row.only_key(args).filter(|_| is_part);
         let mut space = self.lease.space_for(client.db, key);
         prepare(&mut space, control, env, client, writes);

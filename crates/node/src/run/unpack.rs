@@ -40,9 +40,10 @@ impl Executor<'_> {
         let done = unpacked.clone();
         let acceptance = if env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
         let (payload, limits, check_sum) = (payload.to_vec(), env.limits, !env.skip_checksum);
+        let longest = env.max_string;
         let (mailbox, client) = (self.server.clients.mailboxes[self.me].clone(), client.id());
         self.server.host.elsewhere(Box::new(move || {
-            let value = match dump::read(&payload, &limits, acceptance, check_sum) {
+            let value = match dump::read_within(&payload, &limits, acceptance, check_sum, longest) {
                 Ok(Content::Value(value)) => Some(value),
                 // What is wrong with it, the command finds out itself.
                 _ => None,

@@ -121,7 +121,7 @@ pub(super) async fn write(
                 stream::commands(out, key, stream, pieces).await;
             }
         }
-        Payload::Value(Value::Array(array)) => {
+        Payload::Value(value) if let Some(array) = value.get::<value::Array>() => {
             for (index, element) in array.iter() {
                 batch.add(out, b"ARMSET", &[Item::Bytes(&number::unsigned(index)), element]);
                 pieces.offer(out).await;
@@ -132,7 +132,7 @@ pub(super) async fn write(
             }
         }
         // Every version can hold it.
-        Payload::Value(Value::VectorSet(_)) => _ = restore(out, key, content, usize::MAX),
+        Payload::Value(Value::Extension(_)) => _ = restore(out, key, content, usize::MAX),
     }
     batch.finish(out);
 }
@@ -140,7 +140,7 @@ pub(super) async fn write(
 /// Appends one `RESTORE`, unless its payload would exceed `limit` bytes.
 fn restore(out: &mut Vec<u8>, key: &[u8], content: Payload<'_, Value>, limit: usize) -> bool {
     let mut payload = Vec::new();
-    let fits = dump::write(Form::COMMON, &mut payload, content).is_ok() && payload.len() <= limit;
+    let fits = dump::write_for(Form::COMMON, &mut payload, value::extension::Subject::stored(key), content).is_ok() && payload.len() <= limit;
     if fits {
         encode::command(out, &[&b"RESTORE"[..], key, b"0", &payload]);
     }

@@ -5,9 +5,9 @@
 //! element twice is damage, as with the peers: a listpack that became a table would lose one of them.
 
 pub(crate) mod array;
+mod fields;
 mod skip;
 mod stream;
-pub(crate) mod vectors;
 
 use structures::intset::Intset;
 use structures::listpack::{self, Listpack};
@@ -16,14 +16,13 @@ use structures::quicklist::Quicklist;
 use structures::ranked::Unranked;
 use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
 
-use super::step::module_name;
 use crate::old::{Corrupt, ziplist, zipmap};
 use crate::read::{Reader, Step, Text};
 use crate::{Content, Damage, Kind};
 
 pub(crate) use skip::module as skip_module;
 use stream::StreamBuild;
-use vectors::VectorsBuild;
+use fields::FieldsBuild;
 
 /// A collection that was read.
 #[derive(Debug)]
@@ -92,7 +91,8 @@ pub(crate) enum Build {
         array: Array,
     },
     Stream(Box<StreamBuild>),
-    VectorSet(Box<VectorsBuild>),
+    /// The value of a registered module type.
+    Fields(FieldsBuild),
     /// A module's value, which is passed over.
     Module,
 }
@@ -169,11 +169,10 @@ impl Build {
             Kind::ARRAY => Self::Array { left: reader.length()?, array: array::begin(reader)? },
             _ if kind.is_stream() => Self::Stream(Box::new(StreamBuild::new(kind, reader.length()?))),
             Kind::MODULE_2 => {
-                let id = reader.length()?;
-                match id {
-                    vectors::MODULE => Self::VectorSet(Box::new(VectorsBuild::new())),
-                    _ if skip => Self::Module,
-                    _ => return Err(Damage::Module(module_name(id)).into()),
+                match FieldsBuild::new(reader.length()?) {
+                    Ok(build) => Self::Fields(build),
+                    Err(_) if skip => Self::Module,
+                    Err(damage) => return Err(damage.into()),
                 }
             }
             _ => return Err(Damage::Unsupported(kind).into()),
@@ -194,7 +193,7 @@ impl Build {
             | Self::Array { left, .. }
             | Self::Nodes { left, .. } => *left == 0,
             // A stream may be empty.
-            Self::Stream(_) | Self::VectorSet(_) | Self::Module => false,
+            Self::Stream(_) | Self::Fields(_) | Self::Module => false,
         }
     }
 
@@ -203,7 +202,7 @@ impl Build {
     pub(crate) fn advance(&mut self, reader: &mut Reader<'_>, limits: &Limits, most: usize) -> Step<Option<Done>> {
         match self {
             Self::Stream(build) => return build.advance(reader, most),
-            Self::VectorSet(build) => return build.advance(reader, most),
+            Self::Fields(build) => return build.advance(reader, most),
             Self::Module => return skip_module(reader, most),
             _ => {}
         }
@@ -238,7 +237,7 @@ impl Build {
             | Self::Array { left: 0, .. }
             | Self::Nodes { left: 0, .. }
             | Self::Stream(_)
-            | Self::VectorSet(_)
+            | Self::Fields(_)
             | Self::Module => return Ok(false),
             Self::List { left, list } => {
                 let element = reader.text()?;
@@ -299,8 +298,8 @@ impl Build {
                 Value::Zset(zset)
             }
             Self::Hash { hash, .. } => Value::Hash(std::mem::take(hash)),
-            Self::Array { array, .. } => Value::Array(std::mem::take(array)),
-            Self::Stream(_) | Self::VectorSet(_) | Self::Module => return Done::Empty,
+            Self::Array { array, .. } => Value::extension(std::mem::take(array)),
+            Self::Stream(_) | Self::Fields(_) | Self::Module => return Done::Empty,
         };
         non_empty(value)
     }

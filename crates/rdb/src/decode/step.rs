@@ -199,7 +199,7 @@ impl Decoder {
             }
             kind::MODULE_AUX => {
                 self.doing = Doing::ReadModuleAux;
-                let name = module_name(reader.length()?);
+                let name = crate::module::name(reader.length()?);
                 // What follows is the time of loading, as an unsigned number.
                 if reader.length()? != 2 {
                     return Err(Damage::ModuleAux.into());
@@ -298,7 +298,7 @@ impl Decoder {
                 self.state = State::Value { build: Box::new(build), kind };
                 Next::Nothing
             }
-            Err(Halt::Damage(damage @ (Damage::Unsupported(_) | Damage::Module(_)))) => {
+            Err(Halt::Damage(damage @ (Damage::Unsupported(_) | Damage::Module(_) | Damage::ModuleVersion(..)))) => {
                 reader.rewind(begin);
                 return Err(damage.into());
             }
@@ -440,10 +440,4 @@ fn is_unused_module(reader: &mut Reader<'_>) -> Step<bool> {
         }
     }
     Ok(false)
-}
-
-/// The nine characters of a module type's name, of six bits each in the upper 54 bits of its number.
-pub(super) fn module_name(id: u64) -> Box<str> {
-    const CHARACTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    (0..9).rev().map(|i| char::from(CHARACTERS[(id >> (10 + 6 * i)) as usize & 63])).collect()
 }

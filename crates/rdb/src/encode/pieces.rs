@@ -32,6 +32,11 @@ impl Pieces {
         }
     }
 
+    /// Whether the encoder runs in steps, and not at once.
+    pub(super) fn has_steps(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Ends the step and empties `out`.
     pub(super) async fn end_step(&self, out: &mut Vec<u8>) {
         if self.0.as_ref().is_some_and(|steps| steps.send(std::mem::take(out)).is_ok()) {

@@ -9,7 +9,7 @@
 //! | hash: listpack, table | `HASH_LISTPACK` verbatim, `HASH` |
 //! | stream | `STREAM_3`, for readers before Redis 7.2 `STREAM_2`; for Redis 8.6 and 8.8 `STREAM_4` and `STREAM_5` where it needs them |
 //! | array | `ARRAY` of Redis 8.8 |
-//! | vector set | `MODULE_2` of Redis 8's own module |
+//! | vector set, and the types of families | `MODULE_2`, as the module of Redis 8 writes it |
 //! | hash with fields that expire | `HASH_2` for Valkey 9, `HASH_METADATA` for Redis 7.4 and later, as [`Form::version`] says |
 //!
 //! A listpack that not all readers would understand (`Listpack::is_portable`) is written as the larger encoding is.
@@ -19,9 +19,10 @@
 use structures::entry::Payload;
 use structures::listpack::Listpack;
 use structures::quicklist::{NodeView, Quicklist};
+use value::extension::{Format, Subject};
 use value::list::ListStorage;
 use value::set::SetStorage;
-use value::{Element, FieldView, Hash, Item, List, Set, Value, Zset};
+use value::{Array, Element, FieldView, Hash, Item, List, Set, Value, Zset};
 
 use super::{Form, Meta, Pieces, compressed, length};
 use crate::{Kind, Version};
@@ -75,6 +76,10 @@ fn has_times(content: Payload<'_, Value>) -> bool {
     matches!(content, Payload::Value(Value::Hash(hash)) if hash.expiring() > 0)
 }
 
+pub(crate) fn is_array(content: Payload<'_, Value>) -> bool {
+    matches!(content, Payload::Value(value) if value.get::<Array>().is_some())
+}
+
 impl Form {
     /// The version that a value needs where Valkey is to read it.
     pub fn needed(content: Payload<'_, Value>) -> Version {
@@ -91,7 +96,7 @@ impl Form {
                 Kind::STREAM_4 => Version::REDIS_8_6,
                 _ => self.version.min(Version::ACTIVE_TIMES),
             },
-            Payload::Value(Value::Array(_)) => Version::REDIS_8_8,
+            _ if is_array(content) => Version::REDIS_8_8,
             _ => Version::COMMON,
         }
     }
@@ -110,9 +115,11 @@ impl Form {
                 times => times.kind(),
             },
             Payload::Value(Value::Stream(stream)) => self.stream_kind(stream),
-            Payload::Value(Value::Array(_)) if self.version.is_redis_since(Version::REDIS_8_8) => Kind::ARRAY,
-            Payload::Value(Value::Array(_)) => return Err(TooNew),
-            Payload::Value(Value::VectorSet(_)) => Kind::MODULE_2,
+            Payload::Value(Value::Extension(value)) => match value.descriptor().format {
+                Format::Module { .. } => Kind::MODULE_2,
+                Format::Native if self.version.is_redis_since(Version::REDIS_8_8) => Kind::ARRAY,
+                Format::Native => return Err(TooNew),
+            },
         })
     }
 
@@ -130,7 +137,7 @@ impl Form {
     #[inline]
     pub fn record(self, out: &mut Vec<u8>, key: &[u8], meta: &Meta, content: Payload<'_, Value>) -> Result<(), TooNew> {
         let kind = self.begin_record(out, key, meta, content)?;
-        self.content(out, kind, content);
+        self.content(out, Subject::stored(key), kind, content);
         Ok(())
     }
 
@@ -152,7 +159,7 @@ impl Form {
     }
 
     /// Appends the value after [`Form::begin_record`]. A table comes in one piece here; use [`Form::element`] for it.
-    pub async fn value_in_pieces(self, out: &mut Vec<u8>, kind: Kind, value: &Value, pieces: &Pieces) {
+    pub async fn value_in_pieces(self, out: &mut Vec<u8>, subject: Subject<'_>, kind: Kind, value: &Value, pieces: &Pieces) {
         match value {
             Value::Raw(raw) => self.long_item(out, Item::Bytes(raw.as_bytes()), pieces).await,
             Value::List(list) => match list.storage() {
@@ -163,20 +170,22 @@ impl Form {
             Value::Zset(zset) => self.zset(out, zset),
             Value::Hash(hash) => self.hash(out, kind, hash),
             Value::Stream(stream) => self.stream(out, kind, stream, pieces).await,
-            Value::VectorSet(set) => self.vectors(out, set, pieces).await,
-            Value::Array(array) => self.array(out, array, pieces).await,
+            Value::Extension(value) => match value.descriptor().format {
+                Format::Module { version, .. } => self.module(out, subject, value, version, pieces).await,
+                Format::Native => self.array(out, value.get().expect("only arrays are native"), pieces).await,
+            },
         }
     }
 
     /// Appends the type of a value and the value, as DUMP has them. O(value).
-    pub fn typed(self, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Result<(), TooNew> {
+    pub(crate) fn typed(self, out: &mut Vec<u8>, subject: Subject<'_>, content: Payload<'_, Value>) -> Result<(), TooNew> {
         let kind = self.kind(content)?;
         out.push(kind.0);
-        self.content(out, kind, content);
+        self.content(out, subject, kind, content);
         Ok(())
     }
 
-    fn content(self, out: &mut Vec<u8>, kind: Kind, content: Payload<'_, Value>) {
+    fn content(self, out: &mut Vec<u8>, subject: Subject<'_>, kind: Kind, content: Payload<'_, Value>) {
         match content {
             Payload::Int(value) => Self::integer(out, value),
             Payload::Bytes { bytes, .. } => self.text(out, bytes),
@@ -186,7 +195,7 @@ impl Form {
             Payload::Value(Value::Zset(zset)) => self.zset(out, zset),
             Payload::Value(Value::Hash(hash)) => self.hash(out, kind, hash),
             Payload::Value(value) => {
-                Pieces::at_once(async |pieces| self.value_in_pieces(out, kind, value, pieces).await)
+                Pieces::at_once(async |pieces| self.value_in_pieces(out, subject, kind, value, pieces).await)
             }
         }
     }

@@ -48,10 +48,11 @@ pub fn plain_value(value: &Value) -> Plain {
         }
         Value::Zset(zset) => Plain::Zset(zset.iter().map(|(member, score)| (member.to_vec(), score)).collect()),
         Value::Stream(stream) => Plain::Stream(plain_stream(stream)),
-        Value::Array(array) => {
+        Value::Extension(other) if other.get::<VectorSet>().is_none() => {
+            let array = other.get::<value::Array>().unwrap();
             Plain::Array(array.cursor(), array.iter().map(|(index, item)| (index, text(item))).collect())
         }
-        Value::VectorSet(set) => Plain::VectorSet(plain_vectors(set)),
+        Value::Extension(set) => Plain::VectorSet(plain_vectors(set.get().unwrap())),
         Value::Hash(hash) => {
             Plain::Hash(hash.iter().map(|view| (view.field.to_vec(), (view.value.to_vec(), view.expire))).collect())
         }

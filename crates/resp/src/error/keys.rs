@@ -70,3 +70,11 @@ pub const GETKEYS_UNKNOWN: Error = Error::fixed("ERR Invalid command specified")
 pub const GETKEYS_NO_KEYS: Error = Error::fixed("ERR The command has no key arguments");
 pub const GETKEYS_ARITY: Error = Error::fixed("ERR Invalid number of arguments specified for command");
 pub const GETKEYS_ARGUMENTS: Error = Error::fixed("ERR Invalid arguments specified for command");
+
+/// A value or a reply would exceed `proto-max-bulk-len`.
+pub const VALUE_TOO_LARGE: Error = Error::fixed("ERR the result exceeds the maximum allowed size (proto-max-bulk-len)");
+
+/// A query over all keys, of which a cluster node has only a part.
+pub fn no_cluster_query(command: &str) -> Error {
+    Error::composed(&[b"ERR '", command.as_bytes(), b"' is not supported in cluster mode"])
+}

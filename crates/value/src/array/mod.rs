@@ -13,6 +13,7 @@
 //!
 //! Costs: an element by its index O(log n); a change that, and moving up to 4 kB.
 
+mod data_type;
 mod slice;
 
 use std::ops::RangeInclusive;
@@ -22,6 +23,7 @@ use structures::packed::size_class;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
+pub use self::data_type::TYPE;
 pub use self::slice::Slice;
 use crate::Item;
 
@@ -98,11 +100,6 @@ impl Array {
     /// Moves the cursor.
     pub fn seek(&mut self, cursor: u64) {
         self.parts.cursor = cursor;
-    }
-
-    /// `sliced-array`, the only encoding.
-    pub fn encoding(&self) -> &'static str {
-        "sliced-array"
     }
 
     /// The bytes allocated. O(1).

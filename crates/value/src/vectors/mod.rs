@@ -18,6 +18,8 @@
 //! Costs: search O(log n) distances of some hundred each; add a few times that; remove a neighbourhood; an element by its name
 //! O(log n).
 
+mod data_type;
+mod format;
 mod graph;
 mod load;
 mod names;
@@ -34,6 +36,7 @@ use structures::defrag::Defrag;
 use structures::footprint::arc_size;
 use structures::undo::LogSlot;
 
+pub use self::data_type::TYPE;
 pub use self::load::{LoadedNode, Loader, Misfit};
 pub use self::points::{Quant, Vector};
 pub use self::projection::Projection;
@@ -152,11 +155,6 @@ impl VectorSet {
     /// Whether there are no elements.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
-    }
-
-    /// `raw`, as the peer says.
-    pub fn encoding(&self) -> &'static str {
-        "raw"
     }
 
     /// The bytes allocated. O(1).

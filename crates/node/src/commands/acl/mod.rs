@@ -177,7 +177,7 @@ fn cat(call: &mut Call<'_, '_>) -> Done {
     let out = &mut call.client.out;
     match call.args.get(2) {
         None => {
-            let names: Vec<_> = Categories::ALL.iter().map(|(_, name)| name).filter(|name| !name.is_empty()).collect();
+            let names: Vec<_> = Categories::named().map(|(_, name)| name).collect();
             out.array(names.len());
             names.iter().for_each(|name| out.bulk(name.as_bytes()));
         }

@@ -84,6 +84,9 @@ impl Calls<'_, '_> {
             if !shards.iter().all(|id| self.executor.lease.extend(*id)) {
                 return self.begin_again(&shards, false);
             }
+            if self.executor.widen_by_links(self.client.db, &mut shards, &[(row, args)]) {
+                continue;
+            }
             // Those who wait for what it writes are served at its end, with all that they need.
             let writes = row.has(Flags::WRITE) || row.has(Flags::MAY_REPLICATE);
             if !writes || !self.executor.widen(self.client.db, &mut shards, &[(row, args)]) {

@@ -1,13 +1,14 @@
 //! The pages beside the commands, run without a server.
 //!
 //! A chain is run as far as it needs nothing but data commands of one connection: it ends before a command that no
-//! handler here serves, and before whatever waits. The rest is for crate `conformance`, which runs the same pages
+//! handler here serves, and before whatever waits. The rest is for `Runner`, which runs the same pages
 //! against real servers.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use conformance::{
+use command::binding::Handlers;
+use crate::{
     Action, Captures, Chain, Protocols, Spec, Step, collect, fill, matches, matches_unordered, same_list,
 };
 use e2e::{Reply, words};
@@ -16,12 +17,11 @@ use resp::reply::Proto;
 
 use super::Keyspace;
 
-#[test]
-fn the_pages_hold() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+/// Runs the pages in a directory and below it, and panics unless all hold.
+pub fn check_pages(directory: impl AsRef<Path>, handlers: Handlers) {
     let mut failures = String::new();
     let mut steps = 0;
-    for page in collect(&folder) {
+    for page in collect(directory.as_ref()) {
         for chain in &page.chains {
             let protocols: &[Proto] = match chain.options.resp {
                 Protocols::Two => &[Proto::Resp2],
@@ -29,7 +29,7 @@ fn the_pages_hold() {
                 Protocols::Both => &[Proto::Resp2, Proto::Resp3],
             };
             for &proto in protocols {
-                steps += run(&page, chain, proto, &mut failures);
+                steps += run(handlers, &page, chain, proto, &mut failures);
             }
         }
     }
@@ -46,8 +46,8 @@ fn framed(records: &[String]) -> Vec<String> {
 }
 
 /// Runs one chain; answers how many of its steps were run.
-fn run(page: &Spec, chain: &Chain, proto: Proto, failures: &mut String) -> usize {
-    let mut keyspace = Keyspace::new();
+fn run(handlers: Handlers, page: &Spec, chain: &Chain, proto: Proto, failures: &mut String) -> usize {
+    let mut keyspace = Keyspace::new(handlers);
     keyspace.proto = proto;
     // What the observer of real servers listens to: every class but new and missed keys.
     keyspace.env.notify &= !(command::effects::class::NEW | command::effects::class::KEY_MISS);

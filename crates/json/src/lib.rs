@@ -1,0 +1,27 @@
+//! JSON documents and the JSON.* commands.
+#![forbid(unsafe_code)]
+
+use command::family::Family;
+
+/// What Redis ships as the module `ReJSON`.
+pub static FAMILY: Family = Family {
+    module: "ReJSON",
+    version: 80200,
+    libraries: &["rejson.so", "librejson.so"],
+    categories: &[],
+    types: &[],
+    rows: &[],
+    handlers: &[],
+};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pages_hold() {
+        static ALL: &[&Family] = &[&FAMILY];
+        command::family::install(ALL);
+        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), commands::HANDLERS);
+    }
+}

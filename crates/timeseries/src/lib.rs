@@ -1,0 +1,27 @@
+//! Time series and the TS.* commands.
+#![forbid(unsafe_code)]
+
+use command::family::Family;
+
+/// What Redis ships as the module `timeseries`.
+pub static FAMILY: Family = Family {
+    module: "timeseries",
+    version: 80200,
+    libraries: &["redistimeseries.so"],
+    categories: &[],
+    types: &[],
+    rows: &[],
+    handlers: &[],
+};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pages_hold() {
+        static ALL: &[&Family] = &[&FAMILY];
+        command::family::install(ALL);
+        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), commands::HANDLERS);
+    }
+}
