@@ -57,7 +57,8 @@ impl Feed {
 impl Shard {
     /// Adds a subscriber, which first gets `Replaced` for each database that has keys.
     pub fn subscribe(&mut self, mut subscriber: impl Subscriber) {
-        for (db, content) in self.present().filter(|(db, content)| db.index() < self.databases() && !content.is_empty()) {
+        for (db, content) in self.present().filter(|(db, content)| db.index() < self.databases() && !content.is_empty())
+        {
             subscriber.apply(&Change::Replaced { db, slot: None, content });
         }
         self.feed.get_or_insert_default().subscribers.push(Box::new(subscriber));

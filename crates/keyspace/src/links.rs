@@ -35,8 +35,8 @@ impl Space<'_> {
                 && let PayloadMut::Value(Value::Extension(value)) = found.into_payload_mut()
             {
                 value.relink(from.bytes, to.bytes);
-                self.touch(&key);
             }
+            self.touch(&key);
         }
     }
 }

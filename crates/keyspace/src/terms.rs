@@ -118,7 +118,11 @@ impl Space<'_> {
             }
             let is_wanted = |view: View<'_>| view.type_name() == of.name && (obeys || !view.is_expired(now));
             let names = index.dbs[&db].keys(term);
-            found.extend(names.filter(|name| content.tables.find(&map.key(name)).map(View).is_some_and(is_wanted)).map(Box::from));
+            found.extend(
+                names
+                    .filter(|name| content.tables.find(&map.key(name)).map(View).is_some_and(is_wanted))
+                    .map(Box::from),
+            );
         }
         found.sort_unstable();
         found

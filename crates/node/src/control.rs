@@ -333,7 +333,7 @@ fn env_of(config: &Config) -> Env {
         limits,
         max_string: config.clients.proto_max_bulk_len as usize,
         max_memory: config.memory.maxmemory,
-        evicts: config.memory.maxmemory_policy != config::directives::MaxmemoryPolicy::Noeviction,
+        evicts: config.memory.maxmemory_policy != config::directives::memory::MaxmemoryPolicy::Noeviction,
         idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
         notify: config.events.notify_keyspace_events.bits(),
         databases: match config.cluster.enabled {

@@ -26,11 +26,15 @@ pub fn write(form: Form, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Resu
 }
 
 /// [`write`] for a key whose name some types store.
-pub fn write_for(form: Form, out: &mut Vec<u8>, subject: Subject<'_>, content: Payload<'_, Value>) -> Result<(), TooNew> {
+pub fn write_for(
+    form: Form,
+    out: &mut Vec<u8>,
+    subject: Subject<'_>,
+    content: Payload<'_, Value>,
+) -> Result<(), TooNew> {
     let start = out.len();
     // An array has one form, whoever is to read it.
-    let form =
-        if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
+    let form = if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
     form.typed(out, subject, content)?;
     seal(out, start, form.version_for(content));
     Ok(())

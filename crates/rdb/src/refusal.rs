@@ -39,7 +39,9 @@ impl Refusal {
         match self.error.damage {
             Damage::Signature => Remedy::OtherFile,
             Damage::Version(version) if Version(version).is_future() => Remedy::Relax,
-            Damage::Unsupported(_) | Damage::Module(_) | Damage::ModuleVersion(..) | Damage::ModuleNotes(_) => Remedy::LeaveOut,
+            Damage::Unsupported(_) | Damage::Module(_) | Damage::ModuleVersion(..) | Damage::ModuleNotes(_) => {
+                Remedy::LeaveOut
+            }
             Damage::Type(_) | Damage::Foreign(_) if self.is_foreign() => Remedy::AskWriter,
             Damage::FunctionPreRelease => Remedy::AskWriter,
             Damage::Checksum { .. } => Remedy::Unchecked,

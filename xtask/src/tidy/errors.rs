@@ -51,7 +51,10 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
         for source in &member.sources {
             let path = source.path.to_string_lossy();
             let is_home = |name: &&str| path.starts_with(&format!("crates/{name}/src/error"));
-            if is_home(&"resp") || super::layers::FAMILIES.iter().any(is_home) || ALLOWED.iter().any(|(file, _)| path == *file) {
+            if is_home(&"resp")
+                || super::layers::FAMILIES.iter().any(is_home)
+                || ALLOWED.iter().any(|(file, _)| path == *file)
+            {
                 continue;
             }
             for literal in source.literals.iter().filter(|l| is_error(&l.text)) {

@@ -15,11 +15,13 @@ pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     let mut payload = Vec::new();
     match ctx.space.find(&key) {
         None => ctx.reply.null(),
-        Some(view) => match dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()) {
-            Ok(()) => ctx.reply.bulk(&payload),
-            // No server is told to write versions that cannot hold what it holds.
-            Err(rdb::encode::TooNew) => ctx.reply.null(),
-        },
+        Some(view) => {
+            match dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()) {
+                Ok(()) => ctx.reply.bulk(&payload),
+                // No server is told to write versions that cannot hold what it holds.
+                Err(rdb::encode::TooNew) => ctx.reply.null(),
+            }
+        }
     }
     Ok(())
 }

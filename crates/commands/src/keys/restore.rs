@@ -238,14 +238,7 @@ mod tests {
         s.call(&[b"RESTORE", &b"b"[..], b"0", &payload, b"FREQ", b"100"]);
         let word = |s: &mut Keyspace, key: &[u8]| {
             let key = s.map.key(key);
-            let shard = s.map.of(key.hash);
-            let mut space = keyspace::Space::new(
-                s.map,
-                [(shard, &mut s.shards[shard.index()])].into_iter().collect(),
-                s.db,
-                keyspace::UnixMillis(s.now),
-            );
-            space.peek(&key).map(|view| view.access())
+            s.look(|space| space.peek(&key).map(|view| view.access()))
         };
         let now = (s.now / 1000) as u32 & 0xff_ffff;
         assert_eq!(word(&mut s, b"a"), Some(now - 1000));

@@ -7,10 +7,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use crate::{Action, Captures, Chain, Protocols, Spec, Step, collect, fill, matches, matches_unordered, same_list};
 use command::binding::Handlers;
-use crate::{
-    Action, Captures, Chain, Protocols, Spec, Step, collect, fill, matches, matches_unordered, same_list,
-};
 use e2e::{Reply, words};
 use keyspace::DbIndex;
 use resp::reply::Proto;

@@ -98,7 +98,11 @@ impl Executor<'_> {
     pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.lease.take(shards, &mut client.attempt);
         let server = self.server;
-        if taken == Taken::Yes && (follows_links(commands) || self.is_awaited(shards) || !server.frozen.is_empty() || !server.busy.queue.is_idle())
+        if taken == Taken::Yes
+            && (follows_links(commands)
+                || self.is_awaited(shards)
+                || !server.frozen.is_empty()
+                || !server.busy.queue.is_idle())
         {
             return self.mind_others(client, shards, commands);
         }
@@ -114,7 +118,9 @@ impl Executor<'_> {
         commands: &[(&Row, Args<'_>)],
     ) -> Taken {
         match self.lease.take(shards, &mut client.attempt) {
-            Taken::Yes if follows_links(commands) || self.is_awaited(shards) => self.take_wide(client, shards, commands),
+            Taken::Yes if follows_links(commands) || self.is_awaited(shards) => {
+                self.take_wide(client, shards, commands)
+            }
             taken => taken,
         }
     }

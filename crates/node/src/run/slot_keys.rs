@@ -344,7 +344,9 @@ fn log_restore(scratch: &mut Scratch, db: DbIndex, view: &View<'_>) {
     let mut payload = Vec::new();
     // Every value that can be held has a payload in the newest version.
     let subject = value::extension::Subject::stored(view.key());
-    if rdb::dump::write_for(Form { version: Version::NEWEST, compress: true }, &mut payload, subject, view.payload()).is_ok() {
+    if rdb::dump::write_for(Form { version: Version::NEWEST, compress: true }, &mut payload, subject, view.payload())
+        .is_ok()
+    {
         let at = number::int(view.expire().map_or(0, |at| at.0));
         scratch.log(db, &[b"RESTORE", view.key(), at.as_bytes(), &payload, b"ABSTTL", b"REPLACE"], false);
     }

@@ -140,7 +140,8 @@ pub(super) async fn write(
 /// Appends one `RESTORE`, unless its payload would exceed `limit` bytes.
 fn restore(out: &mut Vec<u8>, key: &[u8], content: Payload<'_, Value>, limit: usize) -> bool {
     let mut payload = Vec::new();
-    let fits = dump::write_for(Form::COMMON, &mut payload, value::extension::Subject::stored(key), content).is_ok() && payload.len() <= limit;
+    let fits = dump::write_for(Form::COMMON, &mut payload, value::extension::Subject::stored(key), content).is_ok()
+        && payload.len() <= limit;
     if fits {
         encode::command(out, &[&b"RESTORE"[..], key, b"0", &payload]);
     }

@@ -20,9 +20,9 @@ use crate::old::{Corrupt, ziplist, zipmap};
 use crate::read::{Reader, Step, Text};
 use crate::{Content, Damage, Kind};
 
+use fields::FieldsBuild;
 pub(crate) use skip::module as skip_module;
 use stream::StreamBuild;
-use fields::FieldsBuild;
 
 /// A collection that was read.
 #[derive(Debug)]
@@ -168,13 +168,11 @@ impl Build {
             | Kind::SET_LISTPACK => return Ok(Begun::Done(packed(kind, &reader.text()?, limits)?)),
             Kind::ARRAY => Self::Array { left: reader.length()?, array: array::begin(reader)? },
             _ if kind.is_stream() => Self::Stream(Box::new(StreamBuild::new(kind, reader.length()?))),
-            Kind::MODULE_2 => {
-                match FieldsBuild::new(reader.length()?) {
-                    Ok(build) => Self::Fields(build),
-                    Err(_) if skip => Self::Module,
-                    Err(damage) => return Err(damage.into()),
-                }
-            }
+            Kind::MODULE_2 => match FieldsBuild::new(reader.length()?) {
+                Ok(build) => Self::Fields(build),
+                Err(_) if skip => Self::Module,
+                Err(damage) => return Err(damage.into()),
+            },
             _ => return Err(Damage::Unsupported(kind).into()),
         };
         if build.announces_nothing() {

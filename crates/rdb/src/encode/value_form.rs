@@ -159,7 +159,14 @@ impl Form {
     }
 
     /// Appends the value after [`Form::begin_record`]. A table comes in one piece here; use [`Form::element`] for it.
-    pub async fn value_in_pieces(self, out: &mut Vec<u8>, subject: Subject<'_>, kind: Kind, value: &Value, pieces: &Pieces) {
+    pub async fn value_in_pieces(
+        self,
+        out: &mut Vec<u8>,
+        subject: Subject<'_>,
+        kind: Kind,
+        value: &Value,
+        pieces: &Pieces,
+    ) {
         match value {
             Value::Raw(raw) => self.long_item(out, Item::Bytes(raw.as_bytes()), pieces).await,
             Value::List(list) => match list.storage() {
@@ -178,7 +185,12 @@ impl Form {
     }
 
     /// Appends the type of a value and the value, as DUMP has them. O(value).
-    pub(crate) fn typed(self, out: &mut Vec<u8>, subject: Subject<'_>, content: Payload<'_, Value>) -> Result<(), TooNew> {
+    pub(crate) fn typed(
+        self,
+        out: &mut Vec<u8>,
+        subject: Subject<'_>,
+        content: Payload<'_, Value>,
+    ) -> Result<(), TooNew> {
         let kind = self.kind(content)?;
         out.push(kind.0);
         self.content(out, subject, kind, content);
