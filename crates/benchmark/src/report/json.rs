@@ -7,7 +7,7 @@
 //! ```
 
 use plaintext::json::printable;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::plan::Plan;
 use crate::run::Outcome;
@@ -16,28 +16,34 @@ pub fn object(plan: &Plan<'_>, outcome: &Outcome) -> String {
     let options = plan.options;
     let latencies = outcome.latencies.summary().columns().map(|(name, ms)| (name, fixed(ms, 3)));
     let steps = outcome.latencies.by_percentile();
-    let steps = steps
-        .iter()
-        .map(|step| json!({ "percent": fixed(step.percent, 3), "ms": fixed(step.ms, 3), "count": step.count }));
-    let report = json!({
-        "test": plan.title,
-        "requests": outcome.requests,
-        "seconds": fixed(outcome.elapsed.as_secs_f64(), 6),
-        "rps": fixed(outcome.requests_per_second(), 2),
-        "clients": options.clients,
-        "threads": options.threads,
-        "pipeline": options.pipeline,
-        "payload_bytes": plan.payload,
-        "keep_alive": options.keep_alive,
-        "latency_ms": Value::from_iter(latencies),
-        "distribution": Value::from_iter(steps),
+    let steps = steps.iter().map(|step| {
+        members([("percent", fixed(step.percent, 3)), ("ms", fixed(step.ms, 3)), ("count", step.count.to_string())])
     });
-    printable(&report.to_string()) + "\n"
+    let report = members([
+        ("test", json!(plan.title).to_string()),
+        ("requests", json!(outcome.requests).to_string()),
+        ("seconds", fixed(outcome.elapsed.as_secs_f64(), 6)),
+        ("rps", fixed(outcome.requests_per_second(), 2)),
+        ("clients", json!(options.clients).to_string()),
+        ("threads", json!(options.threads).to_string()),
+        ("pipeline", json!(options.pipeline).to_string()),
+        ("payload_bytes", json!(plan.payload).to_string()),
+        ("keep_alive", json!(options.keep_alive).to_string()),
+        ("latency_ms", members(latencies)),
+        ("distribution", format!("[{}]", steps.collect::<Vec<_>>().join(","))),
+    ]);
+    printable(&report) + "\n"
+}
+
+/// An object whose values are JSON text already. A `serde_json::Value` would drop the trailing zeros of decimals.
+fn members<'a>(members: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    let members: Vec<_> = members.into_iter().map(|(name, value)| format!("{}:{value}", json!(name))).collect();
+    format!("{{{}}}", members.join(","))
 }
 
 /// A number with exactly this many decimals.
-fn fixed(number: f64, decimals: usize) -> Value {
-    format!("{number:.decimals$}").parse().map_or(Value::Null, Value::Number)
+fn fixed(number: f64, decimals: usize) -> String {
+    if number.is_finite() { format!("{number:.decimals$}") } else { "null".to_owned() }
 }
 
 #[cfg(test)]
