@@ -1,5 +1,23 @@
-//! JSON documents and the JSON.* commands.
+//! JSON documents and the `JSON.*` commands.
+//!
+//! ```text
+//!   text ── parse ──► store ── print ──► text        the stored form: compact, and shared between clones
+//!                       ▲
+//!   commands ── path ───┘                            a path finds values, and a handler reads or edits them
+//! ```
+//!
+//! Every write is deterministic, so commands are propagated as they are.
 #![forbid(unsafe_code)]
+
+mod commands;
+mod document;
+mod error;
+pub mod hostile;
+mod parse;
+mod path;
+mod print;
+mod store;
+mod table;
 
 use command::family::Family;
 
@@ -8,10 +26,10 @@ pub static FAMILY: Family = Family {
     module: "ReJSON",
     version: 80200,
     libraries: &["rejson.so", "librejson.so"],
-    categories: &[],
-    types: &[],
-    rows: &[],
-    handlers: &[],
+    categories: &[(table::JSON, "json")],
+    types: &[&document::TYPE],
+    rows: &[table::ROWS],
+    handlers: &[commands::HANDLERS],
 };
 
 #[cfg(test)]
@@ -22,6 +40,6 @@ mod tests {
     fn the_pages_hold() {
         static ALL: &[&Family] = &[&FAMILY];
         command::family::install(ALL);
-        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), commands::HANDLERS);
+        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), ::commands::HANDLERS);
     }
 }

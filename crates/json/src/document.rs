@@ -1,0 +1,58 @@
+//! A document as the value of a key. In RDB files and `DUMP` payloads it is one string field: its compact JSON text.
+
+use structures::defrag::Defrag;
+use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
+
+use crate::parse::parse;
+use crate::print;
+use crate::store::{Footprint, Node};
+
+pub static TYPE: ValueType = ValueType {
+    name: "ReJSON-RL",
+    encoding: "raw",
+    singular: "a JSON document",
+    plural: "JSON documents",
+    format: Format::Module { version: 3, load: loader::<Document> },
+    capability: "json",
+    redis_since: (8, 0),
+    site: SitePolicy::WholeValue,
+    size: None,
+    sample: Sample {
+        create: &[r#"JSON.SET KEY $ '{"name":"Ada","visits":1,"score":1.0,"tags":["a",null,{"b":true}]}'"#],
+        change: &["JSON.NUMINCRBY KEY $.visits 1", "JSON.ARRAPPEND KEY $.tags 7", "JSON.SET KEY $.added false"],
+        read: &["JSON.GET KEY"],
+    },
+};
+
+/// The root of a document.
+#[derive(Clone, Debug)]
+pub struct Document(pub Node);
+
+impl DataType for Document {
+    fn descriptor() -> &'static ValueType {
+        &TYPE
+    }
+
+    fn memory(&self) -> usize {
+        self.0.memory()
+    }
+
+    fn elements(&self) -> usize {
+        self.0.get().children().map_or(1, |children| children.len())
+    }
+
+    async fn save(&self, out: &mut Writer<'_>) {
+        // The field starts with its length, so the whole text must exist first.
+        let text = print::compact(self.0.get());
+        out.long_string(&[&text]).await;
+    }
+
+    async fn load(input: &mut Reader) -> Result<Self, Invalid> {
+        let parsed = parse(&input.string().await?);
+        parsed.map(|parsed| Document(parsed.value)).map_err(|_| Invalid("JSON document that is malformed or nests too deeply"))
+    }
+
+    fn defrag(&mut self, defrag: &mut Defrag<'_>) {
+        defrag.each(self.0.units(), |defrag, unit| self.0.defrag(unit, defrag));
+    }
+}

@@ -1,0 +1,300 @@
+//! Finds the values that a path matches, in the order of RFC 9535.
+//!
+//! Recursive segments, repeated selectors and nested filters multiply the work, so a short path could run for hours. A [`Budget`]
+//! allows work in proportion to the document, which is all that a path needs unless it returns to the same values over and over.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use regex::{Regex, RegexBuilder};
+use resp::error::Error;
+use smallvec::SmallVec;
+
+use super::syntax::{Operand, Operator, Path, Query, Segment, Selector, Test};
+use crate::error;
+use crate::store::{Container, MAX_DEPTH, Numbers, Ref, View};
+
+/// The steps and matches that any document allows.
+const BASE_STEPS: usize = 4 << 20;
+const BASE_MATCHES: usize = 1 << 20;
+/// A filter may start again at the root, so the walk can nest deeper than the document.
+const MAX_NESTING: usize = 4 * MAX_DEPTH;
+
+const REGEX_BYTES: usize = 1 << 20;
+const REGEX_STEPS: usize = 2000;
+const CACHED_REGEXES: usize = 16;
+
+/// The positions of a value and its ancestors among their siblings, from the root down.
+pub type Location = SmallVec<[usize; 4]>;
+
+pub struct Match<'a> {
+    pub value: Ref<'a>,
+    pub location: Location,
+}
+
+/// The work that is left for the paths of one command in one document.
+pub struct Budget {
+    steps: usize,
+    matches: usize,
+}
+
+impl Budget {
+    /// For paths of `path_bytes` in all.
+    pub fn new(root: Ref<'_>, path_bytes: usize) -> Self {
+        // Every value takes at least a byte.
+        let values = root.memory();
+        Budget { steps: BASE_STEPS + values * (16 + path_bytes.min(240)), matches: BASE_MATCHES + values }
+    }
+
+    /// For a command that has succeeded before, on the primary or before a restart.
+    pub fn unlimited() -> Self {
+        Budget { steps: usize::MAX, matches: usize::MAX }
+    }
+}
+
+impl<'a> Path<'a> {
+    /// What a read returns: all matches of a JSONPath, or the first of a legacy path.
+    pub fn values(&'a self, root: Ref<'a>, budget: &mut Budget) -> Result<SmallVec<[Ref<'a>; 1]>, Error> {
+        let mut values = SmallVec::new();
+        Walk::run(&self.segments, root, budget, &mut |walk, value| {
+            walk.count_match()?;
+            values.push(value);
+            if self.is_legacy { Err(Halt::Enough) } else { Ok(()) }
+        })?;
+        Ok(values)
+    }
+
+    /// What a write changes: all matches.
+    pub fn matches(&'a self, root: Ref<'a>, budget: &mut Budget) -> Result<Vec<Match<'a>>, Error> {
+        locate(&self.segments, root, budget)
+    }
+
+    /// The matches of the path without its last segment.
+    pub fn parents(&'a self, root: Ref<'a>, budget: &mut Budget) -> Result<Vec<Match<'a>>, Error> {
+        self.segments.split_last().map_or(Ok(Vec::new()), |(_, parent)| locate(parent, root, budget))
+    }
+}
+
+fn locate<'a>(segments: &'a [Segment<'a>], root: Ref<'a>, budget: &mut Budget) -> Result<Vec<Match<'a>>, Error> {
+    let mut matches = Vec::new();
+    Walk::run(segments, root, budget, &mut |walk, value| {
+        walk.count_match()?;
+        walk.spend(walk.location.len())?;
+        matches.push(Match { value, location: Location::from_slice(&walk.location) });
+        Ok(())
+    })?;
+    Ok(matches)
+}
+
+/// Why a walk ends early.
+enum Halt {
+    Enough,
+    TooCostly,
+}
+
+type Found<'f, 'a> = dyn FnMut(&mut Walk<'a, '_>, Ref<'a>) -> Result<(), Halt> + 'f;
+
+/// The value of an operand.
+#[derive(Clone, Copy)]
+enum Term<'a> {
+    Nothing,
+    One(Ref<'a>),
+    Several,
+}
+
+struct Walk<'a, 'b> {
+    root: Ref<'a>,
+    budget: &'b mut Budget,
+    location: Location,
+    nesting: usize,
+    /// `None` for an invalid pattern.
+    regexes: BTreeMap<Vec<u8>, Option<Regex>>,
+}
+
+impl<'a> Walk<'a, '_> {
+    fn run(segments: &'a [Segment<'a>], root: Ref<'a>, budget: &mut Budget, found: &mut Found<'_, 'a>) -> Result<(), Error> {
+        let mut walk = Walk { root, budget, location: Location::new(), nesting: 0, regexes: BTreeMap::new() };
+        if let Err(Halt::TooCostly) = walk.follow(segments, root, found) { Err(error::TOO_COSTLY) } else { Ok(()) }
+    }
+
+    fn spend(&mut self, steps: usize) -> Result<(), Halt> {
+        self.budget.steps = self.budget.steps.checked_sub(steps).ok_or(Halt::TooCostly)?;
+        Ok(())
+    }
+
+    fn count_match(&mut self) -> Result<(), Halt> {
+        self.budget.matches = self.budget.matches.checked_sub(1).ok_or(Halt::TooCostly)?;
+        Ok(())
+    }
+
+    /// Runs `inner` one level deeper in the recursion.
+    fn nested<R>(&mut self, inner: impl FnOnce(&mut Self) -> Result<R, Halt>) -> Result<R, Halt> {
+        self.spend(1)?;
+        if self.nesting == MAX_NESTING {
+            return Err(Halt::TooCostly);
+        }
+        self.nesting += 1;
+        let result = inner(self);
+        self.nesting -= 1;
+        result
+    }
+
+    fn follow(&mut self, segments: &'a [Segment<'a>], value: Ref<'a>, found: &mut Found<'_, 'a>) -> Result<(), Halt> {
+        let Some((segment, rest)) = segments.split_first() else { return found(self, value) };
+        let (View::Array(children) | View::Object(children)) = value.view() else { return Ok(()) };
+        let is_array = matches!(value.view(), View::Array(_));
+        for selector in &segment.selectors {
+            self.spend(1)?;
+            match selector {
+                Selector::Name(name) if !is_array => {
+                    self.spend(name.len() / 64)?;
+                    self.enter_each(children.member(name).into_iter(), rest, found)?;
+                }
+                Selector::Index(index) if is_array => {
+                    let at = usize::try_from(if *index < 0 { index + children.len() as i64 } else { *index }).ok();
+                    self.enter_each(at.and_then(|at| Some((at, children.get(at)?))).into_iter(), rest, found)?;
+                }
+                Selector::Slice { start, end, step } if is_array => {
+                    self.enter_each(slice(children, *start, *end, *step), rest, found)?;
+                }
+                Selector::Wildcard => self.enter_each(positioned(children), rest, found)?,
+                Selector::Filter(test) => {
+                    for (at, child) in positioned(children) {
+                        if self.holds(test, child)? {
+                            self.enter_each(std::iter::once((at, child)), rest, found)?;
+                        }
+                    }
+                }
+                Selector::Name(_) | Selector::Index(_) | Selector::Slice { .. } => {}
+            }
+        }
+        if segment.is_recursive { self.enter_each(positioned(children), segments, found) } else { Ok(()) }
+    }
+
+    fn enter_each(
+        &mut self,
+        children: impl Iterator<Item = (usize, Ref<'a>)>,
+        segments: &'a [Segment<'a>],
+        found: &mut Found<'_, 'a>,
+    ) -> Result<(), Halt> {
+        for (at, child) in children {
+            self.location.push(at);
+            let result = self.nested(|walk| walk.follow(segments, child, found));
+            self.location.pop();
+            result?;
+        }
+        Ok(())
+    }
+
+    fn holds(&mut self, test: &'a Test<'a>, current: Ref<'a>) -> Result<bool, Halt> {
+        self.nested(|walk| match test {
+            Test::Any(parts) => walk.has_part(parts, true, current),
+            Test::All(parts) => Ok(!walk.has_part(parts, false, current)?),
+            Test::Not(inner) => Ok(!walk.holds(inner, current)?),
+            Test::Exists(query) => Ok(!matches!(walk.query(query, current)?, Term::Nothing)),
+            Test::Compare(left, operator, right) => {
+                let (left, right) = (walk.term(left, current)?, walk.term(right, current)?);
+                walk.compare(left, *operator, right)
+            }
+        })
+    }
+
+    /// Whether one of the tests has this outcome.
+    fn has_part(&mut self, parts: &'a [Test<'a>], outcome: bool, current: Ref<'a>) -> Result<bool, Halt> {
+        for part in parts {
+            if self.holds(part, current)? == outcome {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn term(&mut self, operand: &'a Operand<'a>, current: Ref<'a>) -> Result<Term<'a>, Halt> {
+        match operand {
+            Operand::Literal(value) => Ok(Term::One(value.get())),
+            Operand::Query(query) => self.query(query, current),
+        }
+    }
+
+    fn query(&mut self, query: &'a Query<'a>, current: Ref<'a>) -> Result<Term<'a>, Halt> {
+        let (start, mut term) = (if query.is_from_root { self.root } else { current }, Term::Nothing);
+        let outcome = self.follow(&query.segments, start, &mut |_, value| {
+            let Term::Nothing = term else { return Err(Halt::Enough) };
+            term = Term::One(value);
+            Ok(())
+        });
+        match outcome {
+            Ok(()) => Ok(term),
+            Err(Halt::Enough) => Ok(Term::Several),
+            Err(halt) => Err(halt),
+        }
+    }
+
+    fn compare(&mut self, left: Term<'a>, operator: Operator, right: Term<'a>) -> Result<bool, Halt> {
+        let order = match (left, right) {
+            (Term::One(text), Term::One(pattern)) if operator == Operator::Matches => return self.is_match(text, pattern),
+            (Term::One(left), Term::One(right)) => {
+                self.spend(left.memory().min(right.memory()) / 8)?;
+                match (left.view(), right.view()) {
+                    (View::Number(a), View::Number(b)) => Some(a.compare(b)),
+                    (View::String(a), View::String(b)) => {
+                        self.spend(left.length().max(right.length()) / 256)?;
+                        Some(a.bytes().cmp(&b.bytes()))
+                    }
+                    _ => left.equals(right, Numbers::ByValue).then_some(Ordering::Equal),
+                }
+            }
+            (Term::Nothing, Term::Nothing) => Some(Ordering::Equal),
+            _ => None,
+        };
+        Ok(match operator {
+            Operator::Equal => order.is_some_and(Ordering::is_eq),
+            Operator::NotEqual => !order.is_some_and(Ordering::is_eq),
+            Operator::Less => order.is_some_and(Ordering::is_lt),
+            Operator::LessOrEqual => order.is_some_and(Ordering::is_le),
+            Operator::Greater => order.is_some_and(Ordering::is_gt),
+            Operator::GreaterOrEqual => order.is_some_and(Ordering::is_ge),
+            Operator::Matches => false,
+        })
+    }
+
+    fn is_match(&mut self, text: Ref<'a>, pattern: Ref<'a>) -> Result<bool, Halt> {
+        self.spend(text.length() + pattern.length() / 8)?;
+        let (View::String(text), View::String(pattern)) = (text.view(), pattern.view()) else { return Ok(false) };
+        let pattern = pattern.bytes();
+        if !self.regexes.contains_key(&*pattern) {
+            self.spend(REGEX_STEPS + 64 * pattern.len())?;
+            if self.regexes.len() == CACHED_REGEXES {
+                self.regexes.pop_last();
+            }
+            let regex = RegexBuilder::new(&String::from_utf8_lossy(&pattern)).size_limit(REGEX_BYTES).build();
+            if let Err(regex::Error::CompiledTooBig(_)) = regex {
+                return Err(Halt::TooCostly);
+            }
+            self.regexes.insert(pattern.to_vec(), regex.ok());
+        }
+        Ok(self.regexes[&*pattern].as_ref().is_some_and(|regex| regex.is_match(&String::from_utf8_lossy(&text.bytes()))))
+    }
+}
+
+fn positioned(children: Container<'_>) -> impl Iterator<Item = (usize, Ref<'_>)> {
+    children.entries().map(|(_, child)| child).enumerate()
+}
+
+fn slice(elements: Container<'_>, start: Option<i64>, end: Option<i64>, step: i64) -> impl Iterator<Item = (usize, Ref<'_>)> {
+    let len = elements.len() as i64;
+    // Going backwards, -1 is the end before the first element.
+    let (low, high) = if step < 0 { (-1, len - 1) } else { (0, len) };
+    let bound = |index: i64| (if index < 0 { index + len } else { index }).clamp(low, high);
+    let (start, end) = if step < 0 {
+        (start.map_or(high, bound), end.map_or(low, bound))
+    } else {
+        (start.map_or(low, bound), end.map_or(high, bound))
+    };
+    let positions = std::iter::successors(Some(start), move |at| at.checked_add(step));
+    let mut consecutive = elements.entries_from(start.max(0) as usize);
+    positions.take_while(move |at| step != 0 && end.cmp(at) == step.cmp(&0)).map_while(move |at| {
+        let element = if step == 1 { consecutive.next()?.1 } else { elements.get(at as usize)? };
+        Some((at as usize, element))
+    })
+}
