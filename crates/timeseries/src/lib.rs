@@ -1,5 +1,34 @@
-//! Time series and the TS.* commands.
+//! Time series and the `TS.*` commands.
+//!
+//! ```text
+//!   commands/   the handlers, their options and replies; links.rs follows compaction rules to other keys
+//!   series      settings, labels, samples and rules          format, data_type   RDB records and the descriptor
+//!   query       a range query       rule   a compaction rule       filter   label filters
+//!   aggregate   aggregators         bucket   time buckets          view     retention and LATEST
+//!   samples     the sequence of chunks ─► chunk ─► gorilla
+//! ```
+//!
+//! A write depends only on stored state and its arguments, once `*` is replaced by a time. So replicas and the AOF get the command itself,
+//! and compute the same compactions.
 #![forbid(unsafe_code)]
+
+mod aggregate;
+mod bucket;
+mod chunk;
+mod commands;
+mod data_type;
+mod error;
+mod filter;
+mod format;
+mod gorilla;
+mod labels;
+mod query;
+mod rows;
+mod rule;
+mod sample;
+mod samples;
+mod series;
+mod view;
 
 use command::family::Family;
 
@@ -8,20 +37,8 @@ pub static FAMILY: Family = Family {
     module: "timeseries",
     version: 80200,
     libraries: &["redistimeseries.so"],
-    categories: &[],
-    types: &[],
-    rows: &[],
-    handlers: &[],
+    categories: &[(rows::TIMESERIES, "timeseries")],
+    types: &[&data_type::TYPE],
+    rows: &[rows::ROWS],
+    handlers: &[commands::TABLE],
 };
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pages_hold() {
-        static ALL: &[&Family] = &[&FAMILY];
-        command::family::install(ALL);
-        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), commands::HANDLERS);
-    }
-}

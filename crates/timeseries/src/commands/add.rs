@@ -1,0 +1,137 @@
+//! TS.ADD, TS.MADD, TS.INCRBY and TS.DECRBY. They are propagated with the server's time in place of `*`.
+
+use command::context::{Context, Done};
+use command::effects::class;
+use keyspace::{Expiry, Key};
+use resp::Error;
+use resp::error::common::wrong_arity;
+use structures::number::{self, parse_f64};
+use value::Value;
+
+use super::options::Options;
+use super::{links, words};
+use crate::error;
+use crate::sample::{DuplicatePolicy, Sample};
+use crate::series::Series;
+
+/// One write to a series.
+struct Write<'w> {
+    sample: Sample,
+    /// Whether the value is added to the last one.
+    is_relative: bool,
+    /// In place of the series' own policy.
+    policy: Option<DuplicatePolicy>,
+    /// How to create the series if the key does not exist.
+    options: Option<&'w Options<'w>>,
+    event: &'static str,
+}
+
+pub fn add(ctx: &mut Context<'_, '_>) -> Done {
+    let sample = sample_at(ctx, 2)?;
+    let options = Options::split(ctx, 4, Some("ON_DUPLICATE"))?;
+    let policy = options.own.map(|(_, word)| DuplicatePolicy::named(word).ok_or(error::POLICY)).transpose()?;
+    let time = store(
+        ctx,
+        &ctx.key(1),
+        Write { sample, is_relative: false, policy, options: Some(&options), event: "ts.add" },
+    )?;
+    if ctx.args.at(2) == b"*" {
+        propagate(ctx, |args, now| args[2] = now);
+    }
+    ctx.reply.integer(time as i64);
+    Ok(())
+}
+
+pub fn madd(ctx: &mut Context<'_, '_>) -> Done {
+    if ctx.args.len() % 3 != 1 {
+        return Err(wrong_arity(ctx.row.fullname).into());
+    }
+    ctx.reply.array(ctx.args.len() / 3);
+    for at in (1..ctx.args.len()).step_by(3) {
+        let write = |sample| Write { sample, is_relative: false, policy: None, options: None, event: "ts.add" };
+        match sample_at(ctx, at + 1).and_then(|sample| store(ctx, &ctx.key(at), write(sample))) {
+            Ok(time) => ctx.reply.integer(time as i64),
+            Err(error) => ctx.reply.error(&error),
+        }
+    }
+    if ctx.args.iter().skip(2).step_by(3).any(|time| time == b"*") {
+        propagate(ctx, |args, now| {
+            args.iter_mut().skip(2).step_by(3).filter(|time| **time == b"*").for_each(|time| *time = now)
+        });
+    }
+    Ok(())
+}
+
+pub fn incrby(ctx: &mut Context<'_, '_>) -> Done {
+    increase(ctx, 1.0, "ts.incrby")
+}
+
+pub fn decrby(ctx: &mut Context<'_, '_>) -> Done {
+    increase(ctx, -1.0, "ts.decrby")
+}
+
+fn increase(ctx: &mut Context<'_, '_>, sign: f64, event: &'static str) -> Done {
+    let amount = parse_f64(ctx.args.at(2)).filter(|amount| amount.is_finite()).ok_or(error::INCREMENT)?;
+    let options = Options::split(ctx, 3, Some("TIMESTAMP"))?;
+    let sample =
+        Sample { time: words::timestamp(ctx, options.own.map_or(&b"*"[..], |(_, word)| word))?, value: sign * amount };
+    let write =
+        Write { sample, is_relative: true, policy: Some(DuplicatePolicy::Last), options: Some(&options), event };
+    let time = store(ctx, &ctx.key(1), write)?;
+    match options.own {
+        Some((at, b"*")) => propagate(ctx, |args, now| args[at] = now),
+        Some(_) => {}
+        None => propagate(ctx, |args, now| drop(args.splice(3..3, [b"TIMESTAMP", now]))),
+    }
+    ctx.reply.integer(time as i64);
+    Ok(())
+}
+
+fn sample_at(ctx: &Context<'_, '_>, at: usize) -> Result<Sample, Error> {
+    let value = words::value(ctx.args.at(at + 1))?;
+    Ok(Sample { time: words::timestamp(ctx, ctx.args.at(at))?, value })
+}
+
+/// Returns the timestamp for the reply. After an error nothing has changed.
+fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, write: Write<'_>) -> Result<u64, Error> {
+    let Write { mut sample, is_relative, policy, options, event } = write;
+    let wrong_type = if is_relative { error::WRONG_TYPE } else { error::NOT_A_SERIES };
+    let mut series = match ctx.space.edit::<Series>(key).map_err(|_| wrong_type)? {
+        Some(series) => series,
+        None => {
+            let series = options.ok_or(error::NOT_A_SERIES)?.create()?;
+            ctx.space.insert_value(key, Value::extension(series), Expiry::None);
+            links::edit(ctx, key)?
+        }
+    };
+    if is_relative {
+        let last = series.samples().last().unwrap_or_default();
+        if sample.time < last.time {
+            return Err(error::BEFORE_LAST);
+        }
+        sample.value += last.value;
+    }
+    let policy = policy.unwrap_or(series.settings.policy());
+    if let Some(time) = series.ignores(sample, policy) {
+        // IGNORE does not apply to the destination of a rule.
+        let source = series.source.clone();
+        if links::incoming(ctx, key, source.as_deref()).is_none() {
+            return Ok(time);
+        }
+        series = links::edit(ctx, key)?;
+    }
+    let updates = series.add(sample, policy)?;
+    links::compact(ctx, key, &updates);
+    ctx.changed(key, class::MODULE, event, 1);
+    Ok(sample.time)
+}
+
+/// Propagates the command as `edit` changes it, which gets the time of the operation.
+fn propagate(ctx: &mut Context<'_, '_>, edit: impl for<'w> FnOnce(&mut Vec<&'w [u8]>, &'w [u8])) {
+    if ctx.effects.dirty > 0 && ctx.effects.is_logged() {
+        let now = number::int(ctx.now().0);
+        let mut args: Vec<&[u8]> = std::iter::once(ctx.logged_name()).chain(ctx.args.iter().skip(1)).collect();
+        edit(&mut args, now.as_bytes());
+        ctx.effects.rewrite(ctx.space.db, &args);
+    }
+}

@@ -1,0 +1,145 @@
+//! TS.MRANGE and TS.MREVRANGE.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use command::context::{Context, Done};
+use resp::error::common::{SYNTAX, wrong_arity};
+use resp::{Error, Reply};
+
+use super::range_options;
+use super::reply::{self, Shown};
+use super::select::{Selected, Selection};
+use super::words::{self, Words};
+use crate::aggregate::{Aggregator, State};
+use crate::error;
+use crate::labels::{Label, Labels};
+use crate::query::Query;
+use crate::sample::Sample;
+use crate::samples::Direction;
+
+pub fn mrange(ctx: &mut Context<'_, '_>) -> Done {
+    run(ctx, Direction::Forward)
+}
+
+pub fn mrevrange(ctx: &mut Context<'_, '_>) -> Done {
+    run(ctx, Direction::Reverse)
+}
+
+fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
+    let (mut selection, mut grouping, name) = (Selection::new(ctx)?, None, ctx.row.fullname);
+    let (query, with_latest) = range_options::parse(ctx, 1, direction, |word, words| {
+        if !words::is(word, "GROUPBY") {
+            return selection.take(word, words);
+        }
+        grouping = Some(Grouping::parse(words, name)?);
+        Ok(true)
+    })?;
+    let (selected, shown) = selection.run(ctx, with_latest)?;
+    range_options::check_size(ctx, &query, selected.iter().map(Selected::view))?;
+    match grouping {
+        Some(grouping) => grouping.answer(ctx.reply, &query, &selected, &shown),
+        None => answer_each(ctx.reply, &query, &selected, &shown),
+    }
+    Ok(())
+}
+
+fn answer_each(out: &mut Reply, query: &Query, selected: &[Selected], shown: &Shown<'_>) {
+    reply::entries(out, selected.len());
+    for one in selected {
+        if out.overflows() {
+            return;
+        }
+        reply::entry(out, &one.name, if out.is_resp3() { 3 } else { 2 });
+        reply::labels(out, &one.series.labels, shown);
+        let aggregator = query.aggregation.map(|aggregation| aggregation.aggregator.name().as_bytes());
+        metadata(out, "aggregators", aggregator.as_slice());
+        reply::range(out, query, one.view());
+    }
+}
+
+/// A named list that only RESP3 replies have.
+fn metadata(out: &mut Reply, name: &str, items: &[&[u8]]) {
+    if out.is_resp3() {
+        out.map(1);
+        out.bulk(name.as_bytes());
+        out.array(items.len());
+        items.iter().for_each(|item| out.bulk(item));
+    }
+}
+
+/// `GROUPBY label REDUCE reducer`.
+struct Grouping<'a> {
+    label: &'a [u8],
+    reducer: Aggregator,
+}
+
+impl<'a> Grouping<'a> {
+    fn parse(words: &mut Words<'a>, command: &str) -> Result<Self, Error> {
+        let (Some(label), Some(keyword), Some(reducer)) = (words.next(), words.next(), words.next()) else {
+            return Err(wrong_arity(command));
+        };
+        if !words::is(keyword, "REDUCE") {
+            return Err(SYNTAX);
+        }
+        match Aggregator::named(reducer) {
+            None | Some(Aggregator::First | Aggregator::Last | Aggregator::Twa) => Err(error::REDUCER),
+            Some(reducer) => Ok(Grouping { label, reducer }),
+        }
+    }
+
+    /// One entry for each value of the label. A series without the label is in no group.
+    fn answer(&self, out: &mut Reply, query: &Query, selected: &[Selected], shown: &Shown<'_>) {
+        let mut groups = BTreeMap::<&[u8], Vec<&Selected>>::new();
+        for one in selected {
+            if let Some(value) = one.series.labels.get(self.label) {
+                groups.entry(value).or_default().push(one);
+            }
+        }
+        reply::entries(out, groups.len());
+        for (value, members) in groups {
+            if out.overflows() {
+                return;
+            }
+            let (label, reducer) = (Label::new(self.label, value), self.reducer.name().as_bytes());
+            let sources: Vec<&[u8]> = members.iter().map(|member| &*member.name).collect();
+            reply::entry(out, label.term(), if out.is_resp3() { 4 } else { 2 });
+            let mut labels = vec![label];
+            if !out.is_resp3() {
+                labels.extend([Label::new(b"__reducer__", reducer), Label::new(b"__source__", &sources.join(&b','))]);
+            }
+            reply::labels(out, &Labels::from_iter(labels), shown);
+            metadata(out, "reducers", &[reducer]);
+            metadata(out, "sources", &sources);
+            let samples = self.reduce(query, &members);
+            out.array(samples.len());
+            samples.into_iter().for_each(|sample| reply::sample(out, sample));
+        }
+    }
+
+    /// Combines the results with the same timestamp. The NaN of an empty bucket is left out.
+    fn reduce(&self, query: &Query, members: &[&Selected]) -> Vec<Sample> {
+        let mut states = BTreeMap::<u64, Option<State>>::new();
+        for member in members {
+            query.run(member.view(), &mut |sample| {
+                match states.entry(sample.time).or_default() {
+                    _ if sample.value.is_nan() => {}
+                    Some(state) => state.add(sample),
+                    state => *state = Some(State::new(self.reducer, sample, None).centered()),
+                }
+                ControlFlow::Continue(())
+            });
+        }
+        let nothing = if self.reducer == Aggregator::Count { 0.0 } else { f64::NAN };
+        let results = states.into_iter().map(|(time, state)| Sample {
+            time,
+            value: state.map_or(nothing, |state| state.result(self.reducer, None)),
+        });
+        let count = usize::try_from(query.count).unwrap_or(usize::MAX);
+        if query.direction == Direction::Forward {
+            results.take(count).collect()
+        } else {
+            results.rev().take(count).collect()
+        }
+    }
+}

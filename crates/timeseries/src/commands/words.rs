@@ -1,0 +1,64 @@
+//! Reading arguments: keywords, timestamps and numbers.
+
+use std::iter::Peekable;
+use std::ops::RangeInclusive;
+
+use command::context::Context;
+use resp::Error;
+use structures::number::{parse_f64, parse_i64};
+
+use crate::aggregate::Aggregator;
+use crate::error;
+use crate::sample::MAX_TIME;
+
+/// The arguments that have not been read.
+pub type Words<'a> = Peekable<resp::args::Iter<'a>>;
+
+pub fn from<'a>(ctx: &Context<'a, '_>, index: usize) -> Words<'a> {
+    ctx.args.from(index).iter().peekable()
+}
+
+pub fn is(word: &[u8], keyword: &str) -> bool {
+    word.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+/// Which of the keywords a word is.
+pub fn keyword(word: &[u8], keywords: &[&'static str]) -> Option<&'static str> {
+    keywords.iter().copied().find(|keyword| is(word, keyword))
+}
+
+/// An integer that is not negative.
+pub fn natural(word: &[u8]) -> Option<u64> {
+    u64::try_from(parse_i64(word)?).ok()
+}
+
+/// The timestamp of a new sample; `*` is the time of the operation.
+pub fn timestamp(ctx: &Context<'_, '_>, word: &[u8]) -> Result<u64, Error> {
+    let time = if word == b"*" { ctx.now().0 } else { parse_i64(word).ok_or(error::TIMESTAMP)? };
+    u64::try_from(time).map_err(|_| error::NEGATIVE_TIMESTAMP)
+}
+
+pub fn time_range(from: &[u8], to: &[u8]) -> Result<RangeInclusive<u64>, Error> {
+    let from = if from == b"-" { 0 } else { natural(from).ok_or(error::FROM)? };
+    Ok(from..=if to == b"+" { MAX_TIME } else { natural(to).ok_or(error::TO)? })
+}
+
+/// The value of a sample: a finite number in JSON's syntax.
+pub fn value(word: &[u8]) -> Result<f64, Error> {
+    let digits = word.strip_prefix(b"-").unwrap_or(word);
+    let is_json = match digits.split_at(digits.iter().take_while(|byte| byte.is_ascii_digit()).count()) {
+        ([] | [b'0', _, ..], _) => false,
+        (_, [b'.', fraction @ ..]) => fraction.first().is_some_and(u8::is_ascii_digit),
+        _ => true,
+    };
+    // `parse_f64` refuses a number that rounds to zero.
+    let number = parse_f64(word).or_else(|| std::str::from_utf8(word).ok()?.parse().ok());
+    number.filter(|number| is_json && number.is_finite()).ok_or(error::VALUE)
+}
+
+/// The aggregator and the bucket duration after `AGGREGATION`.
+pub fn aggregation(words: &mut Words<'_>) -> Result<(Aggregator, u64), Error> {
+    let (name, duration) = words.next().zip(words.next().and_then(parse_i64)).ok_or(error::AGGREGATION)?;
+    let aggregator = Aggregator::named(name).ok_or(error::AGGREGATOR)?;
+    if duration > 0 { Ok((aggregator, duration as u64)) } else { Err(error::DURATION) }
+}
