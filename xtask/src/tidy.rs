@@ -3,6 +3,7 @@
 //! | rule | file |
 //! |---|---|
 //! | a crate uses only crates below it | `layers.rs` |
+//! | no core crate names a type or a command of a family | `core_names.rs` |
 //! | the modules of `node` form a strict order | `module_order.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
@@ -17,6 +18,7 @@
 //! A rule that must be broken is broken in one place: a row of the rule's own table of exceptions, with the reason.
 
 mod commands;
+mod core_names;
 mod dependencies;
 mod directives;
 mod errors;
@@ -73,6 +75,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     let members = members(root);
     let mut findings = Vec::new();
     layers::check(root, &members, &mut findings);
+    core_names::check(&members, &mut findings);
     dependencies::check(root, &members, &mut findings);
     module_order::check(&members, &mut findings);
     purity::check(&members, &mut findings);

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use config::directives::snapshot::RedisVersion;
+use discovery::Fields;
 use inspect::access::Access;
 use inspect::picture::Server;
 use inspect::text::{bytes, several, shell_word};
@@ -44,7 +45,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         if is_here(server) {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
-            findings.push(way_back(server));
+            findings.push(way_back(server, &modules(server, &request.access)));
         }
         findings.extend(owner(server));
     }
@@ -105,7 +106,7 @@ fn commands(server: &Server) -> Vec<Finding> {
     if !modules.is_empty() {
         findings.push(Finding::blocker(
             format!("{} has run module commands: {}", server.address, named(&modules)),
-            "Rubellite loads neither modules nor their data",
+            "Rubellite does not have these commands, and cannot load modules",
             "if the data are no longer needed, delete them, then CONFIG RESETSTAT",
         ));
     }
@@ -153,8 +154,16 @@ fn unix_socket(server: &Server, is_accepted: bool) -> Option<Finding> {
     })
 }
 
+/// The names of a server's modules; none if it does not say.
+fn modules(server: &Server, access: &Access) -> Vec<String> {
+    let Ok(list) = Link::open(access, &server.address).and_then(|mut link| link.ask(&["MODULE", "LIST"])) else {
+        return Vec::new();
+    };
+    list.as_array().unwrap_or_default().iter().map(|module| Fields::of_reply(module).text("name").to_owned()).collect()
+}
+
 /// Whether the old server can read Rubellite's files and replication stream.
-fn way_back(server: &Server) -> Finding {
+fn way_back(server: &Server, modules: &[String]) -> Finding {
     let (program, version) = server.program();
     let redis = RedisVersion::parse(version.as_bytes()).filter(|_| program == "Redis");
     if redis.is_some_and(|redis| redis < RedisVersion(7, 0)) {
@@ -170,7 +179,9 @@ fn way_back(server: &Server) -> Finding {
         Some(redis) => redis < *since,
         None => *at > 0 || RedisVersion::parse(version.as_bytes()) < Some(RedisVersion(9, 0)),
     };
-    let lacking: Vec<&str> = types.iter().enumerate().filter(lacks).map(|(_, (name, _))| *name).collect();
+    let mut lacking: Vec<&str> = types.iter().enumerate().filter(lacks).map(|(_, (name, _))| *name).collect();
+    let absent = command::family::all().filter(|family| redis.is_none() || !modules.iter().any(|it| it == family.module));
+    lacking.extend(absent.flat_map(|family| family.types).map(|of| of.plural));
     match lacking.is_empty() {
         true => Finding::ok(format!("Rubellite's files stay readable by {program} {version}")),
         false => Finding::warning(
@@ -273,13 +284,13 @@ mod tests {
     fn commands_that_are_not_here_are_named() {
         let mut server = Server::new(Address::tcp("h", 1), String::new());
         server.info = Fields::of_lines(
-            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_json.set:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
+            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_ft.search:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
              cmdstat_later:calls=3,rejected_calls=0,failed_calls=1",
         );
         let found: Vec<String> = commands(&server).into_iter().map(|finding| finding.what).collect();
         assert_eq!(
             found,
-            ["h:1 has run module commands: json.set", "h:1 has run commands that Rubellite does not have: later"]
+            ["h:1 has run module commands: ft.search", "h:1 has run commands that Rubellite does not have: later"]
         );
     }
 

@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 
 use client::{Address, Value};
 use inspect::text::shown_bytes;
+use rdb::{Acceptance, Content};
+use value::digest::Digest;
+use value::{Limits, ValueType};
 
 use crate::work::{Link, Work};
 
@@ -233,7 +236,7 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
         b"stream" => (&["XLEN", "K"], &["XRANGE", "K", "-", "+"]),
         b"array" => (&["ARCOUNT", "K"], &["ARSCAN", "K", "0", "18446744073709551614"]),
         b"vectorset" => (&["VCARD", "K"], &["VCARD", "K"]),
-        _ => return Ok(false),
+        other => return ValueType::named(other).map_or(Ok(false), |of| same_extension(old, ours, of, key, is_large)),
     };
     let words: Vec<&[u8]> = if is_large { length } else { read }
         .iter()
@@ -245,6 +248,32 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
     let same = if is_unordered { sorted(&theirs, width) == sorted(&mine, width) } else { theirs == mine };
     let has_groups = kind.as_bytes() == Some(b"stream");
     Ok(same && theirs.as_error().is_none() && (!has_groups || groups(old, key)? == groups(ours, key)?))
+}
+
+/// Compares values of a type that has a descriptor: by their decoded payloads, and then by replies. Equal content may be stored
+/// differently, for example in other chunks.
+fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], is_large: bool) -> Result<bool, String> {
+    if !is_large && digest(old, key)?.zip(digest(ours, key)?).is_some_and(|(theirs, mine)| theirs == mine) {
+        return Ok(true);
+    }
+    let size = of.size.map(|size| size.words.iter().map(|word| word.as_bytes()).chain([key]).collect());
+    let reads: Vec<Vec<&[u8]>> = of.sample.reads_of(key).filter(|_| !is_large).chain(size).collect();
+    for words in &reads {
+        let theirs = old.try_ask(words)?;
+        if theirs.as_error().is_some() || theirs != ours.try_ask(words)? {
+            return Ok(false);
+        }
+    }
+    Ok(is_large || !reads.is_empty())
+}
+
+fn digest(link: &mut Link, key: &[u8]) -> Result<Option<Digest>, String> {
+    let payload = link.ask(&[b"DUMP".as_slice(), key])?;
+    let content = rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
+    let Ok(Content::Value(value::Value::Extension(value))) = content else { return Ok(None) };
+    let mut digest = Digest::default();
+    value.digest(&mut digest);
+    Ok(Some(digest))
 }
 
 /// Members, or fields with their values, in an order of their own.

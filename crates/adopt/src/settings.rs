@@ -275,7 +275,7 @@ fn in_vain(name: &str) -> Option<Finding> {
     if name == "loadmodule" {
         return Some(Finding::warning(
             "the directive loadmodule",
-            "Rubellite does not load modules, so it is left out",
+            "Rubellite does not load modules, so it is left out; MODULE LIST shows those that are built in",
             "",
         ));
     }

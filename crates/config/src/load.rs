@@ -19,6 +19,8 @@
 //! Modules cannot be loaded. A `loadmodule` line without arguments is accepted if it names a module that is built in. Any other,
 //! and settings of modules (`name.setting`), stop the start instead of leaving a server without what its users rely on.
 
+use command::family::Family;
+
 use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
 use crate::reason::{self, Reason};
@@ -205,8 +207,9 @@ impl Loader<'_> {
             (b"sentinel", 0) => {}
             (b"sentinel", _) if self.mode == Mode::Sentinel => self.loaded.sentinel.push(line.clone()),
             (b"sentinel", _) => return Err(reason::NOT_SENTINEL),
-            (b"loadmodule", 1) if command::family::Family::of_library(&values[0]).is_some() => {}
-            (b"loadmodule", 1..) => return Err(reason::NO_MODULES),
+            (b"loadmodule", 1..) if Family::of_library(&values[0]).is_none() => return Err(reason::NO_MODULES),
+            (b"loadmodule", 1) => {}
+            (b"loadmodule", 2..) => return Err(reason::MODULE_ARGUMENTS),
             (name, _) if name.contains(&b'.') => return Err(reason::NO_MODULES),
             _ => return Err(unknown(name, &line.place)),
         }

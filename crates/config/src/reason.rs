@@ -59,6 +59,7 @@ pub const WRONG_NUMBER: Reason = Reason::fixed(wire::ARITY);
 pub const REPLICAOF_IN_CLUSTER: Reason = Reason::fixed("replicaof directive not allowed in cluster mode");
 pub const NOT_SENTINEL: Reason = Reason::fixed("sentinel directive while not in sentinel mode");
 pub const NO_MODULES: Reason = Reason::fixed("Modules are not supported");
+pub const MODULE_ARGUMENTS: Reason = Reason::fixed("This module is built in, and its arguments are not supported");
 pub const INCLUDE_TOO_DEEP: Reason = Reason::fixed("include directives are nested too deeply");
 /// For the caller, who knows the commands.
 pub const NO_SUCH_COMMAND: Reason = Reason::fixed("No such command in rename-command");

@@ -571,6 +571,11 @@ fn every_data_command_stands_before_the_court() {
     let known = flags(&mut server.connect());
     let groups = server.connect().run("COMMAND DOCS");
     let tried: BTreeSet<&str> = Workload::strict(0, |_| true).forms().iter().map(Form::name).collect();
+    // The commands of the built-in modules have their own crates' tests, and `e2e/tests/quick/types.rs`.
+    let modules = server.run("MODULE LIST");
+    let commands_of = |module: &Reply| server.run(&format!("COMMAND LIST FILTERBY MODULE {}", module.items()[1].text()));
+    let lists: Vec<Reply> = modules.items().iter().map(commands_of).collect();
+    let of_modules: BTreeSet<String> = lists.iter().flat_map(Reply::items).map(|it| it.text().to_uppercase()).collect();
     let not_of_keys = ["server", "scripting", "cluster"];
     for entry in groups.items().chunks_exact(2) {
         let name = entry[0].text().to_uppercase();
@@ -579,7 +584,7 @@ fn every_data_command_stands_before_the_court() {
             docs.iter().position(|word| word == "\"group\"").map(|at| docs[at + 1].trim_matches('"').to_string());
         let is_data = group.is_some_and(|group| !not_of_keys.contains(&group.as_str()));
         let touches_data = known.get(&name).is_some_and(|f| f.contains("write") || f.contains("readonly"));
-        let excused = NOT_IN_THE_WORKLOAD.iter().any(|(other, _)| *other == name);
+        let excused = of_modules.contains(&name) || NOT_IN_THE_WORKLOAD.iter().any(|(other, _)| *other == name);
         assert!(
             !(is_data && touches_data) || excused || tried.contains(name.as_str()),
             "{name} has no row in the workload"

@@ -62,11 +62,7 @@ impl Reader<'_> {
             "stream" => "XLEN",
             "vectorset" => "VCARD",
             "array" => "ARCOUNT",
-            _ => {
-                return Err(format!(
-                    "The type {kind} belongs to a module. Use the module's commands in Prompt to read it."
-                ));
-            }
+            _ => return self.parameters(kind),
         };
         let count = self.ask(count, &[])?.as_int().unwrap_or(0).max(0) as u64;
         let page = (ELEMENTS / (self.memory / count.max(1)).max(1)).clamp(1, PAGE as u64);
@@ -83,6 +79,19 @@ impl Reader<'_> {
         let groups = if has_groups { self.groups()? } else { Json::Null };
         let columns = Json::from_iter(columns.iter().copied());
         Ok(json!({ "count": count, "columns": columns, "rows": rows, "after": next, "groups": groups }))
+    }
+
+    /// For a type without a view of its own: the reply of its `INFO` command, such as `BF.INFO`.
+    fn parameters(&mut self, kind: &str) -> Result<Json, String> {
+        let prefix = ::value::ValueType::named(kind.as_bytes()).and_then(|of| of.sample.read.first()?.split_once('.'));
+        let Some((prefix, _)) = prefix else {
+            return Err(format!("The type {kind} belongs to a module. Use the module's commands in Prompt to read it."));
+        };
+        let reply = self.ask(&format!("{prefix}.INFO"), &[])?;
+        let shown = |value: &Value| value.as_int().map_or_else(|| cell(value), Json::from);
+        let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
+        let rows = Json::from_iter(pairs.map(|pair| vec![cell(&pair[0]), shown(&pair[1])]));
+        Ok(json!({ "count": null, "columns": ["parameter", "value"], "rows": rows, "after": null, "groups": null }))
     }
 
     /// The consumer groups of a stream; null if the user may not list them.

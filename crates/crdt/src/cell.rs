@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | string, hash, list | the bytes | except in lists |
 //! | set | nothing | no |
+//! | whole value | its `DUMP` payload | no |
 //! | sorted set | the score ([`score_bytes`]) | yes |
 
 use std::borrow::Cow;
@@ -111,6 +112,11 @@ impl Cell {
         self.writes.all().iter().map(|write| write.dot.born).max().unwrap_or_default()
     }
 
+    /// The values of its live writes.
+    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
+        self.writes.live().map(|write| &write.content[..])
+    }
+
     /// Whether the value that it shows includes increments.
     pub fn is_counter(&self) -> bool {
         self.counter.is_live()
@@ -144,11 +150,11 @@ impl Cell {
 
     /// Fails if a key of this kind cannot have this cell.
     pub(crate) fn check(&self, kind: Kind) -> Result<(), Malformed> {
-        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List))?;
+        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Whole))?;
         require(self.writes.live().all(|write| match kind {
             Kind::Set => write.content.is_empty(),
             Kind::SortedSet => score_of(&write.content).is_some(),
-            Kind::String | Kind::Hash | Kind::List => true,
+            Kind::String | Kind::Hash | Kind::List | Kind::Whole => true,
         }))
     }
 

@@ -36,6 +36,7 @@ impl<'a> Delta<'a> {
             let (name, cell) = (codec::bytes(input)?, Cell::decode(input)?);
             let (kind, element) = Kind::split_name(name).ok_or(Malformed)?;
             require(kind != Kind::List || position::is_valid(element))?;
+            require(kind != Kind::Whole || element.is_empty())?;
             require(!cell.is_empty() && elements.last().is_none_or(|(last, _)| *last < name))?;
             cell.check(kind)?;
             elements.push((name, cell));

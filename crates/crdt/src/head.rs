@@ -21,11 +21,13 @@ pub enum Kind {
     SortedSet = 3,
     /// A list.
     List = 4,
+    /// A value that is merged as a whole. It has one element, with an empty name, whose value is its `DUMP` payload.
+    Whole = 5,
 }
 
 impl Kind {
     fn of_byte(byte: u8) -> Option<Kind> {
-        [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::List].get(usize::from(byte)).copied()
+        [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::List, Kind::Whole].get(usize::from(byte)).copied()
     }
 
     /// The name of the cell of a field, a member or a list position.

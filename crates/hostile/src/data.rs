@@ -12,7 +12,7 @@ use command::registry::{Lookup, Mode, Registry};
 use keyspace::{DbIndex, Shard, ShardId, ShardMap, Space, UnixMillis};
 use resp::{OwnedArgs, Proto, Reply, Value};
 use structures::glob;
-use value::Limits;
+use value::{Limits, ValueType};
 
 use crate::{first_line, lines_of_words, one_reply};
 
@@ -63,10 +63,15 @@ pub fn restored(payload: &[u8]) {
         b"array" => {
             "ARINFO k FULL; ARSCAN k 0 999; AROP k 0 999 SUM; ARLASTITEMS k 3; ARINSERT k x; ARRING k 3 y; ARDEL k 0"
         }
-        _ => return,
+        b"none" => return,
+        _ => "TYPE k",
     };
     keyspace.run("MEMORY USAGE k; OBJECT ENCODING k; COPY k copy; SORT k ALPHA");
     keyspace.run(uses);
+    if let Some(ValueType { sample, .. }) = ValueType::named(&kind) {
+        let lines = [sample.read, sample.change, sample.read].concat().join("\n").replace("KEY", "k");
+        lines_of_words(lines.as_bytes()).for_each(|words| drop(keyspace.call(&words)));
+    }
     keyspace.restore_all();
 }
 

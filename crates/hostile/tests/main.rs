@@ -50,7 +50,7 @@ fn every_reader_survives_seeds_and_what_is_near_them() {
                 let seeds = seeds(target.name);
                 assert!(!seeds.is_empty(), "{} has no seeds", target.name);
                 for (path, seed) in &seeds {
-                    let outcome = std::panic::catch_unwind(|| (target.run)(seed));
+                    let outcome = std::panic::catch_unwind(|| hostile::run(target.name, seed));
                     assert!(outcome.is_ok(), "{}", path.display());
                 }
                 for n in first..first + copies as u64 {
@@ -60,7 +60,7 @@ fn every_reader_survives_seeds_and_what_is_near_them() {
                         let other = &seeds[random.random_range(0..seeds.len())].1;
                         change(&mut bytes, other, &mut random);
                     }
-                    let outcome = std::panic::catch_unwind(|| (target.run)(&bytes));
+                    let outcome = std::panic::catch_unwind(|| hostile::run(target.name, &bytes));
                     assert!(outcome.is_ok(), "{} copy {n}: b\"{}\"", target.name, bytes.escape_ascii());
                 }
             });

@@ -72,7 +72,8 @@ impl Shard {
         Some((found, &self.dbs[db.index()]))
     }
 
-    /// Reports the keys that have changed; an operation calls it when it commits. Keys that a long script holds wait for its end.
+    /// Reports the keys that have changed. An operation calls it when it commits, and a load after each piece of its file. Keys
+    /// that a long script holds wait for its end.
     #[inline]
     pub fn publish_changes(&mut self) {
         if self.feed.is_some() {

@@ -30,6 +30,11 @@ impl Space<'_> {
             if key.bytes == to.bytes || !self.holds(&key) || !self.alive(&key) {
                 continue;
             }
+            let mut links_back = false;
+            self.shard(&key).links(db, &key, |linked| links_back |= linked.bytes == from.bytes);
+            if !links_back {
+                continue;
+            }
             let (table, mut observers) = self.change(&key);
             if let Some(found) = table.find_mut(key.hash, key.bytes, &mut observers)
                 && let PayloadMut::Value(Value::Extension(value)) = found.into_payload_mut()

@@ -41,6 +41,11 @@ impl RdbFeatures {
         T::value_type().map_or(Self::STREAMS.when(TypeId::of::<T>() == TypeId::of::<Stream>()), Self::of_type)
     }
 
+    /// The set without those of `other`.
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
     /// The registered types in the set.
     pub fn types(self) -> impl Iterator<Item = &'static ValueType> {
         value::extension::types().iter().copied().filter(move |known| self.has(Self::of_type(known)))

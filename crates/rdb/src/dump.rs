@@ -54,7 +54,7 @@ pub fn is_of_redis_type(payload: &[u8]) -> bool {
 
 /// The registered module type that a payload claims to hold.
 pub fn module_type(payload: &[u8]) -> Option<&'static ValueType> {
-    let id = Reader::new(payload, 1).length().ok().filter(|_| Kind(payload[0]) == Kind::MODULE_2)?;
+    let id = Reader::new(payload.strip_prefix(&[Kind::MODULE_2.0])?, 0).length().ok()?;
     ValueType::named(module::name(id).as_bytes())
 }
 
@@ -79,13 +79,13 @@ pub fn read<'a>(
     read_within(payload, limits, acceptance, check_sum, usize::MAX)
 }
 
-/// [`read`] that refuses a module's string of more than `longest` bytes before it is decompressed.
+/// [`read`] that refuses a module's value before decompression adds more than `expansion` bytes to it.
 pub fn read_within<'a>(
     payload: &'a [u8],
     limits: &Limits,
     acceptance: Acceptance,
     check_sum: bool,
-    longest: usize,
+    expansion: usize,
 ) -> Result<Content<'a>, Refused> {
     let (body, version) = open(payload, acceptance, check_sum).ok_or(Refused::Seal)?;
     let refuse = |offset: usize, damage| Refused::Value(Error { offset: offset as u64, damage });
@@ -103,7 +103,7 @@ pub fn read_within<'a>(
         return Err(refuse(0, Damage::Type(byte)));
     }
     let mut reader = Reader::new(body, 1);
-    reader.longest_field = longest;
+    reader.expansion = expansion;
     let result = read_value(kind, &mut reader, limits);
     match result {
         Ok(content) if reader.at() == body.len() => Ok(content),

@@ -47,7 +47,7 @@ pub enum Damage {
     Invalid(&'static str),
     /// A value of a known module type in an encoding version that is not read.
     ModuleVersion(Box<str>, u16),
-    /// A compressed string of a module's value that would exceed the caller's limit.
+    /// A module's value whose compressed strings would exceed the caller's limit.
     TooLarge,
     /// A collection holds an element twice.
     Duplicate(Kind),
@@ -168,7 +168,7 @@ impl fmt::Display for Damage {
             Self::ModuleVersion(name, version) => {
                 write!(f, "Unsupported encoding version {version} of the module type '{name}'")
             }
-            Self::TooLarge => write!(f, "Module value with a string above proto-max-bulk-len"),
+            Self::TooLarge => write!(f, "Module value that is too large to decompress"),
             Self::Duplicate(kind) => write!(f, "Duplicate elements in a value of type {} ({})", kind.0, kind.name()),
             Self::Score(_) => write!(f, "Zset with NAN score detected"),
             Self::FieldExpiry => write!(f, "Hash field with an invalid expiry"),

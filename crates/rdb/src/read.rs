@@ -80,13 +80,13 @@ pub(crate) struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     mark: usize,
-    /// The most bytes of a string in the value of a module.
-    pub(crate) longest_field: usize,
+    /// The bytes that decompression may still add to the strings in the value of a module.
+    pub(crate) expansion: usize,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> Self {
-        Self { bytes, at, mark: at, longest_field: usize::MAX }
+        Self { bytes, at, mark: at, expansion: usize::MAX }
     }
 
     /// The bytes read so far.

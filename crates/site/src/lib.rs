@@ -40,6 +40,7 @@ mod site;
 mod upkeep;
 mod visible;
 mod walk;
+mod whole;
 
 pub use by_slot::BySlot;
 pub use editor::Notes;

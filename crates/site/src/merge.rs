@@ -21,7 +21,7 @@ use structures::number;
 
 use self::apply::Difference;
 use crate::editor::{Editor, Notes};
-use crate::{Site, record, shadow, visible};
+use crate::{Site, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
 pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
@@ -43,7 +43,8 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
         5 => Cow::Borrowed(ctx.args.at(4)),
         len => Cow::Owned((4..len).map(|at| ctx.args.at(at)).collect::<Vec<_>>().concat()),
     };
-    let delta = Delta::parse(&bytes).ok().filter(|_| is_selected).ok_or(error::site::MALFORMED)?;
+    let is_valid = |delta: &Delta<'_>| is_selected && whole::are_valid(delta, &ctx.env.limits);
+    let delta = Delta::parse(&bytes).ok().filter(is_valid).ok_or(error::site::MALFORMED)?;
     // Stamps far ahead are accepted. Links check the wall clocks, and a site whose clock was corrected still has such stamps:
     // refusing them would cut it off until the time has caught up.
     site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));

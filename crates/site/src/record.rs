@@ -47,7 +47,7 @@ pub(crate) fn read(handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
 
 /// Runs a write.
 pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
-    let Some(intent) = intent::of(ctx.row.fullname) else {
+    let Some(intent) = intent::of(ctx.row) else {
         return Err(error::site::unsupported(ctx.row.fullname).into());
     };
     let policy = ctx.space.on_expired;

@@ -9,6 +9,7 @@ use structures::entry::Payload;
 use value::Value;
 
 use crate::record::intent::split_fields;
+use crate::whole;
 
 /// The error for a command that a site does not support with these arguments.
 pub fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
@@ -21,8 +22,8 @@ pub fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
         "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" => true,
         "hsetex" => sets_field_ttl(args, 2),
         "hgetex" => sets_field_ttl(args, 1),
-        "restore" | "restore-asking" => args.get(3).and_then(<[u8]>::first).is_some_and(|it| is_unmergeable(Kind(*it))),
-        _ => row.group == Group::Stream || !row.value_types().is_empty(),
+        "restore" | "restore-asking" => args.get(3).is_some_and(is_unmergeable),
+        _ => row.group == Group::Stream || !row.value_types().iter().all(|of| whole::is_type(of)),
     };
     is_refused.then(|| error::site::unsupported(row.fullname))
 }
@@ -33,10 +34,13 @@ fn sets_field_ttl(args: &Args<'_>, width: usize) -> bool {
     (2..args.len()).any(|at| !fields.contains(&at) && is_ttl(args.at(at)))
 }
 
-/// Whether a `DUMP` payload of this type holds a stream, a vector set, an array or fields with a TTL.
-fn is_unmergeable(kind: Kind) -> bool {
-    kind.is_stream()
-        || matches!(kind, Kind::MODULE_2 | Kind::ARRAY | Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX)
+/// Whether a `DUMP` payload holds a stream, fields with a TTL, or an extension type that is not merged as a whole.
+fn is_unmergeable(payload: &[u8]) -> bool {
+    match payload.first().map(|byte| Kind(*byte)) {
+        Some(Kind::MODULE_2) => !rdb::dump::module_type(payload).is_some_and(whole::is_type),
+        Some(Kind::ARRAY | Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX) => true,
+        kind => kind.is_some_and(|kind| kind.is_stream()),
+    }
 }
 
 /// A key that a site cannot merge.
@@ -53,7 +57,9 @@ pub struct Unmergeable {
 impl Unmergeable {
     /// One such key of the shard. `O(keys)` only if the shard has had one.
     pub fn find(shard: &mut Shard) -> Option<Self> {
-        if RdbFeatures::among(std::iter::once(&mut *shard)) == RdbFeatures::NONE {
+        let features = RdbFeatures::among(std::iter::once(&mut *shard));
+        let mergeable = features.types().filter(|of| whole::is_type(of)).map(RdbFeatures::of_type);
+        if mergeable.fold(features, RdbFeatures::without) == RdbFeatures::NONE {
             return None;
         }
         shard.present().find_map(|(db, keys)| keys.views().find_map(|view| Self::of(db, &view)))
@@ -62,6 +68,7 @@ impl Unmergeable {
     pub(crate) fn of(db: DbIndex, view: &View<'_>) -> Option<Self> {
         let what = match view.payload() {
             Payload::Value(Value::Stream(_)) => "a stream",
+            Payload::Value(value) if whole::is_value(value) => return None,
             Payload::Value(Value::Extension(value)) => value.descriptor().singular,
             Payload::Value(Value::Hash(hash)) if hash.expiring() > 0 => "a hash with expiring fields",
             _ => return None,

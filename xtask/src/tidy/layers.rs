@@ -80,6 +80,11 @@ fn rank(name: &str) -> Option<usize> {
     LAYERS.iter().flat_map(|(_, crates)| crates.iter()).position(|&c| c == name)
 }
 
+/// Whether a crate is below the families.
+pub fn is_core(name: &str) -> bool {
+    rank(name).is_some_and(|own| Some(own) < rank(FAMILIES[0]))
+}
+
 fn are_strangers(one: &str, other: &str) -> bool {
     STRANGERS.iter().any(|group| group.contains(&one) && group.contains(&other))
 }

@@ -1,6 +1,6 @@
 //! The table from our own rows, for when there is no server to ask or it does not tell.
 
-use command::row::{Arg, ArgFlags, ArgKind};
+use command::row::{Arg, ArgFlags, ArgKind, Group, Row};
 
 use super::{Argument, CommandTable, Entry, Kind};
 use crate::hint;
@@ -9,7 +9,12 @@ impl CommandTable {
     /// All commands, or those that a server of this version has.
     pub fn built_in(version: Option<&str>) -> CommandTable {
         let mut table = CommandTable::default();
-        for row in command::table::rows().filter(|row| has(version, Some(row.since))) {
+        // A server's version says nothing about its modules.
+        let exists = |row: &&Row| match row.group {
+            Group::Family(_) => version.is_none(),
+            _ => has(version, Some(row.since)),
+        };
+        for row in command::table::rows().filter(exists) {
             let words: Vec<String> = row.fullname.split('|').map(str::to_uppercase).collect();
             let arguments = arguments(row.args, version);
             table.groups.insert(row.group.name().to_owned());

@@ -1,6 +1,7 @@
 //! `--bigkeys` and `--memkeys`: the largest key of each type, by elements or by memory.
 
 use client::Value;
+use value::ValueType;
 
 use super::{Walk, allow_reads_from_replica, ask_all, average, db_size, percent, quoted};
 use crate::failure::{Failure, fatal};
@@ -17,8 +18,8 @@ const PROGRESS_EVERY: u64 = 1_000_000;
 /// What was found of one type.
 pub(super) struct Type {
     pub name: String,
-    /// The command that counts elements; modules' types have none.
-    size_command: Option<&'static str>,
+    /// The command that counts elements; some types of modules have none.
+    size_command: Option<&'static [&'static str]>,
     pub unit: &'static str,
     keys: u64,
     total: u64,
@@ -27,7 +28,7 @@ pub(super) struct Type {
 }
 
 impl Type {
-    fn new(name: &str, size_command: Option<&'static str>, unit: &'static str) -> Self {
+    fn new(name: &str, size_command: Option<&'static [&'static str]>, unit: &'static str) -> Self {
         Type { name: name.to_owned(), size_command, unit, keys: 0, total: 0, biggest: 0, biggest_key: None }
     }
 
@@ -40,12 +41,12 @@ impl Type {
 /// In the order in which the peers report them.
 pub(super) fn known_types() -> Vec<Type> {
     vec![
-        Type::new("list", Some("LLEN"), "items"),
-        Type::new("hash", Some("HLEN"), "fields"),
-        Type::new("stream", Some("XLEN"), "entries"),
-        Type::new("string", Some("STRLEN"), "bytes"),
-        Type::new("set", Some("SCARD"), "members"),
-        Type::new("zset", Some("ZCARD"), "members"),
+        Type::new("list", Some(&["LLEN"]), "items"),
+        Type::new("hash", Some(&["HLEN"]), "fields"),
+        Type::new("stream", Some(&["XLEN"]), "entries"),
+        Type::new("string", Some(&["STRLEN"]), "bytes"),
+        Type::new("set", Some(&["SCARD"]), "members"),
+        Type::new("zset", Some(&["ZCARD"]), "members"),
     ]
 }
 
@@ -152,9 +153,9 @@ pub(super) fn key_types(
             None if name == "none" => None,
             None => {
                 // What not all peers have gets a line only where it is found.
-                types.push(match &*name {
-                    "array" => Type::new(&name, Some("ARCOUNT"), "elements"),
-                    _ => Type::new(&name, None, "?"),
+                types.push(match ValueType::named(name.as_bytes()).and_then(|known| known.size) {
+                    Some(size) => Type::new(&name, Some(size.words), size.unit),
+                    None => Type::new(&name, None, "?"),
                 });
                 Some(types.len() - 1)
             }
@@ -174,7 +175,7 @@ pub(super) fn key_sizes(
     let command_for = |key: &[u8], index: Option<usize>| -> Option<Vec<Vec<u8>>> {
         let kind = &types[index?];
         Some(match size {
-            KeySize::Elements => vec![kind.size_command?.into(), key.to_vec()],
+            KeySize::Elements => kind.size_command?.iter().map(|word| word.as_bytes()).chain([key]).map(Vec::from).collect(),
             KeySize::Memory(None) => vec![b"MEMORY".to_vec(), b"USAGE".to_vec(), key.to_vec()],
             KeySize::Memory(Some(samples)) => vec![
                 b"MEMORY".to_vec(),

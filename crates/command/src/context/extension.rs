@@ -24,21 +24,28 @@ impl std::fmt::Debug for Readable {
 }
 
 impl Context<'_, '_> {
-    /// Whether a value, or a reply, of so many bytes may be allocated: the limits are `proto-max-bulk-len` and `maxmemory`.
-    /// A command from the primary or the AOF has none.
-    pub fn check_allocation(&self, bytes: usize) -> Result<(), Error> {
+    /// The most bytes that a value, or a reply, may take: the limits are `proto-max-bulk-len` and `maxmemory`. A command from the
+    /// primary or the AOF has none.
+    pub fn allocation_limit(&self) -> usize {
         let env = self.env;
         if env.obey {
-            return Ok(());
+            return usize::MAX;
         }
-        if bytes > env.max_string {
-            return Err(error::keys::VALUE_TOO_LARGE);
-        }
-        if bytes < LARGE_ALLOCATION || env.max_memory == 0 {
-            return Ok(());
+        if env.max_memory == 0 {
+            return env.max_string;
         }
         let used = if env.evicts { 0 } else { self.space.declared_memory() };
-        if used.saturating_add(bytes as u64) > env.max_memory { Err(error::common::OOM) } else { Ok(()) }
+        let room = usize::try_from(env.max_memory.saturating_sub(used)).unwrap_or(usize::MAX);
+        env.max_string.min(room.max(LARGE_ALLOCATION))
+    }
+
+    /// Fails if so many bytes exceed [`Context::allocation_limit`].
+    pub fn check_allocation(&self, bytes: usize) -> Result<(), Error> {
+        match bytes {
+            _ if bytes <= LARGE_ALLOCATION.min(self.env.max_string) || bytes <= self.allocation_limit() => Ok(()),
+            _ if bytes > self.env.max_string => Err(error::keys::VALUE_TOO_LARGE),
+            _ => Err(error::common::OOM),
+        }
     }
 
     /// A key that the value of one of the command's keys links to, for a command with `Traits::FOLLOWS_LINKS`. It is then used like

@@ -42,14 +42,14 @@ pub static ROWS: &[Row] = &[
         .permit(Permit::Debug)
         .syscmd(),
     Row::new("module", Group::Server, "4.0.0", -2)
-        .summary("Module commands (modules are not supported)")
+        .summary("Module commands (modules cannot be loaded)")
         .complexity("Depends on the subcommand."),
     Row::new("module|help", Group::Server, "5.0.0", 2)
         .summary("List the subcommands and their syntax")
         .complexity("O(1)")
         .flags(&[F::LOADING, F::STALE]),
     Row::new("module|list", Group::Server, "4.0.0", 2)
-        .summary("List the loaded modules (always empty)")
+        .summary("List the built-in modules")
         .complexity("O(N), N = loaded modules.")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .tips(&["nondeterministic_output_order"]),

@@ -64,5 +64,5 @@ section! {
     enable_debug_command: DebugCommand = DebugCommand::Restricted => "enable-debug-command", choice(), [immutable];
     /// Which clients may use `MODULE`.
     enable_module_command: ProtectedAction = ProtectedAction::No => "enable-module-command", choice(), [immutable],
-        accepted "Modules are not supported.";
+        accepted "Modules cannot be loaded.";
 }

@@ -122,7 +122,7 @@ section! {
     rdbchecksum: bool = true => "rdbchecksum", YES_NO, [immutable];
     /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of an unknown version.
     rdb_version_check: RdbVersionCheck = RdbVersionCheck::Strict => "rdb-version-check", choice();
-    /// Whether to reject an RDB file that contains module data, or load it without those keys.
+    /// Whether to reject an RDB file that contains data of an unsupported module, or load it without those keys.
     rdb_unsupported_data: UnsupportedData = UnsupportedData::Refuse => "rdb-unsupported-data", choice();
     /// Which server must be able to read RDB files and `DUMP` payloads where the formats differ. `redis-7.0` also writes
     /// streams in that version's format; `redis-8.8` also uses its stream commands in replication. If it is not set, data

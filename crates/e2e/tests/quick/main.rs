@@ -49,5 +49,6 @@ mod tls;
 mod told;
 mod topology;
 mod tutorial;
+mod types;
 mod vectors;
 mod waiting;

@@ -46,7 +46,7 @@ mod tests {
     use crate::testing::Node;
 
     #[test]
-    fn there_are_no_modules() {
+    fn modules_cannot_be_loaded() {
         let mut node = Node::start("");
         let client = node.connect();
         assert_eq!(node.say(client, "MODULE LIST"), "*0\r\n");

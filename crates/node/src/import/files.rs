@@ -139,6 +139,8 @@ impl Importer for Files<'_, '_> {
     }
 
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
+        // A load commits no operation.
+        self.executor.lease.all_shards().for_each(|shard| shard.publish_changes());
         if let Lock::Held(_) = self.lock {
             return Ok(());
         }

@@ -5,7 +5,7 @@
 use super::Page;
 
 const SLOTS: &str = "Not counted separately. `CLIENT LIST` shows the traffic of a running slot migration.";
-const MODULES: &str = "Modules are not supported.";
+const MODULES: &str = "Modules cannot be loaded.";
 const THREADS: &str = "Every thread reads, executes and writes for its own clients.";
 const REPLIES: &str = "Reply buffers are not resized periodically.";
 

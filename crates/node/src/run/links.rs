@@ -9,6 +9,7 @@ use command::traits::Traits;
 use keyspace::{DbIndex, Key};
 use resp::args::Args;
 
+use super::conflicts::{Hashes, hashes_of};
 use super::{Executor, Shards};
 
 /// Whether any of the commands follows links.
@@ -31,6 +32,13 @@ impl Executor<'_> {
                 databases.iter().for_each(|db| shard.links(*db, &key, |linked| report(*db, linked)));
             }
         }
+    }
+
+    /// The keys that a command names, and those that it reaches through them. The shards of the former are locked.
+    pub(super) fn used_keys(&self, db: DbIndex, row: &Row, args: Args<'_>) -> Hashes {
+        let mut keys: Hashes = hashes_of(self.server.engine.map, row, args).collect();
+        self.links(db, &[(row, args)], |_, linked| keys.push(linked.hash));
+        keys
     }
 
     /// Adds the shards of linked keys. Returns whether one of them is not locked yet.

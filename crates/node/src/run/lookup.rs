@@ -31,9 +31,9 @@ impl Executor<'_> {
     }
 }
 
-/// The prefix of a command that belongs to a well-known Redis module: `JSON` for `json.set`.
+/// The prefix of a command that belongs to a well-known Redis module which is not built in: `FT` for `ft.search`.
 fn module_prefix(name: &[u8]) -> Option<&'static str> {
-    const PREFIXES: [&str; 9] = ["JSON", "FT", "BF", "CF", "CMS", "TOPK", "TDIGEST", "TS", "GRAPH"];
+    const PREFIXES: [&str; 2] = ["FT", "GRAPH"];
     let prefix = &name[..name.iter().position(|byte| *byte == b'.')?];
     PREFIXES.into_iter().find(|known| prefix.eq_ignore_ascii_case(known.as_bytes()))
 }

@@ -57,6 +57,8 @@ pub(crate) mod durability;
 pub mod eviction;
 mod executor;
 mod fast_path;
+#[cfg(test)]
+mod feed_tests;
 mod fieldsets;
 mod file_input;
 pub mod hooks;

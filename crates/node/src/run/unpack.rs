@@ -40,10 +40,11 @@ impl Executor<'_> {
         let done = unpacked.clone();
         let acceptance = if env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
         let (payload, limits, check_sum) = (payload.to_vec(), env.limits, !env.skip_checksum);
-        let longest = env.max_string;
+        // Beyond this the command decides, because it knows how much memory is free.
+        let expansion = if env.max_memory == 0 { env.max_string } else { env.max_string.min(payload.len() * 4) };
         let (mailbox, client) = (self.server.clients.mailboxes[self.me].clone(), client.id());
         self.server.host.elsewhere(Box::new(move || {
-            let value = match dump::read_within(&payload, &limits, acceptance, check_sum, longest) {
+            let value = match dump::read_within(&payload, &limits, acceptance, check_sum, expansion) {
                 Ok(Content::Value(value)) => Some(value),
                 // What is wrong with it, the command finds out itself.
                 _ => None,

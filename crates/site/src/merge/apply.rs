@@ -11,6 +11,7 @@ use structures::number;
 use value::{Hash, Set, Value, Zset};
 
 use super::list;
+use crate::whole;
 
 const KIND_FITS: &str = "a key of another kind is deleted first";
 
@@ -39,6 +40,8 @@ impl<'d> Difference<'d> {
             Kind::Set => (class::SET, "sadd", "srem"),
             Kind::SortedSet => (class::ZSET, "zadd", "zrem"),
             Kind::List => return list::apply(ctx, key, written, removed),
+            Kind::Whole if !removed.is_empty() => return delete(ctx, key),
+            Kind::Whole => return written.iter().for_each(|(_, payload)| restore(ctx, key, payload)),
         };
         if !written.is_empty() {
             put(ctx, key, kind, &written);
@@ -96,6 +99,10 @@ pub(crate) fn journal_value(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
             words.extend(zset.iter().flat_map(|it| [number::double(it.1).as_bytes().to_vec(), it.0.to_vec()]));
             "zadd"
         }
+        Payload::Value(value) if whole::is_value(value) => {
+            words.extend([b"0".to_vec()].into_iter().chain(whole::encode(value)));
+            "restore"
+        }
         _ => {
             words.extend(view.string().map(|string| string.to_vec()));
             "set"
@@ -136,6 +143,7 @@ pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: 
             journal(ctx, "zadd", key, words.iter().flat_map(|(score, member)| [score.as_bytes(), member]));
         }
         Kind::List => unreachable!("list elements have positions"),
+        Kind::Whole => unreachable!("a whole value is restored"),
     }
 }
 
@@ -156,6 +164,19 @@ fn remove(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, elements: &[&[u8
         }),
     };
     remaining == Some(0)
+}
+
+/// Replaces a whole value, and keeps its deadline.
+fn restore(ctx: &mut Context<'_, '_>, key: &Key<'_>, payload: &[u8]) {
+    // A message is validated before it is merged, so only an altered file can have left such a payload in the shadow.
+    let Some(value) = whole::decode(payload, &ctx.env.limits) else { return };
+    let deadline = ctx.space.stored(key).and_then(|view| view.expire());
+    ctx.space.insert_value(key, value, Expiry::Keep);
+    journal(ctx, "restore", key, [b"0", payload, b"replace"]);
+    if let Some(at) = deadline {
+        journal(ctx, "pexpireat", key, [number::int(at.0).as_bytes()]);
+    }
+    ctx.changed(key, class::GENERIC, "restore", 1);
 }
 
 pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8>, is_counter: bool) {

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::ops::{ControlFlow, Range};
 
+use command::row::Row;
 use crdt::Kind;
 use keyspace::View;
 use resp::args::Args;
@@ -14,7 +15,7 @@ use value::{End, LexBound, List, ScoreBound, Zset};
 
 use super::edit::{Edit, Names};
 use super::list::ListEdit;
-use crate::visible;
+use crate::{visible, whole};
 
 /// A command, and one of its keys before it runs.
 pub(super) struct Request<'a, 'v> {
@@ -27,8 +28,8 @@ pub(super) struct Request<'a, 'v> {
 pub(super) type Intent = for<'a> fn(&Request<'a, '_>) -> Edit<'a>;
 
 /// The intent of a write command; `None` if a site does not support it.
-pub(super) fn of(command: &str) -> Option<Intent> {
-    Some(match command {
+pub(super) fn of(row: &Row) -> Option<Intent> {
+    Some(match row.fullname {
         "set" | "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "msetex" | "bitop" => |_| Edit::Replace,
         "rename" | "renamenx" | "copy" | "move" | "restore" | "restore-asking" | "sort" | "himport|set" => {
             |_| Edit::Replace
@@ -79,6 +80,8 @@ pub(super) fn of(command: &str) -> Option<Intent> {
             it.edit_list(|list| Some(ListEdit::Insert(*it.find(list, 1).first()? + usize::from(it.is(2, "after")))))
         },
         "lrem" => |it| it.edit_list(|list| Some(ListEdit::Remove(it.find(list, it.number(2)?)))),
+
+        _ if whole::is_command(row) => |_| Edit::Write(Names::from_iter([Cow::Borrowed(whole::ELEMENT)])),
         _ => return None,
     })
 }
@@ -193,7 +196,7 @@ mod tests {
             command::table::rows().filter(|row| row.has(Flags::WRITE) && commands::find(row.fullname).is_some());
         for row in writes {
             let is_refused = crate::refusal(row, &OwnedArgs::from_slices(&[row.name()]).as_args()).is_some();
-            assert_ne!(super::of(row.fullname).is_some(), is_refused, "{}", row.fullname);
+            assert_ne!(super::of(row).is_some(), is_refused, "{}", row.fullname);
         }
     }
 }

@@ -68,8 +68,17 @@ pub struct Sample {
     pub create: &'static [&'static str],
     /// Change that value. They succeed however often they are repeated, and the first run changes the replies to `read`.
     pub change: &'static [&'static str],
-    /// Show its content. The replies depend on nothing else, and the console shows them for a key of the type.
+    /// Show its content. The replies depend on nothing else. `rubellite adopt` compares them if two payloads differ.
     pub read: &'static [&'static str],
+}
+
+impl Sample {
+    /// The words of those commands of `read` that name no further key, for any key of the type.
+    pub fn reads_of<'k>(&self, key: &'k [u8]) -> impl Iterator<Item = Vec<&'k [u8]>> + use<'k> {
+        let word = move |word: &'static str| if word == "KEY" { key } else { word.as_bytes() };
+        let is_plain = |line: &&&str| !line.contains("KEY:") && !line.contains(['"', '\'']);
+        self.read.iter().filter(is_plain).map(move |line| line.split(' ').map(word).collect())
+    }
 }
 
 impl ValueType {

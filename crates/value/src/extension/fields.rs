@@ -152,7 +152,7 @@ impl Reader {
         if let Field::Double(number) = self.next().await { Ok(number) } else { Err(Invalid::LAYOUT) }
     }
 
-    /// Reads a string. In a client's `RESTORE`, one above `proto-max-bulk-len` is refused before it is allocated.
+    /// Reads a string. In a client's `RESTORE`, all strings together are decompressed only within `Context::allocation_limit`.
     pub async fn string(&mut self) -> Result<Vec<u8>, Invalid> {
         if let Field::String(bytes) = self.next().await { Ok(bytes) } else { Err(Invalid::LAYOUT) }
     }

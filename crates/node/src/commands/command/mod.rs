@@ -6,6 +6,7 @@
 mod describe;
 mod docs;
 
+use command::family::{self, Family};
 use command::registry::{Lookup, Registry, RowId};
 use command::row::{Categories, Flags, Row};
 use resp::error;
@@ -121,8 +122,7 @@ fn docs(call: &mut Call<'_, '_>) -> Done {
 /// What COMMAND LIST leaves out.
 enum ListFilter<'a> {
     None,
-    /// There are no modules.
-    Module,
+    Module(Option<&'static Family>),
     Category(Option<Categories>),
     Pattern(&'a [u8]),
 }
@@ -131,7 +131,8 @@ impl ListFilter<'_> {
     fn matches(&self, row: &Row) -> bool {
         match self {
             ListFilter::None => true,
-            ListFilter::Module | ListFilter::Category(None) => false,
+            ListFilter::Module(None) | ListFilter::Category(None) => false,
+            ListFilter::Module(Some(family)) => family.rows().any(|own| own.fullname == row.fullname),
             ListFilter::Category(Some(category)) => row.acl().contains(*category),
             ListFilter::Pattern(pattern) => glob::matches_nocase(pattern, row.fullname.as_bytes()),
         }
@@ -144,7 +145,7 @@ fn list(call: &mut Call<'_, '_>) -> Done {
         5 if call.args.at(2).eq_ignore_ascii_case(b"filterby") => {
             let value = call.args.at(4);
             match call.args.at(3).to_ascii_lowercase().as_slice() {
-                b"module" => ListFilter::Module,
+                b"module" => ListFilter::Module(family::all().find(|family| family.module.as_bytes() == value)),
                 b"aclcat" => ListFilter::Category(Categories::by_name(value)),
                 b"pattern" => ListFilter::Pattern(value),
                 _ => return Err(error::common::SYNTAX),

@@ -21,8 +21,7 @@ impl Calls<'_, '_> {
     /// The script has taken the shards of this command after its start.
     pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>) {
         let (map, me) = (self.executor.server.engine.map, self.client.id());
-        for at in ready.row.keys_of(&ready.args).into_iter().flatten() {
-            let hash = map.key(ready.args.at(at.index as usize)).hash;
+        for hash in self.executor.used_keys(self.client.db, ready.row, ready.args) {
             if let Some(shard) = self.executor.lease.shard_mut(map.of(hash))
                 && shard.kept.keeper(hash) != Some(me)
             {

@@ -60,8 +60,8 @@ pub(super) struct Keeping {
 }
 
 impl Keeping {
-    fn note(&mut self, map: ShardMap, row: &Row, args: &Args<'_>) {
-        for hash in hashes_of(map, row, *args) {
+    fn note(&mut self, map: ShardMap, keys: impl IntoIterator<Item = u64>) {
+        for hash in keys {
             if self.fresh.last() != Some(&hash) {
                 self.fresh.push(hash);
                 self.noted += 1;
@@ -80,7 +80,7 @@ impl Calls<'_, '_> {
         if !self.is_final && !is_alone && self.executor.scripts.beside == 0 && !self.executor.control().is_replica() {
             let server = self.executor.server;
             let keeping = Keeping { began: server.busy.queue.now(), ..Keeping::default() };
-            self.keeping.insert(keeping).note(server.engine.map, row, &args);
+            self.keeping.insert(keeping).note(server.engine.map, hashes_of(server.engine.map, row, args));
         }
     }
 
@@ -131,7 +131,7 @@ impl Calls<'_, '_> {
         if keeping.noted > MOST_NOTED {
             return self.begin_again(&[], true);
         }
-        keeping.note(self.executor.server.engine.map, row, args);
+        keeping.note(self.executor.server.engine.map, self.executor.used_keys(self.client.db, row, *args));
         Ok(())
     }
 
@@ -148,7 +148,8 @@ impl Calls<'_, '_> {
 
     fn conflict(&self, &Ready { row, args, .. }: &Ready<'_>) -> Option<Conflict> {
         let (executor, me) = (&*self.executor, self.client.id());
-        let named = || hashes_of(executor.server.engine.map, row, args);
+        let used = executor.used_keys(self.client.db, row, args);
+        let named = || used.iter().copied();
         // The keys of blocked clients are checked at the end of a script that has released its shards.
         let keys =
             if self.has_let_go() { named().collect() } else { executor.needed_keys(self.client.db, &[(row, args)]) };

@@ -95,6 +95,9 @@ impl Calls<'_, '_> {
         }
         if self.has_let_go() {
             self.take_again(&shards)?;
+            while self.executor.widen_by_links(self.client.db, &mut shards, &[(row, args)]) {
+                self.take_again(&shards)?;
+            }
         }
         self.check_conflicts(ready)?;
         if is_late || self.follows != i64::MIN {

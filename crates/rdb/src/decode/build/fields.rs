@@ -77,14 +77,15 @@ fn field(reader: &mut Reader<'_>) -> Step<Field> {
         module::END => Field::End,
         module::UNSIGNED => Field::Unsigned(reader.length()?),
         module::DOUBLE => Field::Double(reader.double()?),
-        module::STRING => match reader.text()? {
-            Text::Lzf { len, .. } if len > reader.longest_field => return Err(Damage::TooLarge.into()),
-            text => {
-                let mut bytes = Vec::new();
-                text.append_to(&mut bytes)?;
-                Field::String(bytes)
+        module::STRING => {
+            let (text, mut bytes) = (reader.text()?, Vec::new());
+            if let Text::Lzf { data, len } = text {
+                let added = len.saturating_sub(data.len());
+                reader.expansion = reader.expansion.checked_sub(added).ok_or(Damage::TooLarge)?;
             }
-        },
+            text.append_to(&mut bytes)?;
+            Field::String(bytes)
+        }
         _ => return Err(Damage::Invalid(Invalid::LAYOUT.0).into()),
     })
 }
