@@ -180,7 +180,8 @@ fn way_back(server: &Server, modules: &[String]) -> Finding {
         None => *at > 0 || RedisVersion::parse(version.as_bytes()) < Some(RedisVersion(9, 0)),
     };
     let mut lacking: Vec<&str> = types.iter().enumerate().filter(lacks).map(|(_, (name, _))| *name).collect();
-    let absent = command::family::all().filter(|family| redis.is_none() || !modules.iter().any(|it| it == family.module));
+    let absent =
+        command::family::all().filter(|family| redis.is_none() || !modules.iter().any(|it| it == family.module));
     lacking.extend(absent.flat_map(|family| family.types).map(|of| of.plural));
     match lacking.is_empty() {
         true => Finding::ok(format!("Rubellite's files stay readable by {program} {version}")),

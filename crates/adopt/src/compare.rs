@@ -269,7 +269,8 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
 
 fn digest(link: &mut Link, key: &[u8]) -> Result<Option<Digest>, String> {
     let payload = link.ask(&[b"DUMP".as_slice(), key])?;
-    let content = rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
+    let content =
+        rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
     let Ok(Content::Value(value::Value::Extension(value))) = content else { return Ok(None) };
     let mut digest = Digest::default();
     value.digest(&mut digest);

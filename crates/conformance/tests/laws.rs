@@ -573,7 +573,8 @@ fn every_data_command_stands_before_the_court() {
     let tried: BTreeSet<&str> = Workload::strict(0, |_| true).forms().iter().map(Form::name).collect();
     // The commands of the built-in modules have their own crates' tests, and `e2e/tests/quick/types.rs`.
     let modules = server.run("MODULE LIST");
-    let commands_of = |module: &Reply| server.run(&format!("COMMAND LIST FILTERBY MODULE {}", module.items()[1].text()));
+    let commands_of =
+        |module: &Reply| server.run(&format!("COMMAND LIST FILTERBY MODULE {}", module.items()[1].text()));
     let lists: Vec<Reply> = modules.items().iter().map(commands_of).collect();
     let of_modules: BTreeSet<String> = lists.iter().flat_map(Reply::items).map(|it| it.text().to_uppercase()).collect();
     let not_of_keys = ["server", "scripting", "cluster"];

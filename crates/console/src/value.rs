@@ -85,7 +85,9 @@ impl Reader<'_> {
     fn parameters(&mut self, kind: &str) -> Result<Json, String> {
         let prefix = ::value::ValueType::named(kind.as_bytes()).and_then(|of| of.sample.read.first()?.split_once('.'));
         let Some((prefix, _)) = prefix else {
-            return Err(format!("The type {kind} belongs to a module. Use the module's commands in Prompt to read it."));
+            return Err(format!(
+                "The type {kind} belongs to a module. Use the module's commands in Prompt to read it."
+            ));
         };
         let reply = self.ask(&format!("{prefix}.INFO"), &[])?;
         let shown = |value: &Value| value.as_int().map_or_else(|| cell(value), Json::from);

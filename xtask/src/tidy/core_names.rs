@@ -8,7 +8,8 @@ use command::family;
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
     let types = family::all().flat_map(|family| family.types).map(|of| of.name);
-    let names: Vec<&str> = types.chain(family::all().flat_map(|family| family.rows()).map(|row| row.fullname)).collect();
+    let names: Vec<&str> =
+        types.chain(family::all().flat_map(|family| family.rows()).map(|row| row.fullname)).collect();
     for source in members.iter().filter(|member| layers::is_core(&member.name)).flat_map(|member| &member.sources) {
         for literal in &source.literals {
             if let Some(name) = named(&literal.text, &names) {

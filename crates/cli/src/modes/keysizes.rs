@@ -175,7 +175,9 @@ pub(super) fn key_sizes(
     let command_for = |key: &[u8], index: Option<usize>| -> Option<Vec<Vec<u8>>> {
         let kind = &types[index?];
         Some(match size {
-            KeySize::Elements => kind.size_command?.iter().map(|word| word.as_bytes()).chain([key]).map(Vec::from).collect(),
+            KeySize::Elements => {
+                kind.size_command?.iter().map(|word| word.as_bytes()).chain([key]).map(Vec::from).collect()
+            }
             KeySize::Memory(None) => vec![b"MEMORY".to_vec(), b"USAGE".to_vec(), key.to_vec()],
             KeySize::Memory(Some(samples)) => vec![
                 b"MEMORY".to_vec(),

@@ -118,7 +118,9 @@ fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>,
     let acceptance = if ctx.env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
     let limit = ctx.allocation_limit();
     match dump::read_within(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum, limit) {
-        Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge && limit < ctx.env.max_string => Err(error::common::OOM),
+        Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge && limit < ctx.env.max_string => {
+            Err(error::common::OOM)
+        }
         Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge => Err(error::keys::VALUE_TOO_LARGE),
         Ok(Content::Empty | Content::Skipped(_)) => Err(error::keys::BAD_DATA),
         Err(Refused::Value(e)) => {

@@ -265,7 +265,10 @@ fn create_many(server: &Server, of: &ValueType, bytes: u64) -> usize {
     while number(server, "mem_keyspace") < before + bytes {
         let batch = count..count + 1 + (count / 4).min(200);
         count = batch.end;
-        succeed(&mut client, &Vec::from_iter(batch.flat_map(|n| commands(of.sample.create, &format!("{n}{}", of.name)))));
+        succeed(
+            &mut client,
+            &Vec::from_iter(batch.flat_map(|n| commands(of.sample.create, &format!("{n}{}", of.name)))),
+        );
     }
     count
 }
@@ -300,7 +303,8 @@ fn defragmentation() {
     client.expect("CONFIG SET active-defrag-cycle-min 75 active-defrag-cycle-max 75", "OK");
     let counts = Vec::from_iter(types.iter().map(|of| create_many(&server, of, 500_000)));
     for (of, count) in types.iter().zip(&counts) {
-        let deletions = (0..*count).filter(|n| n % 5 != 0).flat_map(|n| commands(&["DEL KEY"], &format!("{n}{}", of.name)));
+        let deletions =
+            (0..*count).filter(|n| n % 5 != 0).flat_map(|n| commands(&["DEL KEY"], &format!("{n}{}", of.name)));
         succeed(&mut client, &Vec::from_iter(deletions));
     }
     let (digest, memory) = (dataset::digest(&server), server.info("mem_keyspace"));
@@ -361,7 +365,8 @@ fn a_site_merges_whole_values_and_refuses_the_others() {
         let key = key(of);
         let at = |server: &Server, lines: &[&str]| succeed(&mut server.connect(), &commands(lines, &key));
         let dump = plain.run(&format!("DUMP {key}"));
-        let restore = vec![b"RESTORE".to_vec(), key.clone().into_bytes(), b"0".to_vec(), dump.bytes().unwrap().to_vec()];
+        let restore =
+            vec![b"RESTORE".to_vec(), key.clone().into_bytes(), b"0".to_vec(), dump.bytes().unwrap().to_vec()];
         if of.site == SitePolicy::Refuse {
             for words in commands(of.sample.create, &key).into_iter().chain([restore]) {
                 let name = String::from_utf8_lossy(&words[0]).to_lowercase();
@@ -383,7 +388,11 @@ fn a_site_merges_whole_values_and_refuses_the_others() {
         ];
         for (row, [first, second, result]) in conflicts.into_iter().enumerate() {
             at(eu, &["DEL KEY"]);
-            if row % 2 == 0 { at(eu, create) } else { succeed(&mut eu.connect(), std::slice::from_ref(&restore)) };
+            if row % 2 == 0 {
+                at(eu, create)
+            } else {
+                succeed(&mut eu.connect(), std::slice::from_ref(&restore))
+            };
             sites.sync();
             sites.cut();
             at(eu, first);
@@ -406,17 +415,24 @@ fn a_site_merges_whole_values_and_refuses_the_others() {
 fn families_appear_as_modules() {
     let Some(_) = types() else { return };
     let lines = family::all().flat_map(|it| it.libraries).map(|file| format!("loadmodule /usr/lib/redis/{file}\n"));
-    let server = Server::configured(&Program::ours(), "redis.conf", &format!("port PORT\n{}", lines.collect::<String>()));
+    let server =
+        Server::configured(&Program::ours(), "redis.conf", &format!("port PORT\n{}", lines.collect::<String>()));
     let texts = |line: &str| Vec::from_iter(server.run(line).items().iter().map(Reply::text));
     let listed = server.run("MODULE LIST");
     assert_eq!(server.run("HELLO 2").items().last(), Some(&listed));
     for (family, entry) in family::all().zip(listed.items()) {
         assert_eq!(entry.items()[1].text(), family.module);
-        assert!(server.run("INFO modules").text().contains(&format!("module:name={},ver={}", family.module, family.version)));
+        assert!(
+            server
+                .run("INFO modules")
+                .text()
+                .contains(&format!("module:name={},ver={}", family.module, family.version))
+        );
         let names = texts(&format!("COMMAND LIST FILTERBY MODULE {}", family.module));
         assert_eq!(names.len(), family.rows().count());
 
-        let categorized = Vec::from_iter(family.categories.iter().flat_map(|(_, name)| texts(&format!("ACL CAT {name}"))));
+        let categorized =
+            Vec::from_iter(family.categories.iter().flat_map(|(_, name)| texts(&format!("ACL CAT {name}"))));
         for row in family.rows().filter(|row| row.has_keys()) {
             assert!(categorized.iter().any(|name| name == row.fullname), "{} has no category", row.fullname);
         }

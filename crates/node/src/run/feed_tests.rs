@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use engine::Taken;
+use engine::lease::Taken;
 use keyspace::feed::{Change, Subscriber};
 use keyspace::{DbIndex, Expiry, Shard, UnixMillis, View};
 use newtypes::Slot;
