@@ -44,6 +44,7 @@ mod pages;
 mod permit;
 mod plans;
 mod roster;
+mod series;
 mod slots;
 mod syntax;
 mod timeline;

@@ -36,6 +36,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/now.js", SCRIPT, include_str!("page/now.js")),
     ("/plans.js", SCRIPT, include_str!("page/plans.js")),
     ("/prompt.js", SCRIPT, include_str!("page/prompt.js")),
+    ("/series.js", SCRIPT, include_str!("page/series.js")),
     ("/slots.js", SCRIPT, include_str!("page/slots.js")),
     ("/timeline.js", SCRIPT, include_str!("page/timeline.js")),
     ("/topology.js", SCRIPT, include_str!("page/topology.js")),

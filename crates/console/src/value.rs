@@ -8,6 +8,7 @@ use crate::ask::{call, connect};
 use crate::json;
 use crate::keys::{CELL, PAGE, details, page};
 use crate::link::{Link, away, refusal};
+use crate::series;
 use crate::watch::Watch;
 
 /// Bytes of a string per page, and the approximate bytes of elements per page for other types.
@@ -53,6 +54,10 @@ impl Reader<'_> {
     fn read(&mut self, kind: &str) -> Result<Json, String> {
         if kind == "string" {
             return self.string();
+        }
+        if kind == series::TYPE {
+            let after = self.after;
+            return series::read(&mut |verb, rest| self.ask(verb, rest), after);
         }
         let count = match kind {
             "list" => "LLEN",

@@ -100,6 +100,33 @@ pub fn vector_filter(bytes: &[u8]) {
     keyspace.call(&[b"VSIM", &b"k"[..], b"ELE", b"a", b"FILTER", filter]);
 }
 
+/// Label filters and the other options of TS.MRANGE, one on each line.
+pub fn series_query(bytes: &[u8]) {
+    let mut keyspace = Keyspace::new(bytes.len() as u8);
+    keyspace.run(
+        "TS.ADD a 0 1 LABELS k v room hall; TS.ADD b 7 -2.5 LABELS k w; TS.MADD a 30 1e308 a 9223372036854775807 4",
+    );
+    let words = || bytes.split(|byte| *byte == b'\n');
+    for command in ["TS.QUERYINDEX", "TS.MGET", "TS.MRANGE", "TS.MREVRANGE"] {
+        keyspace.call(&Vec::from_iter([command.as_bytes()].into_iter().chain(words())));
+    }
+}
+
+/// A payload of a time series, with its chunks and rules. If it is accepted, its samples are in order after any change.
+pub fn series_payload(payload: &[u8]) {
+    let mut keyspace = Keyspace::new(0);
+    keyspace.run("TS.CREATE k; TS.CREATE d; TS.CREATERULE k d AGGREGATION sum 10");
+    keyspace.env.skip_checksum = true;
+    keyspace.call(&[b"RESTORE", &b"k"[..], b"0", payload, b"REPLACE"]);
+    keyspace.env.skip_checksum = false;
+    keyspace.run("TS.INFO k DEBUG; TS.GET d LATEST; TS.REVRANGE k - + AGGREGATION twa 1000 EMPTY; TS.INCRBY k 1");
+    keyspace.run("TS.ADD k 25 1 ON_DUPLICATE SUM; TS.DEL k 10 20; TS.ADD k 9223372036854775807 1; RENAME d e");
+    if let Some(Value::Array(samples)) = keyspace.call(&["TS.RANGE", "k", "-", "+"]) {
+        assert!(samples.iter().map(|sample| sample.as_array()?.first()?.as_int()).is_sorted_by(|a, b| a < b));
+    }
+    keyspace.restore_all();
+}
+
 /// A glob pattern, and behind it a text. The short cuts that spare the matching agree with it.
 pub fn glob(bytes: &[u8]) {
     let (pattern, text) = first_line(bytes);

@@ -70,6 +70,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "roster", run: texts::roster },
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
+    Target { name: "series_payload", run: data::series_payload },
+    Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
     Target { name: "site_merge", run: server::site_merge },
     Target { name: "vector_filter", run: data::vector_filter },

@@ -1,10 +1,13 @@
 //! The descriptor of time series.
 
 use structures::defrag::Defrag;
+use value::digest::Digest;
 use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use crate::format;
-use crate::series::Series;
+use crate::sample::MAX_TIME;
+use crate::samples::Direction;
+use crate::series::{Series, Settings};
 
 pub static TYPE: ValueType = ValueType {
     name: "TSDB-TYPE",
@@ -19,10 +22,12 @@ pub static TYPE: ValueType = ValueType {
     sample: Sample {
         create: &[
             "TS.CREATE KEY CHUNK_SIZE 48 LABELS room hall",
-            "TS.MADD KEY 10 0.1 KEY 20 0.7 KEY 35 1e9 KEY 900 -2.3 KEY 901 3.3 KEY 950 8.1",
+            "TS.CREATE KEY:sum",
+            "TS.CREATERULE KEY KEY:sum AGGREGATION sum 100",
+            "TS.MADD KEY 10 0.1 KEY 20 0.7 KEY 35 1e9 KEY 40 0.3 KEY 45 9.1 KEY 900 -2.3 KEY 901 3.3 KEY 950 8.1",
         ],
         change: &["TS.INCRBY KEY 1.5 TIMESTAMP 1000", "TS.ADD KEY 15 4 ON_DUPLICATE SUM", "TS.DEL KEY 20 20"],
-        read: &["TS.REVRANGE KEY - + COUNT 100"],
+        read: &["TS.RANGE KEY - +", "TS.RANGE KEY:sum - +"],
     },
 };
 
@@ -59,6 +64,26 @@ impl DataType for Series {
         // Files have the full size of each chunk.
         let padded = self.samples().chunk_count().max(1) * self.settings.chunk_size as usize;
         self.free_effort() + padded.max(self.heap_bytes()) / 1024
+    }
+
+    /// The content, whatever its division into chunks: a server that loaded it from Redis may have written other chunks since.
+    fn digest(&self, digest: &mut Digest) {
+        let Settings { retention_ms, chunk_size, encoding, ignore_ms, ignore_value, .. } = self.settings;
+        let (encoding, policy) = (encoding as u64, self.settings.policy() as u64);
+        let mut numbers = vec![retention_ms, chunk_size.into(), encoding, policy, ignore_ms, ignore_value.to_bits()];
+        numbers.extend([self.labels.all().len() as u64, self.source.is_some().into(), self.rules().len() as u64]);
+        for rule in self.rules() {
+            let (time, value) = rule.latest().map_or((u64::MAX, 0), |open| (open.time, open.value.to_bits()));
+            numbers.extend([rule.aggregator as u64, rule.grid.duration, rule.grid.alignment, time, value]);
+        }
+        digest.mix(TYPE.name.as_bytes());
+        self.terms(&mut |term| digest.mix(term));
+        self.links(&mut |name| digest.mix(name));
+        let samples = self.view().scan(0..=MAX_TIME, Direction::Forward).flat_map(|it| [it.time, it.value.to_bits()]);
+        let mut bytes = numbers.into_iter().chain(samples).flat_map(u64::to_be_bytes).peekable();
+        while bytes.peek().is_some() {
+            digest.mix(&Vec::from_iter(bytes.by_ref().take(4096)));
+        }
     }
 
     fn links(&self, report: &mut dyn FnMut(&[u8])) {

@@ -24,7 +24,9 @@ const plots = []
 let failovers = []
 
 /** A function, so that each redraw takes the colour of the current theme. */
-const colour = name => () => getComputedStyle(document.documentElement).getPropertyValue(name).trim()
+export const colour = name => () => getComputedStyle(document.documentElement).getPropertyValue(name).trim()
+
+export const axisStyle = { stroke: colour('--faint'), font: '11px system-ui, sans-serif', grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false } }
 
 function drawFailovers(plot) {
   const { ctx, bbox } = plot
@@ -54,7 +56,6 @@ function caption(chart, plot, element) {
 function create(chart) {
   const [heading, frame] = [h('figcaption'), h('div', { class: 'plot' })]
   $('charts').append(h('figure', { 'data-id': Object.keys(chart.lines)[0] }, heading, frame))
-  const axis = { stroke: colour('--faint'), font: '11px system-ui, sans-serif', grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false } }
   const update = plot => caption(chart, plot, heading)
   const times = (_, seconds, _axis, _space, step) => seconds.map(second => clock(second * 1000).slice(0, step < 60 ? 8 : 5))
   const plot = new uPlot({
@@ -68,8 +69,8 @@ function create(chart) {
       y: { range: (_, _min, max) => [0, chart.limit ?? Math.max(max * 1.1, chart.floor ?? 4)] }
     },
     axes: [
-      { ...axis, size: 22, space: 75, values: times },
-      { ...axis, size: 54, space: 22, incrs: chart.steps, values: (_, ticks) => ticks.map(tick => (chart.tick ?? compact)(tick)) }
+      { ...axisStyle, size: 22, space: 75, values: times },
+      { ...axisStyle, size: 54, space: 22, incrs: chart.steps, values: (_, ticks) => ticks.map(tick => (chart.tick ?? compact)(tick)) }
     ],
     series: [{}, ...Object.keys(chart.lines).map((_, line) => ({
       stroke: colour(line === 0 ? '--stroke' : '--stroke-2'), fill: line === 0 ? colour('--area') : undefined, width: 1.5, points: { show: false }

@@ -61,12 +61,13 @@ const naming = (type, row) => h('p', {}, `${type.noun[0].toUpperCase()}${type.no
 
 export function element(shown, row) {
   const type = TYPES[shown.about.type]
-  if (!type.value || 'longitude' in row || !isComplete(row[type.item]) || !isComplete(row[type.value])) return null
+  if (!type?.value || 'longitude' in row || !isComplete(row[type.item]) || !isComplete(row[type.value])) return null
   return () => replace(shown, `Edit ${type.value}`, row[type.value], { item: row[type.item], rows: type.value === 'score' ? 1 : 6, before: naming(type, row) })
 }
 
 export function removal(shown, row) {
   const type = TYPES[shown.about.type]
+  if (!type) return null
   // An index alone does not identify a list element: other clients may have shifted the list.
   const cells = { item: row[type.item], old: shown.about.type === 'list' ? row.value : '' }
   if (!Object.values(cells).every(isComplete)) return null

@@ -4,13 +4,14 @@ import { known, request } from './api.js'
 import { $, bytes, facts, h, show, table } from './draw.js'
 import * as edit from './edit.js'
 import { count, entryTime, several, size, ttl } from './format.js'
+import { overview } from './series.js'
 
 /** What the panel shows: the key, its database, and the pages read so far. */
 let current = null
 
 export const openId = () => current?.key.id
 
-const UNITS = { string: 'Bytes', hash: 'Fields', set: 'Members', zset: 'Members', stream: 'Entries' }
+const UNITS = { string: 'Bytes', hash: 'Fields', set: 'Members', zset: 'Members', stream: 'Entries', 'TSDB-TYPE': 'Samples' }
 
 const degrees = text => text === null ? '–' : Number(text).toFixed(6)
 
@@ -22,6 +23,7 @@ const COLUMNS = {
   longitude: ['Longitude', 'number', degrees],
   latitude: ['Latitude', 'number', degrees],
   id: ['Time and ID', 'number entry-id', id => [h('time', {}, entryTime(id)), h('div', { class: 'faint' }, id)]],
+  timestamp: ['Time', 'number entry-id', time => [h('time', {}, entryTime(time)), h('div', { class: 'faint' }, time)]],
   'time to live': ['TTL', 'number', ttl],
   'some members': ['Member (random sample)', 'code', bytes]
 }
@@ -83,6 +85,7 @@ function content() {
   const { pages } = current
   const [first] = pages
   if (first.hyperloglog) return hyperloglog(first.hyperloglog)
+  if (first.series) return [overview(first.series), elements(current)]
   if (first.columns) return [first.groups ? groups(first.groups) : null, elements(current)]
   const isPlain = !first.text.escaped && !first.after
   return h('pre', { tabindex: 0 }, isPlain ? indented(first.text.text) : pages.map(page => page.text.text))

@@ -45,6 +45,7 @@ mod sites_links;
 mod slot_migration;
 mod smoke;
 mod start;
+mod timeseries;
 mod tls;
 mod told;
 mod topology;

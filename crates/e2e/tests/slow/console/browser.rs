@@ -30,6 +30,11 @@ fn keys_are_browsed_and_edited() {
 }
 
 #[test]
+fn a_time_series_is_drawn() {
+    browse("series", &[&Server::start(&[])], &["--write"]);
+}
+
+#[test]
 fn a_read_only_console_changes_nothing() {
     for program in [Program::ours(), Program::valkey(), Program::redis()] {
         browse("read_only", &[&Server::start_program(&program, &[])], &[]);
