@@ -1,5 +1,33 @@
 //! Bloom and cuckoo filters, count-min sketches, top-k and t-digest.
+//!
+//! ```text
+//!   bloom   cuckoo   cms   topk   tdigest     each: its structure, its RDB format, its rows and handlers
+//!    └ filter ┘     └ grid ┘                  growth, lookups and SCANDUMP; the cells of an item
+//!   pages   murmur   limit   call   error     storage, hashes, the size limit, helpers of handlers
+//! ```
+//!
+//! Invariants:
+//! 1. Hashes and stored bytes are those of Redis, so a value gives the same answers on either server.
+//! 2. A write depends only on its arguments and on state that an RDB file holds, and a read changes nothing. So replicas and AOF
+//!    replay arrive at the same bytes, from whichever snapshot they start.
+//! 3. A clone shares all [pages](pages::Pages), and a write copies only those that it changes.
+//! 4. A size is [checked](limit) before it is allocated.
 #![forbid(unsafe_code)]
+
+mod bloom;
+mod call;
+mod cms;
+mod cuckoo;
+mod error;
+mod filter;
+mod grid;
+mod limit;
+mod murmur;
+mod pages;
+mod tdigest;
+#[cfg(test)]
+mod tests;
+mod topk;
 
 use command::family::Family;
 
@@ -8,20 +36,14 @@ pub static FAMILY: Family = Family {
     module: "bf",
     version: 80200,
     libraries: &["redisbloom.so"],
-    categories: &[],
-    types: &[],
-    rows: &[],
-    handlers: &[],
+    categories: &[
+        (bloom::CATEGORY, "bloom"),
+        (cuckoo::CATEGORY, "cuckoo"),
+        (cms::CATEGORY, "cms"),
+        (topk::CATEGORY, "topk"),
+        (tdigest::CATEGORY, "tdigest"),
+    ],
+    types: &[&bloom::TYPE, &cuckoo::TYPE, &cms::TYPE, &topk::TYPE, &tdigest::TYPE],
+    rows: &[bloom::ROWS, cuckoo::ROWS, cms::ROWS, topk::ROWS, tdigest::ROWS],
+    handlers: &[bloom::HANDLERS, cuckoo::HANDLERS, cms::HANDLERS, topk::HANDLERS, tdigest::HANDLERS],
 };
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_pages_hold() {
-        static ALL: &[&Family] = &[&FAMILY];
-        command::family::install(ALL);
-        conformance::local::check_pages(concat!(env!("CARGO_MANIFEST_DIR"), "/src"), commands::HANDLERS);
-    }
-}

@@ -1,0 +1,103 @@
+//! Creating a filter and adding items to it, within the size limit.
+
+use command::context::{Context, Done};
+use keyspace::{Expiry, Key};
+use resp::error::Error;
+use resp::reply::Reply;
+use value::Value;
+
+use super::value::{Filter, Insertion, Shape};
+use crate::error::filter as error;
+use crate::{call, limit};
+
+/// Creates an empty filter under the command's key, which must not exist.
+pub fn reserve<S: Shape>(ctx: &mut Context<'_, '_>, shape: S) -> Done {
+    let key = ctx.key(1);
+    if call::find::<Filter<S>>(ctx, &key)?.is_some() {
+        return Err(error::EXISTS.into());
+    }
+    limit::check_new(ctx, shape.size())?;
+    call::store(ctx, &key, Filter::new(shape));
+    Ok(())
+}
+
+/// The command's key, with a new filter if it had none. The item that follows always fits a new filter, and records the change.
+pub fn open<'a, S: Shape>(
+    ctx: &mut Context<'a, '_>,
+    shape: impl FnOnce() -> Result<S, Error>,
+) -> Result<Key<'a>, Error> {
+    let key = ctx.key(1);
+    if call::find::<Filter<S>>(ctx, &key)?.is_none() {
+        let shape = shape()?;
+        limit::check_new(ctx, shape.size())?;
+        ctx.space.insert_value(&key, Value::extension(Filter::new(shape)), Expiry::None);
+    }
+    Ok(key)
+}
+
+/// How a command adds an item without growing the filter.
+pub type Add<S> = fn(&mut Filter<S>, &[u8]) -> Insertion;
+
+/// Adds the command's only item to an [open] filter.
+pub fn add_one<S: Shape>(ctx: &mut Context<'_, '_>, key: &Key<'_>, add: Add<S>) -> Result<Insertion, Error> {
+    let insertion = add_or_grow(ctx, key, ctx.args.at(2), add)?;
+    if insertion == Insertion::Added {
+        call::changed(ctx, key);
+    }
+    Ok(insertion)
+}
+
+/// Adds the arguments from `first` on to an [open] filter, and replies with an array that has an element for each.
+pub fn add_many<S: Shape>(
+    ctx: &mut Context<'_, '_>,
+    key: &Key<'_>,
+    first: usize,
+    add: Add<S>,
+    reply: fn(&mut Reply, Insertion),
+) {
+    let args = ctx.args;
+    let (mut has_changed, mut refused) = (false, Vec::new());
+    ctx.reply.array(args.len() - first);
+    for at in first..args.len() {
+        match add_or_grow(ctx, key, args.at(at), add) {
+            Ok(insertion) => {
+                has_changed |= insertion == Insertion::Added;
+                reply(ctx.reply, insertion);
+            }
+            Err(error) => {
+                refused.push(at);
+                ctx.reply.error(&error);
+            }
+        }
+    }
+    if !has_changed {
+        return;
+    }
+    call::changed(ctx, key);
+    // A replica has no limits, so it must not see the items that a limit has refused.
+    if !refused.is_empty() {
+        let kept = (1..args.len()).filter(|at| refused.binary_search(at).is_err()).map(|at| args.at(at));
+        let words: Vec<&[u8]> = std::iter::once(ctx.logged_name()).chain(kept).collect();
+        ctx.effects.rewrite(ctx.space.db, &words);
+    }
+}
+
+/// An error means that a limit forbids the next sub-filter; nothing has changed then.
+fn add_or_grow<S: Shape>(
+    ctx: &mut Context<'_, '_>,
+    key: &Key<'_>,
+    item: &[u8],
+    add: Add<S>,
+) -> Result<Insertion, Error> {
+    let filter = ctx.space.edit::<Filter<S>>(key)?.ok_or(error::NOT_FOUND)?;
+    let insertion = add(filter, item);
+    if insertion != Insertion::Full {
+        return Ok(insertion);
+    }
+    let Some(grown) = filter.shape.grown(ctx.env.obey)? else { return Ok(Insertion::Full) };
+    let size = filter.shape.size();
+    limit::check_growth(ctx, size, grown.size())?;
+    let filter = ctx.space.edit::<Filter<S>>(key)?.ok_or(error::NOT_FOUND)?;
+    filter.grow(grown);
+    Ok(add(filter, item))
+}
