@@ -39,9 +39,12 @@ pub mod cuckoo {
     pub const BAD_BUCKET_SIZE: Error = Error::fixed("Couldn't parse BUCKETSIZE");
     pub const BAD_ITERATIONS: Error = Error::fixed("Couldn't parse MAXITERATIONS");
     pub const BAD_EXPANSION: Error = Error::fixed("Couldn't parse EXPANSION");
-    pub const BUCKET_SIZE_RANGE: Error = Error::fixed("BUCKETSIZE: value must be an integer between 1 and 255, inclusive.");
-    pub const ITERATIONS_RANGE: Error = Error::fixed("MAXITERATIONS: value must be an integer between 1 and 65535, inclusive.");
-    pub const EXPANSION_RANGE: Error = Error::fixed("EXPANSION: value must be an integer between 0 and 32768, inclusive.");
+    pub const BUCKET_SIZE_RANGE: Error =
+        Error::fixed("BUCKETSIZE: value must be an integer between 1 and 255, inclusive.");
+    pub const ITERATIONS_RANGE: Error =
+        Error::fixed("MAXITERATIONS: value must be an integer between 1 and 65535, inclusive.");
+    pub const EXPANSION_RANGE: Error =
+        Error::fixed("EXPANSION: value must be an integer between 0 and 32768, inclusive.");
     pub const FULL: Error = Error::fixed("Filter is full");
     pub const MOST_EXPANSIONS: Error = Error::fixed("Maximum expansions reached");
 }
@@ -89,7 +92,8 @@ pub mod tdigest {
     pub const EXISTS: Error = Error::fixed("ERR T-Digest: key already exists");
     pub const KEYWORD: Error = Error::fixed("ERR T-Digest: wrong keyword");
     pub const BAD_COMPRESSION: Error = Error::fixed("ERR T-Digest: error parsing compression parameter");
-    pub const COMPRESSION_RANGE: Error = Error::fixed("ERR T-Digest: compression parameter needs to be a positive integer");
+    pub const COMPRESSION_RANGE: Error =
+        Error::fixed("ERR T-Digest: compression parameter needs to be a positive integer");
     pub const BAD_OBSERVATION: Error = Error::fixed("ERR T-Digest: error parsing val parameter");
     pub const INFINITE: Error = Error::fixed("ERR T-Digest: val parameter needs to be a finite number");
     pub const OVERFLOW: Error = Error::fixed("ERR T-Digest: overflow detected");
@@ -103,6 +107,8 @@ pub mod tdigest {
     pub const NEGATIVE_RANK: Error = Error::fixed("ERR T-Digest: rank needs to be non negative");
     pub const BAD_LOW_CUT: Error = Error::fixed("ERR T-Digest: error parsing low_cut_percentile");
     pub const BAD_HIGH_CUT: Error = Error::fixed("ERR T-Digest: error parsing high_cut_percentile");
-    pub const CUT_RANGE: Error = Error::fixed("ERR T-Digest: low_cut_percentile and high_cut_percentile should be in [0,1]");
-    pub const CUT_ORDER: Error = Error::fixed("ERR T-Digest: low_cut_percentile should be lower than high_cut_percentile");
+    pub const CUT_RANGE: Error =
+        Error::fixed("ERR T-Digest: low_cut_percentile and high_cut_percentile should be in [0,1]");
+    pub const CUT_ORDER: Error =
+        Error::fixed("ERR T-Digest: low_cut_percentile should be lower than high_cut_percentile");
 }

@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn defragmentation_moves_each_unshared_allocation_once() {
-        let mut pages = Pages::filled(4 * 300, [7; 500] as Wide);
+        let mut pages = Pages::filled(4 * 300, [7u16; 500]);
         let moves = |pages: &mut Pages<Wide>| {
             let (mut cursor, mut hits) = (Some(Cursor::default()), 0);
             while let Some(from) = cursor {

@@ -24,7 +24,13 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), double("error_rate"), integer("capacity"), integer("expansion").token("EXPANSION").optional(), word("nonscaling", "NONSCALING").optional()]),
+        .args(&[
+            key("key", 0),
+            double("error_rate"),
+            integer("capacity"),
+            integer("expansion").token("EXPANSION").optional(),
+            word("nonscaling", "NONSCALING").optional(),
+        ]),
     Row::new("bf.add", GROUP, "1.0.0", 3)
         .summary("Add an item to a Bloom filter")
         .complexity("O(K), K = hash functions of all sub-filters.")
@@ -45,7 +51,16 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), integer("capacity").token("CAPACITY").optional(), double("error").token("ERROR").optional(), integer("expansion").token("EXPANSION").optional(), word("nocreate", "NOCREATE").optional(), word("nonscaling", "NONSCALING").optional(), word("items", "ITEMS"), string("item").multiple()]),
+        .args(&[
+            key("key", 0),
+            integer("capacity").token("CAPACITY").optional(),
+            double("error").token("ERROR").optional(),
+            integer("expansion").token("EXPANSION").optional(),
+            word("nocreate", "NOCREATE").optional(),
+            word("nonscaling", "NONSCALING").optional(),
+            word("items", "ITEMS"),
+            string("item").multiple(),
+        ]),
     Row::new("bf.exists", GROUP, "1.0.0", 3)
         .summary("Test whether a Bloom filter may contain an item")
         .complexity("O(K), K = hash functions of all sub-filters.")
@@ -73,7 +88,20 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::READONLY, F::FAST])
         .categories(&[CATEGORY])
         .keys(READS)
-        .args(&[key("key", 0), oneof("field", &[word("capacity", "CAPACITY"), word("size", "SIZE"), word("filters", "FILTERS"), word("items", "ITEMS"), word("expansion", "EXPANSION")]).optional()]),
+        .args(&[
+            key("key", 0),
+            oneof(
+                "field",
+                &[
+                    word("capacity", "CAPACITY"),
+                    word("size", "SIZE"),
+                    word("filters", "FILTERS"),
+                    word("items", "ITEMS"),
+                    word("expansion", "EXPANSION"),
+                ],
+            )
+            .optional(),
+        ]),
     Row::new("bf.debug", GROUP, "1.0.0", 2)
         .summary("Describe the sub-filters of a Bloom filter")
         .complexity("O(K), K = sub-filters.")

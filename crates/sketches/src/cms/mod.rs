@@ -50,7 +50,12 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(MERGES)
-        .args(&[key("destination", 0), integer("numkeys"), key("source", 1).multiple(), integer("weight").token("WEIGHTS").optional().multiple()]),
+        .args(&[
+            key("destination", 0),
+            integer("numkeys"),
+            key("source", 1).multiple(),
+            integer("weight").token("WEIGHTS").optional().multiple(),
+        ]),
     Row::new("cms.info", GROUP, "2.0.0", 2)
         .summary("Return the width, depth and total count of a count-min sketch")
         .complexity("O(1)")

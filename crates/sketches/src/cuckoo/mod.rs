@@ -11,8 +11,8 @@ use command::keyspec::{KeyFlags, KeySpec};
 use command::row::arg::{integer, key, string, word};
 use command::row::{Categories, Flags as F, Group, Row};
 
-use self::table::Table;
 pub use self::format::TYPE;
+use self::table::Table;
 use crate::call::{CREATES, READS, UPDATES};
 use crate::filter;
 
@@ -26,7 +26,13 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), integer("capacity"), integer("bucketsize").token("BUCKETSIZE").optional(), integer("maxiterations").token("MAXITERATIONS").optional(), integer("expansion").token("EXPANSION").optional()]),
+        .args(&[
+            key("key", 0),
+            integer("capacity"),
+            integer("bucketsize").token("BUCKETSIZE").optional(),
+            integer("maxiterations").token("MAXITERATIONS").optional(),
+            integer("expansion").token("EXPANSION").optional(),
+        ]),
     Row::new("cf.add", GROUP, "1.0.0", 3)
         .summary("Add an item to a cuckoo filter")
         .complexity("O(K+I), K = sub-filters, I = MAXITERATIONS.")
@@ -47,14 +53,26 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), integer("capacity").token("CAPACITY").optional(), word("nocreate", "NOCREATE").optional(), word("items", "ITEMS"), string("item").multiple()]),
+        .args(&[
+            key("key", 0),
+            integer("capacity").token("CAPACITY").optional(),
+            word("nocreate", "NOCREATE").optional(),
+            word("items", "ITEMS"),
+            string("item").multiple(),
+        ]),
     Row::new("cf.insertnx", GROUP, "1.0.0", -4)
         .summary("Add the items that a cuckoo filter does not seem to contain")
         .complexity("O(N*(K+I)), N = items, K = sub-filters, I = MAXITERATIONS.")
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), integer("capacity").token("CAPACITY").optional(), word("nocreate", "NOCREATE").optional(), word("items", "ITEMS"), string("item").multiple()]),
+        .args(&[
+            key("key", 0),
+            integer("capacity").token("CAPACITY").optional(),
+            word("nocreate", "NOCREATE").optional(),
+            word("items", "ITEMS"),
+            string("item").multiple(),
+        ]),
     Row::new("cf.del", GROUP, "1.0.0", 3)
         .summary("Delete one copy of an item from a cuckoo filter")
         .complexity("O(K), K = sub-filters; O(N), N = bytes of the filter, when it compacts.")

@@ -56,7 +56,8 @@ impl Distribution {
             return self.max;
         }
         let next = self.spans.partition_point(|span| span.exact().0 <= rank);
-        let (low, from) = next.checked_sub(1).map_or((self.min, 0.0), |at| (self.spans[at].mean, self.spans[at].exact().1));
+        let (low, from) =
+            next.checked_sub(1).map_or((self.min, 0.0), |at| (self.spans[at].mean, self.spans[at].exact().1));
         let (high, to) = self.spans.get(next).map_or((self.max, self.total), |span| (span.mean, span.exact().0));
         if rank <= from { low } else { between(low, high, rank - from, to - from) }
     }
@@ -75,7 +76,8 @@ impl Distribution {
             let end = self.spans.get(above).map_or(self.total, |span| span.before);
             return f64::midpoint(self.spans[equal].before, end);
         }
-        let (low, from) = above.checked_sub(1).map_or((self.min, 0.0), |at| (self.spans[at].mean, self.spans[at].exact().1));
+        let (low, from) =
+            above.checked_sub(1).map_or((self.min, 0.0), |at| (self.spans[at].mean, self.spans[at].exact().1));
         let (high, to) = self.spans.get(above).map_or((self.max, self.total), |span| (span.mean, span.exact().0));
         // Halves keep the distance finite.
         let scale = if (high - low).is_finite() { 1.0 } else { 0.5 };

@@ -44,7 +44,13 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM])
         .categories(&[CATEGORY])
         .keys(MERGES)
-        .args(&[key("destination", 0), integer("numkeys"), key("source", 1).multiple(), integer("compression").token("COMPRESSION").optional(), word("override", "OVERRIDE").optional()]),
+        .args(&[
+            key("destination", 0),
+            integer("numkeys"),
+            key("source", 1).multiple(),
+            integer("compression").token("COMPRESSION").optional(),
+            word("override", "OVERRIDE").optional(),
+        ]),
     Row::new("tdigest.quantile", GROUP, "2.4.0", -3)
         .summary("Estimate the values at quantiles of a t-digest")
         .complexity("O(C*log(C)+N*log(C)), C = centroids, N = arguments.")

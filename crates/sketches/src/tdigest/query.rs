@@ -28,9 +28,13 @@ pub fn byrank(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 pub fn byrevrank(ctx: &mut Context<'_, '_>) -> Done {
-    doubles(ctx, parse_rank, |all, rank| {
-        if rank < all.total { all.value_at(all.total - 1.0 - rank) } else { f64::NEG_INFINITY }
-    })
+    doubles(
+        ctx,
+        parse_rank,
+        |all, rank| {
+            if rank < all.total { all.value_at(all.total - 1.0 - rank) } else { f64::NEG_INFINITY }
+        },
+    )
 }
 
 pub fn rank(ctx: &mut Context<'_, '_>) -> Done {

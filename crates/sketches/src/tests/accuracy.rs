@@ -88,7 +88,7 @@ proptest! {
 
     #[test]
     fn a_cuckoo_filter_loses_no_item_through_evictions_deletions_and_compactions(
-        bucket_size in 1..4, expansion in 0..3, steps in vec((0..10, 0..400), 0..400),
+        bucket_size in 1..4, expansion in 0..3, steps in vec((0..10, 0..400usize), 0..400),
     ) {
         let (mut s, mut model) = (keyspace(), Vec::new());
         s.run(&format!("CF.RESERVE k 16 BUCKETSIZE {bucket_size} EXPANSION {expansion}"));

@@ -47,7 +47,9 @@ proptest! {
 
 #[test]
 fn chunks_copy_a_filter_of_several_megabytes() {
-    for (prefix, create) in [("BF", "BF.RESERVE k 0.001 100 EXPANSION 10000"), ("CF", "CF.RESERVE k 128 EXPANSION 16384")] {
+    for (prefix, create) in
+        [("BF", "BF.RESERVE k 0.001 100 EXPANSION 10000"), ("CF", "CF.RESERVE k 128 EXPANSION 16384")]
+    {
         let mut s = keyspace();
         s.run(create);
         numbers(&mut s, &format!("{prefix}.INSERT k ITEMS"), 0..3000);

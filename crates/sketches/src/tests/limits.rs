@@ -32,7 +32,9 @@ fn both_limits_refuse_a_new_sketch_unless_the_primary_sends_it() {
 fn an_impossible_size_is_refused_even_from_the_primary() {
     let mut s = keyspace();
     s.env.obey = true;
-    for create in ["BF.RESERVE k 5e-324 1", "BF.RESERVE k 1e-300 9223372036854775807", "CF.RESERVE k 9223372036854775807"] {
+    for create in
+        ["BF.RESERVE k 5e-324 1", "BF.RESERVE k 1e-300 9223372036854775807", "CF.RESERVE k 9223372036854775807"]
+    {
         assert_eq!(s.run(create), TOO_LARGE);
     }
 }

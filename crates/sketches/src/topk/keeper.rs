@@ -163,7 +163,8 @@ impl TopK {
 
     /// The listed items with their counts, highest first.
     pub fn list(&self) -> Vec<(&[u8], u32)> {
-        let mut list: Vec<_> = self.heap.iter().filter_map(|entry| Some((entry.name.as_deref()?, entry.count))).collect();
+        let mut list: Vec<_> =
+            self.heap.iter().filter_map(|entry| Some((entry.name.as_deref()?, entry.count))).collect();
         list.sort_by_key(|(_, count)| Reverse(*count));
         list
     }

@@ -22,7 +22,11 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::WRITE, F::DENYOOM, F::FAST])
         .categories(&[CATEGORY])
         .keys(CREATES)
-        .args(&[key("key", 0), integer("topk"), block("params", &[integer("width"), integer("depth"), double("decay")]).optional()]),
+        .args(&[
+            key("key", 0),
+            integer("topk"),
+            block("params", &[integer("width"), integer("depth"), double("decay")]).optional(),
+        ]),
     Row::new("topk.add", GROUP, "2.0.0", -3)
         .summary("Count items in a top-k sketch")
         .complexity("O(N*(D+K)), N = items, D = depth, K = length of the list.")
