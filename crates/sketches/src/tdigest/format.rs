@@ -26,12 +26,8 @@ pub static TYPE: ValueType = ValueType {
     sample: Sample {
         create: &["TDIGEST.CREATE KEY", "TDIGEST.ADD KEY 3 1 2"],
         change: &["TDIGEST.ADD KEY 10 20"],
-        read: &[
-            "TDIGEST.MIN KEY",
-            "TDIGEST.QUANTILE KEY 0.5 0.9 0.99 0.999",
-            "TDIGEST.MAX KEY",
-            "TDIGEST.TRIMMED_MEAN KEY 0 1",
-        ],
+        // Only what is exact, and so equal on Redis: the extremes and the number of observations.
+        read: &["TDIGEST.MIN KEY", "TDIGEST.MAX KEY", "TDIGEST.RANK KEY inf"],
     },
 };
 
