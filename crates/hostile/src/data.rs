@@ -12,7 +12,7 @@ use command::registry::{Lookup, Mode, Registry};
 use keyspace::{DbIndex, Shard, ShardId, ShardMap, Space, UnixMillis};
 use resp::{OwnedArgs, Proto, Reply, Value};
 use structures::glob;
-use value::Limits;
+use value::{Limits, ValueType};
 
 use crate::{first_line, lines_of_words, one_reply};
 
@@ -63,10 +63,15 @@ pub fn restored(payload: &[u8]) {
         b"array" => {
             "ARINFO k FULL; ARSCAN k 0 999; AROP k 0 999 SUM; ARLASTITEMS k 3; ARINSERT k x; ARRING k 3 y; ARDEL k 0"
         }
-        _ => return,
+        b"none" => return,
+        _ => "TYPE k",
     };
     keyspace.run("MEMORY USAGE k; OBJECT ENCODING k; COPY k copy; SORT k ALPHA");
     keyspace.run(uses);
+    if let Some(ValueType { sample, .. }) = ValueType::named(&kind) {
+        let lines = [sample.read, sample.change, sample.read].concat().join("\n").replace("KEY", "k");
+        lines_of_words(lines.as_bytes()).for_each(|words| drop(keyspace.call(&words)));
+    }
     keyspace.restore_all();
 }
 
@@ -93,6 +98,33 @@ pub fn vector_filter(bytes: &[u8]) {
     let mut keyspace = Keyspace::new(0);
     keyspace.call(&[b"VADD", &b"k"[..], b"VALUES", b"1", b"1", b"a", b"SETATTR", attributes]);
     keyspace.call(&[b"VSIM", &b"k"[..], b"ELE", b"a", b"FILTER", filter]);
+}
+
+/// Label filters and the other options of TS.MRANGE, one on each line.
+pub fn series_query(bytes: &[u8]) {
+    let mut keyspace = Keyspace::new(bytes.len() as u8);
+    keyspace.run(
+        "TS.ADD a 0 1 LABELS k v room hall; TS.ADD b 7 -2.5 LABELS k w; TS.MADD a 30 1e308 a 9223372036854775807 4",
+    );
+    let words = || bytes.split(|byte| *byte == b'\n');
+    for command in ["TS.QUERYINDEX", "TS.MGET", "TS.MRANGE", "TS.MREVRANGE"] {
+        keyspace.call(&Vec::from_iter([command.as_bytes()].into_iter().chain(words())));
+    }
+}
+
+/// A payload of a time series, with its chunks and rules. If it is accepted, its samples are in order after any change.
+pub fn series_payload(payload: &[u8]) {
+    let mut keyspace = Keyspace::new(0);
+    keyspace.run("TS.CREATE k; TS.CREATE d; TS.CREATERULE k d AGGREGATION sum 10");
+    keyspace.env.skip_checksum = true;
+    keyspace.call(&[b"RESTORE", &b"k"[..], b"0", payload, b"REPLACE"]);
+    keyspace.env.skip_checksum = false;
+    keyspace.run("TS.INFO k DEBUG; TS.GET d LATEST; TS.REVRANGE k - + AGGREGATION twa 1000 EMPTY; TS.INCRBY k 1");
+    keyspace.run("TS.ADD k 25 1 ON_DUPLICATE SUM; TS.DEL k 10 20; TS.ADD k 9223372036854775807 1; RENAME d e");
+    if let Some(Value::Array(samples)) = keyspace.call(&["TS.RANGE", "k", "-", "+"]) {
+        assert!(samples.iter().map(|sample| sample.as_array()?.first()?.as_int()).is_sorted_by(|a, b| a < b));
+    }
+    keyspace.restore_all();
 }
 
 /// A glob pattern, and behind it a text. The short cuts that spare the matching agree with it.
