@@ -28,6 +28,7 @@ mod ask;
 mod board;
 mod colours;
 mod destructive;
+mod document;
 mod door;
 mod edit;
 mod explain;

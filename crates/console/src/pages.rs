@@ -28,6 +28,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/charts.js", SCRIPT, include_str!("page/charts.js")),
     ("/commands.js", SCRIPT, include_str!("page/commands.js")),
     ("/dialog.js", SCRIPT, include_str!("page/dialog.js")),
+    ("/document.js", SCRIPT, include_str!("page/document.js")),
     ("/draw.js", SCRIPT, include_str!("page/draw.js")),
     ("/edit.js", SCRIPT, include_str!("page/edit.js")),
     ("/format.js", SCRIPT, include_str!("page/format.js")),

@@ -5,6 +5,7 @@ use discovery::Fields;
 use serde_json::{Value as Json, json};
 
 use crate::ask::{call, connect};
+use crate::document;
 use crate::json;
 use crate::keys::{CELL, PAGE, details, page};
 use crate::link::{Link, away, refusal};
@@ -54,6 +55,9 @@ impl Reader<'_> {
     fn read(&mut self, kind: &str) -> Result<Json, String> {
         if kind == "string" {
             return self.string();
+        }
+        if kind == document::TYPE {
+            return document::read(self.client, self.key, self.after);
         }
         if kind == series::TYPE {
             let after = self.after;

@@ -49,7 +49,9 @@ impl DataType for Document {
 
     async fn load(input: &mut Reader) -> Result<Self, Invalid> {
         let parsed = parse(&input.string().await?);
-        parsed.map(|parsed| Document(parsed.value)).map_err(|_| Invalid("JSON document that is malformed or nests too deeply"))
+        parsed
+            .map(|parsed| Document(parsed.value))
+            .map_err(|_| Invalid("JSON document that is malformed or nests too deeply"))
     }
 
     fn defrag(&mut self, defrag: &mut Defrag<'_>) {

@@ -32,7 +32,12 @@ pub fn no_path(path: &[u8], detail: &str) -> Error {
 }
 
 pub fn wrong_type(expected: &str, found: &str) -> Error {
-    Error::composed(&[b"WRONGTYPE wrong type of path value - expected ", expected.as_bytes(), b" but found ", found.as_bytes()])
+    Error::composed(&[
+        b"WRONGTYPE wrong type of path value - expected ",
+        expected.as_bytes(),
+        b" but found ",
+        found.as_bytes(),
+    ])
 }
 
 fn shown(path: &[u8]) -> &[u8] {

@@ -28,7 +28,8 @@ pub fn text(bytes: &[u8]) {
 pub fn path(bytes: &[u8]) {
     let mut lines = bytes.splitn(2, |byte| *byte == b'\n');
     let Ok(path) = Path::parse(lines.next().unwrap_or_default()) else { return };
-    let document = lines.next().and_then(|text| parse(text).ok()).or_else(|| parse(DOCUMENT).ok()).expect("valid").value;
+    let document =
+        lines.next().and_then(|text| parse(text).ok()).or_else(|| parse(DOCUMENT).ok()).expect("valid").value;
     let root = document.get();
     let Ok(matches) = path.matches(root, &mut Budget::new(root, path.text.len())) else { return };
     for found in matches.iter().take(1000) {

@@ -13,6 +13,8 @@ mod commands;
 mod document;
 mod error;
 pub mod hostile;
+#[cfg(test)]
+mod model;
 mod parse;
 mod path;
 mod print;

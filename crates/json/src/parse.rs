@@ -23,7 +23,8 @@ pub fn parse(text: &[u8]) -> Result<Parsed, serde_json::Error> {
     let mut input = serde_json::Deserializer::from_slice(text);
     // Its own limit is one level below ours.
     input.disable_recursion_limit();
-    let mut builder = Builder { bytes: Vec::with_capacity(text.len().min(2 * MAX_BYTES) + HEADER), depth: 0, deepest: 0 };
+    let mut builder =
+        Builder { bytes: Vec::with_capacity(text.len().min(2 * MAX_BYTES) + HEADER), depth: 0, deepest: 0 };
     let link = (&mut builder).deserialize(&mut input)?;
     input.end()?;
     Ok(Parsed { value: builder.take(0, link), depth: builder.deepest })

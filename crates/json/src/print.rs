@@ -114,7 +114,14 @@ impl<'a> Printer<'a> {
                 b'\n' => self.put(b"\\n"),
                 b'\r' => self.put(b"\\r"),
                 b'\t' => self.put(b"\\t"),
-                byte => self.put(&[b'\\', b'u', b'0', b'0', b'0' + (byte >> 4), b"0123456789abcdef"[usize::from(byte & 15)]]),
+                byte => self.put(&[
+                    b'\\',
+                    b'u',
+                    b'0',
+                    b'0',
+                    b'0' + (byte >> 4),
+                    b"0123456789abcdef"[usize::from(byte & 15)],
+                ]),
             }
             text = &text[at + 1..];
         }

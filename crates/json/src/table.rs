@@ -44,8 +44,12 @@ pub static ROWS: &[Row] = &[
         .flags(&[F::READONLY])
         .keys(READ)
         .args(&[KEY, PATH, VALUE, block("range", &[integer("start"), integer("stop").optional()]).optional()]),
-    add("json.arrinsert", "1.0.0", -5, "Insert values into JSON arrays")
-        .args(&[KEY, PATH, integer("index"), VALUE.multiple()]),
+    add("json.arrinsert", "1.0.0", -5, "Insert values into JSON arrays").args(&[
+        KEY,
+        PATH,
+        integer("index"),
+        VALUE.multiple(),
+    ]),
     read("json.arrlen", "Count the elements of JSON arrays", PER_MATCH),
     write("json.arrpop", "1.0.0", -2, "Remove and return an element of JSON arrays")
         .complexity(BY_REMOVED)
@@ -88,13 +92,25 @@ pub static ROWS: &[Row] = &[
     add("json.mset", "2.6.0", -4, "Write values in several JSON documents, all or none")
         .keys(&[KeySpec::at(1).range(-1, 3, 0).flags(&[K::RW, K::ACCESS, K::UPDATE])])
         .args(&[block("triplet", &[KEY, PATH, VALUE]).multiple()]),
-    write("json.numincrby", "1.0.0", 4, "Add to JSON numbers").complexity(PER_MATCH).args(&[KEY, PATH, double("value")]),
-    write("json.nummultby", "1.0.0", 4, "Multiply JSON numbers").complexity(PER_MATCH).args(&[KEY, PATH, double("value")]),
+    write("json.numincrby", "1.0.0", 4, "Add to JSON numbers").complexity(PER_MATCH).args(&[
+        KEY,
+        PATH,
+        double("value"),
+    ]),
+    write("json.nummultby", "1.0.0", 4, "Multiply JSON numbers").complexity(PER_MATCH).args(&[
+        KEY,
+        PATH,
+        double("value"),
+    ]),
     read("json.objkeys", "List the member names of JSON objects", BY_MATCHES),
     read("json.objlen", "Count the members of JSON objects", PER_MATCH),
     read("json.resp", "Read JSON values as nested replies", BY_MATCHES),
-    add("json.set", "1.0.0", -4, "Write a JSON document, or values in one")
-        .args(&[KEY, PATH, VALUE, oneof("condition", &[word("nx", "NX"), word("xx", "XX")]).optional()]),
+    add("json.set", "1.0.0", -4, "Write a JSON document, or values in one").args(&[
+        KEY,
+        PATH,
+        VALUE,
+        oneof("condition", &[word("nx", "NX"), word("xx", "XX")]).optional(),
+    ]),
     add("json.strappend", "1.0.0", -3, "Append to JSON strings").args(&[KEY, PATH.optional(), VALUE]),
     read("json.strlen", "Count the bytes of JSON strings", PER_MATCH),
     write("json.toggle", "2.0.0", 3, "Invert JSON booleans").complexity(PER_MATCH).args(&[KEY, PATH]),

@@ -1,6 +1,7 @@
 // The panel that shows the value of one key.
 
 import { known, request } from './api.js'
+import { documentTree } from './document.js'
 import { $, bytes, facts, h, show, table } from './draw.js'
 import * as edit from './edit.js'
 import { count, entryTime, several, size, ttl } from './format.js'
@@ -81,10 +82,20 @@ function elements({ about, pages }) {
   return h('div', { class: 'wide-table' }, table(known.about.write ? [...head, ['', 'number']] : head, rows.map(cells), 'Empty.'))
 }
 
+/** Without a node, the backend finds the key's current owner, also after a failover or a reshard. */
+const read = (own, view, after) => request('key', { node: known.state.cluster ? '' : own.key.node, db: own.database, key: own.key.id, view, after })
+
+async function readDocument(own, after) {
+  const { value } = await read(own, own.view, after)
+  if (!value.document) throw new Error('The key is no longer a JSON document.')
+  return value.document
+}
+
 function content() {
   const { pages } = current
   const [first] = pages
   if (first.hyperloglog) return hyperloglog(first.hyperloglog)
+  if (first.document) return documentTree(first.document, readDocument.bind(null, current))
   if (first.series) return [overview(first.series), elements(current)]
   if (first.columns) return [first.groups ? groups(first.groups) : null, elements(current)]
   const isPlain = !first.text.escaped && !first.after
@@ -134,8 +145,7 @@ async function load(own, after = '') {
   // Later pages must have the columns of the first.
   const view = after && own.about.type === 'zset' ? (own.pages[0].columns.includes('longitude') ? 'geo' : 'raw') : own.view
   try {
-    // Without a node, the backend finds the key's current owner, also after a failover or a reshard.
-    const reply = await request('key', { node: known.state.cluster ? '' : own.key.node, db: own.database, key: own.key.id, view, after })
+    const reply = await read(own, view, after)
     if (!isWanted()) return
     if (after && reply.about.type !== own.about.type) return load(own)
     Object.assign(own, { about: reply.about, pages: after ? [...own.pages, reply.value] : [reply.value] })

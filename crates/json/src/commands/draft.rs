@@ -73,7 +73,9 @@ impl<'a> Draft<'a> {
         match self.root {
             None => drop(ctx.space.remove(&self.key, ctx.deletion())),
             // This frees a large old document in the background.
-            Some(root) if self.is_replaced => ctx.space.insert_value(&self.key, Value::extension(Document(root)), Expiry::Keep),
+            Some(root) if self.is_replaced => {
+                ctx.space.insert_value(&self.key, Value::extension(Document(root)), Expiry::Keep)
+            }
             Some(root) => {
                 let stored = ctx.space.edit::<Document>(&self.key).ok().flatten();
                 stored.expect("the key is locked").0 = root;

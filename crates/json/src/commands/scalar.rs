@@ -23,7 +23,9 @@ pub fn nummultby(ctx: &mut Context) -> Done {
 
 fn calculate(ctx: &mut Context, event: &'static str, operation: fn(Number, Number) -> Option<Number>) -> Done {
     let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
-    let View::Number(operand) = arguments::value(ctx, 3)?.value.get().view() else { return Err(error::BAD_NUMBER.into()) };
+    let View::Number(operand) = arguments::value(ctx, 3)?.value.get().view() else {
+        return Err(error::BAD_NUMBER.into());
+    };
     let results = draft.edit_each(ctx, &path, Kind::Number, 0, |value, _| {
         let View::Number(old) = value.get().view() else { unreachable!("it was selected as a number") };
         let is_exact = matches!((old, operand), (Number::Integer(_), Number::Integer(_)));

@@ -84,12 +84,22 @@ pub fn merge(ctx: &mut Context) -> Done {
 
 fn finish(ctx: &mut Context, draft: Draft<'_>, event: &'static str, is_set: bool) -> Done {
     draft.commit(ctx, event, is_set);
-    if is_set { ctx.reply.ok() } else { ctx.reply.null() }
+    if is_set {
+        ctx.reply.ok()
+    } else {
+        ctx.reply.null()
+    }
     Ok(())
 }
 
 /// Replaces the matches, or creates the value if there are none. Returns whether it did either.
-fn assign(ctx: &Context, draft: &mut Draft<'_>, path: &Path<'_>, new: Parsed, condition: Condition) -> Result<bool, Error> {
+fn assign(
+    ctx: &Context,
+    draft: &mut Draft<'_>,
+    path: &Path<'_>,
+    new: Parsed,
+    condition: Condition,
+) -> Result<bool, Error> {
     let locations = if draft.root.is_some() { outermost(draft.matches(ctx, path)?) } else { Vec::new() };
     match (locations.is_empty(), condition) {
         (true, Condition::IfPresent) | (false, Condition::IfMissing) => return Ok(false),
@@ -117,7 +127,8 @@ fn create(ctx: &Context, draft: &mut Draft<'_>, path: &Path<'_>, new: Parsed) ->
         return Err(error::SET_OUT_OF_RANGE);
     };
     let parent = path.parents(root, &mut limits::budget(ctx, root, path.text.len()))?.pop();
-    let Some(location) = parent.filter(|parent| parent.value.kind() == Kind::Object).map(|parent| parent.location) else {
+    let Some(location) = parent.filter(|parent| parent.value.kind() == Kind::Object).map(|parent| parent.location)
+    else {
         return Ok(false);
     };
     limits::check_depth(location.len() + 1, new.depth)?;

@@ -112,7 +112,12 @@ struct Walk<'a, 'b> {
 }
 
 impl<'a> Walk<'a, '_> {
-    fn run(segments: &'a [Segment<'a>], root: Ref<'a>, budget: &mut Budget, found: &mut Found<'_, 'a>) -> Result<(), Error> {
+    fn run(
+        segments: &'a [Segment<'a>],
+        root: Ref<'a>,
+        budget: &mut Budget,
+        found: &mut Found<'_, 'a>,
+    ) -> Result<(), Error> {
         let mut walk = Walk { root, budget, location: Location::new(), nesting: 0, regexes: BTreeMap::new() };
         if let Err(Halt::TooCostly) = walk.follow(segments, root, found) { Err(error::TOO_COSTLY) } else { Ok(()) }
     }
@@ -232,7 +237,9 @@ impl<'a> Walk<'a, '_> {
 
     fn compare(&mut self, left: Term<'a>, operator: Operator, right: Term<'a>) -> Result<bool, Halt> {
         let order = match (left, right) {
-            (Term::One(text), Term::One(pattern)) if operator == Operator::Matches => return self.is_match(text, pattern),
+            (Term::One(text), Term::One(pattern)) if operator == Operator::Matches => {
+                return self.is_match(text, pattern);
+            }
             (Term::One(left), Term::One(right)) => {
                 self.spend(left.memory().min(right.memory()) / 8)?;
                 match (left.view(), right.view()) {
@@ -273,7 +280,9 @@ impl<'a> Walk<'a, '_> {
             }
             self.regexes.insert(pattern.to_vec(), regex.ok());
         }
-        Ok(self.regexes[&*pattern].as_ref().is_some_and(|regex| regex.is_match(&String::from_utf8_lossy(&text.bytes()))))
+        Ok(self.regexes[&*pattern]
+            .as_ref()
+            .is_some_and(|regex| regex.is_match(&String::from_utf8_lossy(&text.bytes()))))
     }
 }
 
@@ -281,7 +290,12 @@ fn positioned(children: Container<'_>) -> impl Iterator<Item = (usize, Ref<'_>)>
     children.entries().map(|(_, child)| child).enumerate()
 }
 
-fn slice(elements: Container<'_>, start: Option<i64>, end: Option<i64>, step: i64) -> impl Iterator<Item = (usize, Ref<'_>)> {
+fn slice(
+    elements: Container<'_>,
+    start: Option<i64>,
+    end: Option<i64>,
+    step: i64,
+) -> impl Iterator<Item = (usize, Ref<'_>)> {
     let len = elements.len() as i64;
     // Going backwards, -1 is the end before the first element.
     let (low, high) = if step < 0 { (-1, len - 1) } else { (0, len) };

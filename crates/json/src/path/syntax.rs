@@ -86,7 +86,8 @@ impl<'a> Path<'a> {
     pub fn parse(text: &'a [u8]) -> Result<Self, Error> {
         // A legacy path may start with a name such as `$ref`.
         let is_legacy = !matches!(text, b"$" | [b'$', b'.' | b'[', ..]);
-        let segments = if matches!(text, b"$" | b".") { Vec::new() } else { Parser { text, at: 0, depth: 0 }.path(is_legacy)? };
+        let segments =
+            if matches!(text, b"$" | b".") { Vec::new() } else { Parser { text, at: 0, depth: 0 }.path(is_legacy)? };
         Ok(Path { text, is_legacy, segments })
     }
 
@@ -187,7 +188,9 @@ impl<'a> Parser<'a> {
         }
         let start = self.integer()?;
         if !self.eat(":") {
-            return start.map(Selector::Index).ok_or_else(|| self.expected("a quoted name, an index, a slice, '*' or '?'"));
+            return start
+                .map(Selector::Index)
+                .ok_or_else(|| self.expected("a quoted name, an index, a slice, '*' or '?'"));
         }
         let end = self.integer()?;
         let step = if self.eat(":") { self.integer()? } else { None };
@@ -231,7 +234,9 @@ impl<'a> Parser<'a> {
     fn comparison(&mut self) -> Result<Test<'a>, Error> {
         let left = self.operand(false)?;
         match (OPERATORS.iter().find(|(text, _)| self.eat(text)), left) {
-            (Some(&(_, operator)), left) => Ok(Test::Compare(left, operator, self.operand(operator == Operator::Matches)?)),
+            (Some(&(_, operator)), left) => {
+                Ok(Test::Compare(left, operator, self.operand(operator == Operator::Matches)?))
+            }
             (None, Operand::Query(query)) => Ok(Test::Exists(query)),
             (None, Operand::Literal(_)) => Err(self.expected("a comparison operator")),
         }

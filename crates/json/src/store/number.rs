@@ -29,7 +29,12 @@ impl Number {
         self.combine(other, i128::checked_mul, |a, b| a * b)
     }
 
-    fn combine(self, other: Number, exact: fn(i128, i128) -> Option<i128>, float: fn(f64, f64) -> f64) -> Option<Number> {
+    fn combine(
+        self,
+        other: Number,
+        exact: fn(i128, i128) -> Option<i128>,
+        float: fn(f64, f64) -> f64,
+    ) -> Option<Number> {
         if let (Number::Integer(a), Number::Integer(b)) = (self, other) {
             let range = i128::from(i64::MIN)..=i128::from(u64::MAX);
             return exact(a, b).filter(|result| range.contains(result)).map(Number::Integer);

@@ -84,7 +84,10 @@ impl<'a, L> Iterator for Cursor<'a, L> {
         let name = if self.shape == Shape::Object { varint::read_bytes(&mut self.bytes)? } else { &[] };
         let value;
         (value, self.bytes) = self.bytes.split_at(packed::size(self.bytes));
-        Some((name, if value[0] == LINK { Borrowed::Linked(self.links.split_off_first()?) } else { Borrowed::Packed(value) }))
+        Some((
+            name,
+            if value[0] == LINK { Borrowed::Linked(self.links.split_off_first()?) } else { Borrowed::Packed(value) },
+        ))
     }
 }
 

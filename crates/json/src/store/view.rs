@@ -169,7 +169,9 @@ impl<'a> Container<'a> {
 
     pub fn entries_from(self, at: usize) -> Entries<'a> {
         match self {
-            Container::Packed { shape, body, .. } => Entries { page: Cursor::new(shape, body, &[]).after(at), rest: None },
+            Container::Packed { shape, body, .. } => {
+                Entries { page: Cursor::new(shape, body, &[]).after(at), rest: None }
+            }
             Container::Paged(collection) => {
                 Entries { page: Cursor::new(collection.shape(), &[], &[]), rest: Some((collection, at)) }
             }

@@ -30,6 +30,11 @@ fn keys_are_browsed_and_edited() {
 }
 
 #[test]
+fn a_json_document_is_shown_as_a_tree() {
+    browse("document", &[&Server::start(&[])], &["--write"]);
+}
+
+#[test]
 fn a_time_series_is_drawn() {
     browse("series", &[&Server::start(&[])], &["--write"]);
 }
