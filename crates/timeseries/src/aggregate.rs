@@ -160,6 +160,20 @@ impl State {
         }
     }
 
+    pub fn add_all(&mut self, samples: &[Sample]) {
+        if let State::Avg { total, count, is_mean: false } = self
+            && let sum = samples.iter().fold(*total, |sum, sample| sum + sample.value)
+            && sum.is_finite()
+        {
+            (*total, *count) = (sum, *count + samples.len() as f64);
+            return;
+        }
+        // A local copy stays in registers.
+        let mut state = *self;
+        samples.iter().for_each(|sample| state.add(*sample));
+        *self = state;
+    }
+
     /// The value of the bucket, which `next` follows.
     pub fn result(&self, aggregator: Aggregator, next: Option<Neighbour>) -> f64 {
         use Aggregator as A;

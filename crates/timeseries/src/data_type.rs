@@ -6,7 +6,7 @@ use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, Va
 
 use crate::format;
 use crate::sample::MAX_TIME;
-use crate::samples::Direction;
+use crate::scan::Direction;
 use crate::series::{Series, Settings};
 
 pub static TYPE: ValueType = ValueType {

@@ -5,7 +5,7 @@
 //!   series      settings, labels, samples and rules          format, data_type   RDB records and the descriptor
 //!   query       a range query       rule   a compaction rule       filter   label filters
 //!   aggregate   aggregators         bucket   time buckets          view     retention and LATEST
-//!   samples     the sequence of chunks ─► chunk ─► gorilla
+//!   samples     the sequence of chunks ─► chunk ─► gorilla                   scan     reading in batches
 //! ```
 //!
 //! A write depends only on stored state and its arguments, once `*` is replaced by a time. So replicas and the AOF get the command itself,
@@ -27,6 +27,7 @@ mod rows;
 mod rule;
 mod sample;
 mod samples;
+mod scan;
 mod series;
 mod view;
 

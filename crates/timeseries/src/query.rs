@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use crate::aggregate::{Aggregator, Neighbour, State, interpolate};
 use crate::bucket::{Bucket, Grid};
 use crate::sample::Sample;
-use crate::samples::Direction;
+use crate::scan::{Batches, Direction, Scan};
 use crate::view::View;
 
 /// Takes the results of a query, and may end it.
@@ -66,13 +66,20 @@ impl Query {
             && self.timestamps.as_ref().is_none_or(|times| times.binary_search(&sample.time).is_ok())
     }
 
-    fn samples(&self, view: View<'_>, direction: Direction) -> impl Iterator<Item = Sample> {
+    fn samples(&self, view: View<'_>, direction: Direction) -> Scan<impl Batches> {
         let (from, to) = (*self.times.start(), *self.times.end());
         let times = match self.timestamps.as_ref().and_then(|times| times.first().zip(times.last())) {
             Some((first, last)) => from.max(*first)..=to.min(*last),
             None => from..=to,
         };
-        view.scan(times, direction).filter(|sample| self.accepts(sample))
+        let mut batches = view.batches(times, direction);
+        Scan::new(move |batch: &mut Vec<Sample>| {
+            let has_more = batches(batch);
+            if self.values.is_some() || self.timestamps.is_some() {
+                batch.retain(|sample| self.accepts(sample));
+            }
+            has_more
+        })
     }
 
     /// The nearest samples before and after the range, if the aggregator interpolates.
@@ -108,17 +115,15 @@ impl Query {
         while let Some(first) = next {
             let bucket = grid.bucket(first.time);
             self.fill(aggregation, unreported, Some(bucket), previous.zip(next), emit)?;
-            let ((near, far), (from, to)) = (self.edges(bucket), bucket.times().into_inner());
+            let ((near, far), times) = (self.edges(bucket), bucket.times());
             let mut state =
                 State::new(aggregator, first, previous.map(|sample| Neighbour { sample, edge: near })).centered();
             let mut last = first;
-            next = loop {
-                match samples.next() {
-                    Some(sample) if from <= sample.time && sample.time <= to => last = sample,
-                    other => break other,
-                }
-                state.add(last);
-            };
+            while let run @ [.., end] = samples.next_run(|sample| times.contains(&sample.time)) {
+                state.add_all(run);
+                last = *end;
+            }
+            next = samples.next();
             let value = state.result(aggregator, next.or(beyond).map(|sample| Neighbour { sample, edge: far }));
             emit(Sample { time: timestamp(bucket), value })?;
             (previous, unreported) = (Some(last), self.following(bucket));

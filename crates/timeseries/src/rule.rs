@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::aggregate::{Aggregator, Neighbour, State};
 use crate::bucket::{Bucket, Grid};
 use crate::sample::Sample;
-use crate::samples::Direction;
+use crate::scan::Direction;
 use crate::view::View;
 
 /// A change of a destination.

@@ -20,6 +20,7 @@ use structures::runs::{Keyed, Runs};
 
 use crate::chunk::{Chunk, Encoding};
 use crate::sample::{MAX_TIME, Sample};
+use crate::scan::{Batches, Direction, Scan};
 
 #[derive(Clone, Debug)]
 struct Closed(Arc<Chunk>);
@@ -37,13 +38,6 @@ impl Keyed for Closed {
 }
 
 type ClosedChunks = Runs<Closed, 64>;
-
-/// The order in which samples are read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Direction {
-    Forward,
-    Reverse,
-}
 
 #[derive(Clone, Debug, Default)]
 pub struct Samples {
@@ -82,22 +76,21 @@ impl Samples {
         all.filter(move |chunk| from <= to && chunk.first().time <= to && from <= chunk.last().time)
     }
 
-    /// The samples of a time range. It decodes one chunk at a time.
-    pub fn scan(&self, times: RangeInclusive<u64>, direction: Direction) -> impl Iterator<Item = Sample> {
-        let (mut chunks, mut decoded, mut at) = (self.chunks(times.clone()), Vec::new(), 0);
-        std::iter::from_fn(move || {
-            while at == decoded.len() {
-                let chunk = if direction == Direction::Forward { chunks.next() } else { chunks.next_back() }?;
-                decoded.clear();
-                chunk.read(&times, &mut decoded);
-                if direction == Direction::Reverse {
-                    decoded.reverse();
-                }
-                at = 0;
+    /// The samples of a time range, chunk by chunk.
+    pub fn batches(&self, times: RangeInclusive<u64>, direction: Direction) -> impl Batches {
+        let mut chunks = self.chunks(times.clone());
+        move |batch: &mut Vec<Sample>| {
+            let chunk = if direction == Direction::Forward { chunks.next() } else { chunks.next_back() };
+            chunk.inspect(|chunk| chunk.read(&times, batch));
+            if direction == Direction::Reverse {
+                batch.reverse();
             }
-            at += 1;
-            Some(decoded[at - 1])
-        })
+            chunk.is_some()
+        }
+    }
+
+    pub fn scan(&self, times: RangeInclusive<u64>, direction: Direction) -> impl Iterator<Item = Sample> {
+        Scan::new(self.batches(times, direction))
     }
 
     pub fn get(&self, time: u64) -> Option<f64> {

@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use crate::sample::{MAX_TIME, Sample};
-use crate::samples::{Direction, Samples};
+use crate::samples::Samples;
+use crate::scan::{Batches, Direction, Scan};
 
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
@@ -37,11 +38,17 @@ impl<'a> View<'a> {
         self.samples.count() - expired
     }
 
+    pub fn batches(self, times: RangeInclusive<u64>, direction: Direction) -> impl Batches + use<'a> {
+        let mut stored = self.samples.batches(self.oldest.max(*times.start())..=*times.end(), direction);
+        let mut latest = self.latest.filter(|latest| times.contains(&latest.time));
+        move |batch: &mut Vec<Sample>| {
+            let is_latest_next = direction == Direction::Reverse && latest.is_some();
+            !is_latest_next && stored(batch) || latest.take().inspect(|latest| batch.push(*latest)).is_some()
+        }
+    }
+
     pub fn scan(self, times: RangeInclusive<u64>, direction: Direction) -> impl Iterator<Item = Sample> + use<'a> {
-        let mut stored = self.samples.scan(self.oldest.max(*times.start())..=*times.end(), direction);
-        let latest = self.latest.filter(|latest| times.contains(&latest.time));
-        let (mut head, mut rest) = if direction == Direction::Reverse { (latest, None) } else { (None, latest) };
-        std::iter::from_fn(move || head.take().or_else(|| stored.next()).or_else(|| rest.take()))
+        Scan::new(self.batches(times, direction))
     }
 
     /// The samples before a time, the nearest first.

@@ -7,7 +7,7 @@ use resp::error::common::{SYNTAX, wrong_arity};
 use super::reply::{self, Shown};
 use super::{links, words};
 use crate::sample::MAX_TIME;
-use crate::samples::Direction;
+use crate::scan::Direction;
 use crate::series::Series;
 
 pub fn info(ctx: &mut Context<'_, '_>) -> Done {

@@ -16,7 +16,7 @@ use crate::error;
 use crate::labels::{Label, Labels};
 use crate::query::Query;
 use crate::sample::Sample;
-use crate::samples::Direction;
+use crate::scan::Direction;
 
 pub fn mrange(ctx: &mut Context<'_, '_>) -> Done {
     run(ctx, Direction::Forward)

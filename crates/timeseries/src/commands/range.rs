@@ -3,7 +3,7 @@
 use command::context::{Context, Done};
 
 use super::{links, range_options, reply};
-use crate::samples::Direction;
+use crate::scan::Direction;
 
 /// A query that may handle more samples runs on a clone, after the shard is unlocked.
 const WHILE_LOCKED: u64 = 4096;

@@ -9,7 +9,7 @@ use super::words::{self, Words};
 use crate::bucket::{Bucket, Grid};
 use crate::error;
 use crate::query::{Aggregation, Query};
-use crate::samples::Direction;
+use crate::scan::Direction;
 use crate::view::View;
 
 const KEYWORDS: &[&str] =
