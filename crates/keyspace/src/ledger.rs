@@ -3,7 +3,12 @@
 //! Memory that is not declared here is working memory, which never evicts a key or refuses a write.
 //!
 //! Each thread adds its changes to a cache line of its own, so only the sum over all lines has a meaning.
+//!
+//! In Redis nothing is evicted during a transaction or script, so its temporary keys cost other clients nothing. To match that, the
+//! growth of the keyspace can be deferred to the end of a request ([`Ledger::defer_growth`]).
 
+use std::cell::Cell;
+use std::marker::PhantomData;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
 
 /// An owner of counted memory.
@@ -23,6 +28,8 @@ static THREADS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static LINE: usize = THREADS.fetch_add(1, Relaxed).min(LAST);
+    /// The growth of the keyspace that this thread has not declared yet; `None` while it declares at once.
+    static DEFERRED: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
 #[derive(Default, Debug)]
@@ -46,7 +53,34 @@ impl Ledger {
         if before == after {
             return;
         }
-        let (line, change) = (LINE.with(|line| *line), after as i64 - before as i64);
+        match DEFERRED.get() {
+            Some(growth) if account == Account::Keyspace => {
+                // What is freed cancels deferred growth first. Any more is declared at once.
+                let grown = growth + after;
+                DEFERRED.set(Some(grown.saturating_sub(before)));
+                self.add(account, -(before.saturating_sub(grown) as i64));
+            }
+            _ => self.add(account, after as i64 - before as i64),
+        }
+    }
+
+    /// Until the scope ends, what this thread adds to the keyspace does not count.
+    #[inline]
+    pub fn defer_growth(&self) -> Scope<'_> {
+        Scope { ledger: self, outer: DEFERRED.replace(Some(0)), thread: PhantomData }
+    }
+
+    /// Until the scope ends, it counts at once. This is for serving other clients during a long request.
+    pub fn declare_growth(&self) -> Scope<'_> {
+        Scope { ledger: self, outer: DEFERRED.take(), thread: PhantomData }
+    }
+
+    #[inline]
+    fn add(&self, account: Account, change: i64) {
+        if change == 0 {
+            return;
+        }
+        let line = LINE.with(|line| *line);
         let bytes = &self.0[line].0[account as usize];
         if line < LAST {
             bytes.store(bytes.load(Relaxed) + change, Relaxed);
@@ -60,6 +94,21 @@ impl Ledger {
     pub fn bytes(&self, account: Account) -> u64 {
         let lines = self.0.iter().take(THREADS.load(Relaxed));
         lines.map(|line| line.0[account as usize].load(Relaxed)).sum::<i64>().max(0) as u64
+    }
+}
+
+/// When dropped, declares the growth that was deferred in it and returns to the enclosing scope.
+#[must_use]
+pub struct Scope<'l> {
+    ledger: &'l Ledger,
+    outer: Option<usize>,
+    thread: PhantomData<*const ()>,
+}
+
+impl Drop for Scope<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        self.ledger.add(Account::Keyspace, DEFERRED.replace(self.outer).unwrap_or(0) as i64);
     }
 }
 

@@ -13,9 +13,10 @@ use crate::register::{self, Registered};
 use crate::server_table::{self as table, throw, until_zero};
 use crate::to_lua;
 
-/// What the arguments of one command may take together. Arguments repeat strings, so a small script could ask for more than there is.
+/// The most that the arguments of one command may take together, unless the memory limit is lower. Arguments can repeat a string, so
+/// they can take far more than the script's heap.
 const MOST_BYTES: usize = 1 << 30;
-/// Only arguments longer than this can come to so much: a call has some 8,000 at most.
+/// The arguments are measured once a request is longer than this.
 const LONG: usize = 64 << 10;
 
 /// A larger buffer is freed at the end of a run.
@@ -163,6 +164,9 @@ impl Session<'_> {
                 }
                 line.extend_from_slice(until_zero(text));
             }
+            if line.len() > run.longest_string() {
+                return Err(run.out_of_memory());
+            }
         }
         if !self.is_silent {
             self.host.log(level, &line);
@@ -203,7 +207,8 @@ fn whole(run: &Run<'_>, arguments: Arguments) -> i64 {
 /// Refuses arguments that are too long together.
 fn measure(run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
     let length = |at| run.bytes_of(run.argument(arguments, at)).map_or(0, <[u8]>::len);
-    if (0..arguments.count).map(length).sum::<usize>() > MOST_BYTES { Err(script::CALL_TOO_LONG) } else { Ok(()) }
+    let most = MOST_BYTES.min(run.memory_limit);
+    if (0..arguments.count).map(length).sum::<usize>() > most { Err(script::CALL_TOO_LONG) } else { Ok(()) }
 }
 
 impl Buffers {
@@ -235,7 +240,7 @@ impl Buffers {
             let len = match value.kind() {
                 Kind::String(text) => {
                     let text = run.bytes_of(text).unwrap_or_default();
-                    if text.len() > LONG && !is_measured {
+                    if request.len() + text.len() > LONG && !is_measured {
                         measure(run, arguments)?;
                         is_measured = true;
                     }

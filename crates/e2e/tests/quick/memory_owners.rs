@@ -39,6 +39,7 @@ const GENERIC: &[&str] = &[
     "EVAL_RO \"return #redis.call('DUMP', KEYS[1])\" 1 {a}",
     "EVAL \"redis.call('RESTORE', KEYS[1], 0, redis.call('DUMP', KEYS[1]), 'REPLACE')\" 1 {a}",
     "EVAL_RO \"local t = {} for i = 1, 100000 do t[i] = {i} end\" 1 {a}",
+    "EVAL \"redis.call('COPY', KEYS[1], KEYS[2]) for i = 1, 1e6 do end redis.call('DEL', KEYS[2])\" 2 {a} {a}b",
 ];
 
 fn fill(server: &Server, add: &str, count: usize) {
@@ -191,6 +192,42 @@ fn no_migration_evicts_or_refuses() {
     }
 }
 
+const SMALL_CACHE: &[&str] = &["--threads", "1", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"];
+
+/// Writes more than the default `repl-backlog-size` to one key.
+fn fill_journal(server: &Server) {
+    let (mut client, value) = (server.connect(), "v".repeat(10_000));
+    for _ in 0..1200 {
+        succeeds(&client.call(&["SET", "{06S}", &value]).expect("a reply"), "SET");
+    }
+}
+
+#[test]
+fn the_journal_of_a_server_without_replicas_evicts_nothing() {
+    let archive = Archive::in_directory();
+    let (source, target) = (migration::node(&Program::ours(), SMALL_CACHE), migration::node(&Program::ours(), &[]));
+    migration::join(&source, &target);
+    migration::begin(&source, &target);
+    assert_eq!(migration::outcome(&source), Ok(()));
+    let with_aof = Server::start(&[SMALL_CACHE, &["--appendonly", "yes"]].concat());
+    for (reader, server) in
+        [("the AOF", with_aof), ("the archive", archive.start(SMALL_CACHE)), ("a migration", source)]
+    {
+        fill_journal(&server);
+        assert!(counted(&server) < 8 << 20, "{reader}");
+        assert_eq!(server.info("evicted_keys"), "0", "{reader}");
+    }
+}
+
+#[test]
+fn the_backlog_counts_once_there_is_a_replica() {
+    let server = Server::start(&["--threads", "1", "--repl-diskless-sync-delay", "0"]);
+    let replica = Server::start(&["--threads", "1", "--replicaof", "127.0.0.1", &server.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    fill_journal(&server);
+    wait::until("both backlogs count", || counted(&server).min(counted(&replica)) > 10 << 20);
+}
+
 #[test]
 fn a_large_value_that_is_flushed_during_a_save_is_saved() {
     let server = Server::start(&["--save", ""]);
@@ -272,5 +309,24 @@ fn the_replies_that_a_script_gets_are_within_its_memory_limit() {
         assert!(client.call(&["EVAL", script, "0"]).expect("a reply").to_string().contains("not enough memory"));
         assert!(peak_resident_mb(&server) < before + 50, "{script}");
         client.expect("EVAL \"return #redis.call('HGET', 'h', 'f')\" 0", "(integer) 100000");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_string_that_a_script_repeats_counts_each_time_it_is_copied() {
+    let server = Server::start(&["--lua-memory-limit", "4mb"]);
+    let before = peak_resident_mb(&server);
+    for (call, error) in [
+        ("cjson.encode(t)", "not enough memory"),
+        ("cmsgpack.pack(t)", "not enough memory"),
+        ("cmsgpack.pack(unpack(t))", "not enough memory"),
+        ("redis.log(redis.LOG_DEBUG, unpack(t))", "not enough memory"),
+        ("redis.call('EXISTS', unpack(t))", "arguments are too long"),
+    ] {
+        let script = format!("local s, t = ('x'):rep(50000), {{}} for i = 1, 3000 do t[i] = s end {call}");
+        let reply = server.connect().call(&["EVAL", &script, "0"]).expect("a reply");
+        assert!(reply.to_string().contains(error), "{call}: {reply}");
+        assert!(peak_resident_mb(&server) < before + 50, "{call}");
     }
 }

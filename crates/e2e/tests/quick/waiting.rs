@@ -1,4 +1,4 @@
-//! Connections that end, and a server that is stopped, while a long script runs.
+//! Clients that wait: for a long script while their connection ends or the server is stopped, and for stream entries.
 
 use e2e::{Program, Server, wait};
 
@@ -34,6 +34,24 @@ fn received_commands_run_although_their_client_has_closed() {
 }
 
 #[test]
+fn the_keys_of_a_script_count_at_its_end_and_those_of_other_clients_at_once() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("other clients are not served during a script");
+    }
+    let server = Server::start(&["--threads", "1", "--busy-reply-threshold", "0", "--maxmemory", "8mb"]);
+    let (mut script, mut other) = (server.connect(), server.connect());
+    script.send(&["EVAL", &format!("redis.call('SETRANGE', KEYS[1], 9000000, 'x') {HOLD}"), "1", "own"]).unwrap();
+    wait::until("the script to run", || server.run("CLIENT LIST").text().contains("cmd=eval"));
+    let value = "v".repeat(10_000);
+    let refused = (0..1000).position(|n| other.call(&["SET", &n.to_string(), &value]).unwrap().is_error());
+    assert!(refused.is_some_and(|n| n > 100), "{refused:?}");
+    (0..1000).for_each(|n| drop(other.run(&format!("DEL {n}"))));
+    other.run("SUBSCRIBE done");
+    assert!(!script.receive().unwrap().is_error());
+    assert!(script.run("SET k v").to_string().contains("OOM"));
+}
+
+#[test]
 fn a_paused_write_is_dropped_with_its_connection() {
     let server = Server::start(&[]);
     server.run("CLIENT PAUSE 600000 WRITE");
@@ -63,4 +81,30 @@ fn sigterm_rolls_an_endless_script_back_and_saves() {
         server.boot();
         assert_eq!(server.run("GET k").text(), "old");
     }
+}
+
+#[test]
+fn a_new_entry_costs_the_same_lookups_with_few_claiming_consumers_and_with_many() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("every blocked consumer is visited");
+    }
+    let lookups = |consumers: usize| {
+        let server = Server::start(&[]);
+        server.run("XGROUP CREATE s g $ MKSTREAM");
+        let block = |n: usize| {
+            let mut client = server.connect();
+            let request = format!("XREADGROUP GROUP g c{n} BLOCK 0 CLAIM 9000000 STREAMS s >\r\n");
+            client.send_bytes(request.as_bytes()).unwrap();
+            server.wait_for_info("blocked_clients", &(n + 1).to_string());
+            client
+        };
+        let mut clients: Vec<_> = (0..consumers).map(block).collect();
+        server.run("CONFIG RESETSTAT");
+        for client in &mut clients[..2] {
+            let id = server.run("XADD s * f v").text();
+            assert!(client.receive().unwrap().to_string().contains(&id), "the consumers are served in order");
+        }
+        server.info("keyspace_hits")
+    };
+    assert_eq!(lookups(3), lookups(20));
 }

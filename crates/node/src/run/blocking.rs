@@ -40,14 +40,17 @@ pub(super) fn entry(
     )
 }
 
-/// The lane of a command, unless it has a condition of its own: the ID of `XREAD`, or the idle time of `XREADGROUP ... CLAIM`.
+/// The lane of a command, unless it has a condition of its own, as `XREAD` has its ID. Consumers of a group share one if they
+/// claim entries after the same idle time, or claim none.
 fn shared_lane(map: ShardMap, row: &Row, args: Args<'_>, block: &Block) -> Option<Lane> {
     let is = |at: usize, word: &str| args.at(at).eq_ignore_ascii_case(word.as_bytes());
     match row.group {
         Group::List => Some(Lane::List),
         Group::SortedSet => Some(Lane::SortedSet),
-        Group::Stream if is(1, "group") && !(4..block.keys.start).any(|at| is(at, "claim") || is(at, "group")) => {
-            Some(Lane::Group(map.key(args.at(2)).hash))
+        Group::Stream if is(1, "group") && !(4..block.keys.start).any(|at| is(at, "group")) => {
+            let hash = |at: usize| map.key(args.at(at)).hash;
+            let idle_times = (4..block.keys.start).filter(|at| is(*at, "claim")).map(|at| hash(at + 1));
+            Some(Lane::Group(idle_times.fold(hash(2), |lane, idle| lane.rotate_left(1) ^ idle)))
         }
         _ => None,
     }

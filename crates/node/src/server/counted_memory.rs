@@ -3,12 +3,13 @@
 //! | Owner | Declared |
 //! |---|---|
 //! | The empty server and a fixed reserve | At startup |
-//! | The keyspace | In the ledger, by each operation before it releases its shards |
+//! | The keyspace | In the ledger, by each operation; a client's transaction or script declares growth at its end |
 //! | Normal and Pub/Sub clients | In the ledger, after each of their turns |
 //! | The texts of cached scripts | When the cache changes |
-//! | The backlog up to its size, function libraries, a site's change lists | By [`sample`], on each tick |
+//! | The replication backlog up to its size, function libraries, a site's change lists | By [`sample`], on each tick |
 
 use command::registry::Mode;
+use journal::Backlog;
 use keyspace::Account;
 
 use crate::server::{LogLevel, Server};
@@ -18,6 +19,10 @@ use crate::server::{LogLevel, Server};
 const RESERVE: usize = 384 << 10;
 const RESERVE_PER_THREAD: usize = 96 << 10;
 const MOST_RESERVE: usize = 1 << 20;
+
+/// On a server that does not replicate, this much of the journal is the buffer of the AOF, the archive and slot exports. It is the
+/// default `repl-backlog-size`: a larger setting counts, so that it cannot take the process far beyond `maxmemory`.
+const LOCAL_JOURNAL: u64 = 10 << 20;
 
 /// What counts without any data or clients.
 pub(crate) fn base(server: &Server) -> u64 {
@@ -48,9 +53,16 @@ pub(crate) fn fits(server: &Server, limit: u64) -> bool {
         || counted(server) <= limit
 }
 
+/// The part of the journal's memory that counts. Redis has no backlog before its first replica.
+pub(super) fn of_journal(server: &Server, journal: Backlog) -> u64 {
+    let replicates = server.persistence.aof.replicates() || server.control.load().is_replica();
+    let local = if replicates { 0 } else { LOCAL_JOURNAL };
+    journal.memory.min(journal.size).saturating_sub(local)
+}
+
 /// Updates the owners whose size takes a lock to read.
 pub(crate) fn sample(server: &Server) {
-    let backlog = server.journal.backlog().map_or(0, |backlog| backlog.memory.min(backlog.size));
+    let backlog = server.journal.backlog().map_or(0, |backlog| of_journal(server, backlog));
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let site = server.site.as_ref().map_or(0, |site| site.change_list_bytes());
     server.pressure.set_sampled(backlog + (functions + site) as u64);

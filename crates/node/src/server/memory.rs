@@ -37,7 +37,7 @@ pub struct Figures {
     pub buffered: u64,
     /// The same log, where only the append-only file reads it.
     pub aof: u64,
-    /// The part of the log beyond `repl-backlog-size`, whatever reads it.
+    /// The part of the log that does not count against `maxmemory`, whatever reads it.
     pub log_excess: u64,
     /// Tables of keys, where they were looked at.
     pub tables: u64,
@@ -51,6 +51,7 @@ impl Figures {
             *(if info.is(Flag::Replica) { &mut replicas } else { &mut clients }) += crate::clients::memory::of(&info);
         }
         let log = server.journal.backlog();
+        let log_excess = log.map_or(0, |log| log.memory - counted_memory::of_journal(server, log));
         let (log, size) = log.map_or((0, 0), |log| (log.memory, log.size));
         let has_replicas =
             server.replication.with(|state| state.replicas().iter().any(|replica| !replica.is_closing()));
@@ -75,7 +76,7 @@ impl Figures {
             stream,
             buffered: server.replication.with(|state| state.link().buffered),
             aof,
-            log_excess: log.saturating_sub(size),
+            log_excess,
             tables: 0,
         }
     }

@@ -43,6 +43,8 @@ impl<'w, 's> Others<'w, 's> {
 
 impl Meanwhile for Others<'_, '_> {
     fn serve_others(&mut self) {
+        let server = self.worker.executor.server;
+        let _growth = server.engine.ledger.declare_growth();
         if !std::mem::replace(&mut self.begun, true) {
             self.worker.answer_parked(None);
         }
@@ -50,6 +52,8 @@ impl Meanwhile for Others<'_, '_> {
     }
 
     fn run_others(&mut self, client: u64, pending: Pending) -> Pending {
+        let server = self.worker.executor.server;
+        let _growth = server.engine.ledger.declare_growth();
         let own = std::mem::replace(&mut self.worker.executor.pending, pending);
         self.worker.executor.scripts.beside = client;
         self.turn.serve(self.worker);
@@ -72,6 +76,8 @@ fn execute<'a>(
     if client.info.is(Flag::SlotImport) {
         return migration::execute(executor, client, args, following, others);
     }
+    let server = executor.server;
+    let _growth = server.engine.ledger.defer_growth();
     executor.execute(client, row, args, others);
     1
 }

@@ -208,9 +208,14 @@ impl Aof {
         self.began_empty.store(true, Ordering::Relaxed);
     }
 
+    /// Whether this server has had a replica, or has followed a primary with its AOF on.
+    pub fn replicates(&self) -> bool {
+        self.replicates.load(Ordering::Relaxed)
+    }
+
     /// Whether the log began empty and was never replicated, so that it cannot hold the data of any replica.
     pub fn is_unshared(&self) -> bool {
-        self.began_empty.load(Ordering::Relaxed) && !self.replicates.load(Ordering::Relaxed)
+        self.began_empty.load(Ordering::Relaxed) && !self.replicates()
     }
 
     /// How much of the journal up to `to` a replica may be sent, so that none is ahead of the files after `kill -9`. The rest is
