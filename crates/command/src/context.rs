@@ -133,6 +133,8 @@ pub struct Env {
     pub for_redis_8_8: bool,
     /// `rdb-version-check relaxed`: RESTORE reads payloads of versions that are not known.
     pub rdb_relaxed: bool,
+    /// `rdbcompression`: DUMP and MIGRATE compress strings.
+    pub rdb_compression: bool,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: RESTORE believes payloads without their checksum.
     pub skip_checksum: bool,
     /// What RESTORE would make of its payload, if that has been done already.
@@ -166,6 +168,7 @@ impl Default for Env {
             rdb_version: 80,
             for_redis_8_8: false,
             rdb_relaxed: false,
+            rdb_compression: true,
             skip_checksum: false,
             unpacked: None,
             interceptor: None,

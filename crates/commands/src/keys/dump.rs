@@ -11,7 +11,7 @@ use value::extension::Subject;
 
 pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let form = Form { version: Version(ctx.env.rdb_version as u16), compress: true };
+    let form = Form { version: Version(ctx.env.rdb_version as u16), compress: ctx.env.rdb_compression };
     let mut payload = Vec::new();
     match ctx.space.find(&key) {
         None => ctx.reply.null(),

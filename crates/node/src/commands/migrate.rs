@@ -94,7 +94,7 @@ fn migrate(call: &mut Call<'_, '_>) -> Done {
 /// The keys that are there, as RESTOREs; `None` if there is none.
 fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepared> {
     let control = call.executor.control();
-    let form = Form { version: Version(control.env.rdb_version as u16), compress: true };
+    let form = Form { version: Version(control.env.rdb_version as u16), compress: control.env.rdb_compression };
     let verb: &[u8] = if control.config.cluster.enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
     let server = call.executor.server;
     let is_resharding = |view: &::cluster::View| {
