@@ -1,6 +1,6 @@
 //! The rows and columns of a count-min or top-k sketch.
 
-use crate::murmur::hash32;
+use structures::murmur::hash32;
 
 /// `depth` rows of `width` cells, stored row by row. Neither is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

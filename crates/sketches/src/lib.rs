@@ -3,7 +3,7 @@
 //! ```text
 //!   bloom   cuckoo   cms   topk   tdigest     each: its structure, its RDB format, its rows and handlers
 //!    └ filter ┘     └ grid ┘                  growth, lookups and SCANDUMP; the cells of an item
-//!   pages   murmur   limit   call   error     storage, hashes, the size limit, helpers of handlers
+//!   pages   limit   call   error              storage, the size limit, helpers of handlers
 //! ```
 //!
 //! Invariants:
@@ -22,7 +22,6 @@ mod error;
 mod filter;
 mod grid;
 mod limit;
-mod murmur;
 mod pages;
 mod tdigest;
 #[cfg(test)]

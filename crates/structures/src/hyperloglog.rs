@@ -19,6 +19,7 @@
 //!
 //! Costs: adding to a dense one O(1), to a sparse one O(runs); counting O(registers), unless the count is still known.
 
+use crate::murmur;
 use crate::number::Text;
 
 /// The count of registers.
@@ -74,22 +75,7 @@ pub fn is_dense(bytes: &[u8]) -> bool {
 
 /// MurmurHash64A, as Redis seeds it.
 fn hash(element: &[u8]) -> u64 {
-    const M: u64 = 0xc6a4_a793_5bd1_e995;
-    const SHIFT: u32 = 47;
-    let mut hash = 0xadc8_3b19 ^ (element.len() as u64).wrapping_mul(M);
-    let (words, rest) = element.as_chunks::<8>();
-    for word in words {
-        let mut k = u64::from_le_bytes(*word).wrapping_mul(M);
-        k ^= k >> SHIFT;
-        hash = (hash ^ k.wrapping_mul(M)).wrapping_mul(M);
-    }
-    if !rest.is_empty() {
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        hash = (hash ^ u64::from_le_bytes(last)).wrapping_mul(M);
-    }
-    hash = (hash ^ (hash >> SHIFT)).wrapping_mul(M);
-    hash ^ (hash >> SHIFT)
+    murmur::hash64(element, 0xadc8_3b19)
 }
 
 /// The register that an element belongs to, and what it would set it to.

@@ -15,6 +15,7 @@
 //! - [`defrag`]: moving allocations out of sparsely used pages, in bounded steps.
 //! - [`footprint`]: the memory that a structure owns, as a running sum.
 //! - [`hyperloglog`]: cardinality estimation.
+//! - [`murmur`]: the fixed hashes of HyperLogLogs, filters and sketches.
 //! - [`pace`]: yielding while a huge value is freed.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
@@ -45,6 +46,7 @@ pub mod intset;
 pub mod item;
 pub mod listpack;
 pub mod lzf;
+pub mod murmur;
 pub mod number;
 pub mod pace;
 pub mod packed;

@@ -11,8 +11,9 @@
 
 use std::f64::consts::LN_2;
 
+use structures::murmur::hash64;
+
 use crate::filter::{Array, Insertion};
-use crate::murmur::hash64;
 
 /// ln(2)², to the digits that Redis' sizes imply.
 const LN_2_SQUARED: f64 = 0.480453013918201;

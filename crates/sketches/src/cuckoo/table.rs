@@ -15,8 +15,9 @@
 
 use std::ops::Range;
 
+use structures::murmur::hash64;
+
 use crate::filter::{Array, Insertion};
-use crate::murmur::hash64;
 
 const FREE: u8 = 0;
 

@@ -14,7 +14,7 @@ fn share(replies: &[f64]) -> f64 {
 /// Item `n` of 1,000 comes `2000 / n` times, interleaved with the others.
 fn skewed_stream(salt: u32) -> Vec<u32> {
     let mut stream: Vec<_> = (1..=1000u32).flat_map(|item| (0..2000 / item).map(move |copy| [item, copy])).collect();
-    stream.sort_by_key(|pair| crate::murmur::hash32(pair.map(u32::to_le_bytes).as_flattened(), salt));
+    stream.sort_by_key(|pair| structures::murmur::hash32(pair.map(u32::to_le_bytes).as_flattened(), salt));
     stream.into_iter().map(|[item, _]| item).collect()
 }
 

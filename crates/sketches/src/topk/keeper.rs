@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use structures::defrag::Defrag;
 use structures::footprint::arc_size;
+use structures::murmur::{hash32, hash64};
 
 use crate::grid::Grid;
-use crate::murmur::{hash32, hash64};
 use crate::pages::Pages;
 
 const FINGERPRINT_SEED: u32 = 1919;

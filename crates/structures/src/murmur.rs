@@ -1,6 +1,7 @@
 //! Austin Appleby's MurmurHash2. Stored sketches depend on every bit of these hashes, so they can never change.
 
 /// MurmurHash64A.
+#[inline]
 pub fn hash64(item: &[u8], seed: u64) -> u64 {
     const M: u64 = 0xc6a4_a793_5bd1_e995;
     const SHIFT: u32 = 47;
@@ -18,6 +19,7 @@ pub fn hash64(item: &[u8], seed: u64) -> u64 {
 }
 
 /// The 32-bit MurmurHash2.
+#[inline]
 pub fn hash32(item: &[u8], seed: u32) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut hash = seed ^ item.len() as u32;
