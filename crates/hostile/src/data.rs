@@ -63,6 +63,7 @@ pub fn restored(payload: &[u8]) {
         b"array" => {
             "ARINFO k FULL; ARSCAN k 0 999; AROP k 0 999 SUM; ARLASTITEMS k 3; ARINSERT k x; ARRING k 3 y; ARDEL k 0"
         }
+        b"TDIS-TYPE" => "TDIGEST.QUANTILE k 0.01 0.5; TDIGEST.CDF k 5; TDIGEST.TRIMMED_MEAN k 0 1; TDIGEST.MERGE m 2 k k",
         b"none" => return,
         _ => "TYPE k",
     };
@@ -72,6 +73,16 @@ pub fn restored(payload: &[u8]) {
         let lines = [sample.read, sample.change, sample.read].concat().join("\n").replace("KEY", "k");
         lines_of_words(lines.as_bytes()).for_each(|words| drop(keyspace.call(&words)));
     }
+    keyspace.restore_all();
+}
+
+/// The first chunk of `BF.LOADCHUNK` or `CF.LOADCHUNK`. A filter that is made from it takes data, and works.
+pub fn filter_chunks(header: &[u8]) {
+    let mut keyspace = Keyspace::new(0);
+    keyspace.call(&[b"BF.LOADCHUNK", &b"b"[..], b"1", header]);
+    keyspace.call(&[b"CF.LOADCHUNK", &b"c"[..], b"1", header]);
+    keyspace.run("BF.LOADCHUNK b 5 abcd; BF.MADD b a b c d e f g h i; BF.INFO b; BF.SCANDUMP b 0; BF.SCANDUMP b 9");
+    keyspace.run("CF.LOADCHUNK c 5 abcd; CF.INSERT c ITEMS a a a a a b; CF.DEL c a; CF.COMPACT c; CF.SCANDUMP c 3");
     keyspace.restore_all();
 }
 

@@ -45,6 +45,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "console", run: console::hostile::read },
     Target { name: "debugger", run: server::debugger },
     Target { name: "eval", run: scripts::eval },
+    Target { name: "filter_chunks", run: data::filter_chunks },
     Target { name: "glob", run: data::glob },
     Target { name: "http", run: console::hostile::request },
     Target { name: "hyperloglog", run: data::hyperloglog },
