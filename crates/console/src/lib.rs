@@ -44,6 +44,8 @@ mod pages;
 mod permit;
 mod plans;
 mod roster;
+mod series;
+mod sketch;
 mod slots;
 mod syntax;
 mod timeline;
