@@ -46,6 +46,7 @@ mod permit;
 mod plans;
 mod roster;
 mod series;
+mod sketch;
 mod slots;
 mod syntax;
 mod timeline;

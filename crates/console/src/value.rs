@@ -10,6 +10,7 @@ use crate::json;
 use crate::keys::{CELL, PAGE, details, page};
 use crate::link::{Link, away, refusal};
 use crate::series;
+use crate::sketch;
 use crate::watch::Watch;
 
 /// Bytes of a string per page, and the approximate bytes of elements per page for other types.
@@ -62,6 +63,10 @@ impl Reader<'_> {
         if kind == series::TYPE {
             let after = self.after;
             return series::read(&mut |verb, rest| self.ask(verb, rest), after);
+        }
+        let (memory, from) = (self.memory, self.from());
+        if let Some(view) = sketch::read(&mut |verb, rest| self.ask(verb, rest), kind, memory, from)? {
+            return Ok(view);
         }
         let count = match kind {
             "list" => "LLEN",

@@ -42,6 +42,7 @@ mod sentinel_process;
 mod sites;
 mod sites_bad_input;
 mod sites_links;
+mod sketches;
 mod slot_migration;
 mod smoke;
 mod start;

@@ -108,7 +108,7 @@ fn samples_and_descriptors_agree() {
         succeed(&mut server.connect(), &commands(of.sample.change, &key));
         assert_ne!(succeed(&mut client, &commands(of.sample.read, &key)), before, "{key}");
         client.expect("MULTI", "OK");
-        client.expect("EXEC", "(nil)");
+        client.expect("EXEC", "(nil array)");
         if family::all().flat_map(|family| family.types).any(|other| other.name == of.name) {
             assert_eq!(listener.receive().unwrap().items()[0].text(), "message");
         }
