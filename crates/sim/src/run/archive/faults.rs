@@ -116,7 +116,13 @@ impl Run<'_, '_, '_> {
         self.pass_up_to(2)?;
         self.start(pid, Some(self.primary).filter(|_| !primaries.contains(&pid)));
         if is_only_writer {
-            self.member(pid).expected = if self.value(pid).is_empty() { Expected::Fenced } else { Expected::Admitted };
+            let has_snapshot = self.world.processes[pid.index()].disk.look("dump.rdb".as_ref()).is_some();
+            self.member(pid).expected = match (self.value(pid).is_empty(), has_snapshot) {
+                (false, _) => Expected::Admitted,
+                (true, false) => Expected::Fenced,
+                // A snapshot without keys continues the archive only if the writer's own history saved it.
+                (true, true) => Expected::Anything,
+            };
         }
         if self.random.chance(300) {
             self.break_store(pid);
