@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(to_string(Json::from(nasty)), r#""\u003c/script>\u003cb>\"\\\n\u0001""#);
         assert_eq!(
             to_string(json!({ "a": 1.23456, "b": f64::NAN, "c": None::<i64>, "d": [2.0, 1e-6] })),
-            r#"{"a":1.235,"b":null,"c":null,"d":[2,0.000001]}"#
+            r#"{"a":1.235,"b":null,"c":null,"d":[2,1e-6]}"#
         );
         assert_eq!(to_string(Json::from_iter([1_i64, 2])), "[1,2]");
     }
