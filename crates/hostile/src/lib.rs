@@ -45,9 +45,13 @@ pub const TARGETS: &[Target] = &[
     Target { name: "console", run: console::hostile::read },
     Target { name: "debugger", run: server::debugger },
     Target { name: "eval", run: scripts::eval },
+    Target { name: "filter_chunks", run: data::filter_chunks },
     Target { name: "glob", run: data::glob },
     Target { name: "http", run: console::hostile::request },
     Target { name: "hyperloglog", run: data::hyperloglog },
+    Target { name: "json_path", run: json::hostile::path },
+    Target { name: "json_stored", run: json::hostile::stored },
+    Target { name: "json_text", run: json::hostile::text },
     Target { name: "library", run: scripts::library },
     Target { name: "lua", run: scripts::lua },
     Target { name: "lua_json", run: scripts::lua_json },
@@ -70,6 +74,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "roster", run: texts::roster },
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
+    Target { name: "series_payload", run: data::series_payload },
+    Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
     Target { name: "site_merge", run: server::site_merge },
     Target { name: "vector_filter", run: data::vector_filter },
@@ -77,6 +83,7 @@ pub const TARGETS: &[Target] = &[
 
 /// Runs the target of this name.
 pub fn run(name: &str, bytes: &[u8]) {
+    families::install();
     let target = TARGETS.iter().find(|target| target.name == name);
     (target.unwrap_or_else(|| panic!("no target is called {name}")).run)(bytes);
 }

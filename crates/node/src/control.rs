@@ -306,6 +306,8 @@ fn env_of(config: &Config) -> Env {
     Env {
         limits,
         max_string: config.clients.proto_max_bulk_len as usize,
+        max_memory: config.memory.maxmemory,
+        evicts: config.memory.maxmemory_policy != config::directives::memory::MaxmemoryPolicy::Noeviction,
         idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
         notify: config.events.notify_keyspace_events.bits(),
         databases: match config.cluster.enabled {
@@ -322,6 +324,7 @@ fn env_of(config: &Config) -> Env {
         rdb_version: u32::from(persistence::version::newest_rdb(config.snapshot.rdb_compatible_with.reader()).0),
         for_redis_8_8: config.snapshot.rdb_compatible_with.reader() == RdbCompatibleWith::Redis88,
         rdb_relaxed: config.snapshot.rdb_version_check == RdbVersionCheck::Relaxed,
+        rdb_compression: config.snapshot.rdbcompression,
         ..Env::default()
     }
 }

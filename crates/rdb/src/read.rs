@@ -80,11 +80,13 @@ pub(crate) struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
     mark: usize,
+    /// The bytes that decompression may still add to the strings in the value of a module.
+    pub(crate) expansion: usize,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> Self {
-        Self { bytes, at, mark: at }
+        Self { bytes, at, mark: at, expansion: usize::MAX }
     }
 
     /// The bytes read so far.

@@ -38,11 +38,16 @@ const LAYERS: &[(&str, &[&str])] = &[
             "node",
         ],
     ),
+    ("families", FAMILIES),
+    ("list of families", &["families"]),
     ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
     ("proof", &["sim", "e2e", "conformance", "hostile"]),
     ("chores", &["xtask"]),
 ];
+
+/// The crates that each add data types and their commands.
+pub const FAMILIES: &[&str] = &["json", "sketches", "timeseries"];
 
 /// Edges that the order allows and the design does not.
 const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"], &["node", "proxy"]];
@@ -74,6 +79,11 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
 /// Where a crate of ours stands; `None` for crates of the world.
 fn rank(name: &str) -> Option<usize> {
     LAYERS.iter().flat_map(|(_, crates)| crates.iter()).position(|&c| c == name)
+}
+
+/// Whether a crate is below the families.
+pub fn is_core(name: &str) -> bool {
+    rank(name).is_some_and(|own| Some(own) < rank(FAMILIES[0]))
 }
 
 fn are_strangers(one: &str, other: &str) -> bool {

@@ -7,18 +7,21 @@
 use command::context::{Context, Done};
 use rdb::encode::Form;
 use rdb::{Version, dump};
+use value::extension::Subject;
 
 pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
-    let form = Form { version: Version(ctx.env.rdb_version as u16), compress: true };
+    let form = Form { version: Version(ctx.env.rdb_version as u16), compress: ctx.env.rdb_compression };
     let mut payload = Vec::new();
     match ctx.space.find(&key) {
         None => ctx.reply.null(),
-        Some(view) => match dump::write(form, &mut payload, view.payload()) {
-            Ok(()) => ctx.reply.bulk(&payload),
-            // No server is told to write versions that cannot hold what it holds.
-            Err(rdb::encode::TooNew) => ctx.reply.null(),
-        },
+        Some(view) => {
+            match dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()) {
+                Ok(()) => ctx.reply.bulk(&payload),
+                // No server is told to write versions that cannot hold what it holds.
+                Err(rdb::encode::TooNew) => ctx.reply.null(),
+            }
+        }
     }
     Ok(())
 }

@@ -116,7 +116,12 @@ pub(super) fn restore(ctx: &mut Context<'_, '_>) -> Done {
 
 fn read<'a>(ctx: &mut Context<'a, '_>, payload: &'a [u8]) -> Result<Content<'a>, Error> {
     let acceptance = if ctx.env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
-    match dump::read(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum) {
+    let limit = ctx.allocation_limit();
+    match dump::read_within(payload, &ctx.env.limits, acceptance, !ctx.env.skip_checksum, limit) {
+        Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge && limit < ctx.env.max_string => {
+            Err(error::common::OOM)
+        }
+        Err(Refused::Value(e)) if e.damage == rdb::Damage::TooLarge => Err(error::keys::VALUE_TOO_LARGE),
         Ok(Content::Empty | Content::Skipped(_)) => Err(error::keys::BAD_DATA),
         Err(Refused::Value(e)) => {
             ctx.effects.log.push(log_text::snapshot::damaged(e.offset, &e.damage.to_string()));
@@ -236,14 +241,7 @@ mod tests {
         s.call(&[b"RESTORE", &b"b"[..], b"0", &payload, b"FREQ", b"100"]);
         let word = |s: &mut Keyspace, key: &[u8]| {
             let key = s.map.key(key);
-            let shard = s.map.of(key.hash);
-            let mut space = keyspace::Space::new(
-                s.map,
-                [(shard, &mut s.shards[shard.index()])].into_iter().collect(),
-                s.db,
-                keyspace::UnixMillis(s.now),
-            );
-            space.peek(&key).map(|view| view.access())
+            s.look(|space| space.peek(&key).map(|view| view.access()))
         };
         let now = (s.now / 1000) as u32 & 0xff_ffff;
         assert_eq!(word(&mut s, b"a"), Some(now - 1000));

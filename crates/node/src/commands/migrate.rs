@@ -93,7 +93,7 @@ fn migrate(call: &mut Call<'_, '_>) -> Done {
 /// The keys that are there, as RESTOREs; `None` if there is none.
 fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepared> {
     let control = call.executor.control();
-    let form = Form { version: Version(control.env.rdb_version as u16), compress: true };
+    let form = Form { version: Version(control.env.rdb_version as u16), compress: control.env.rdb_compression };
     let verb: &[u8] = if control.config.cluster.enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
     let server = call.executor.server;
     let is_resharding = |view: &::cluster::View| {
@@ -119,7 +119,7 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
         }
         let Some(view) = space.glance(&space.key(name)).filter(|view| !view.is_expired(now)) else { continue };
         payload.clear();
-        if dump::write(form, &mut payload, view.payload()).is_err() {
+        if dump::write_for(form, &mut payload, value::extension::Subject::stored(name), view.payload()).is_err() {
             continue;
         }
         let ttl = view.expire().map_or(0, |UnixMillis(at)| (at - now.0).max(1));

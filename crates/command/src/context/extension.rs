@@ -1,0 +1,71 @@
+//! What the handlers of extension types need beyond their declared keys: limits, linked keys and the term index.
+
+use std::sync::Arc;
+
+use keyspace::Key;
+use resp::error::{self, Error};
+use value::extension::ValueType;
+
+use super::Context;
+
+/// Smaller allocations may exceed `maxmemory`, as those of any command do.
+const LARGE_ALLOCATION: usize = 64 * 1024;
+
+/// The keys that a user may read.
+#[derive(Clone)]
+pub struct Readable(pub Arc<KeyFilter>);
+
+type KeyFilter = dyn Fn(&[u8]) -> bool + Send + Sync;
+
+impl std::fmt::Debug for Readable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Readable")
+    }
+}
+
+impl Context<'_, '_> {
+    /// The most bytes that a value, or a reply, may take: the limits are `proto-max-bulk-len` and `maxmemory`. A command from the
+    /// primary or the AOF has none.
+    pub fn allocation_limit(&self) -> usize {
+        let env = self.env;
+        if env.obey {
+            return usize::MAX;
+        }
+        if env.max_memory == 0 {
+            return env.max_string;
+        }
+        let used = if env.evicts { 0 } else { self.space.declared_memory() };
+        let room = usize::try_from(env.max_memory.saturating_sub(used)).unwrap_or(usize::MAX);
+        env.max_string.min(room.max(LARGE_ALLOCATION))
+    }
+
+    /// Fails if so many bytes exceed [`Context::allocation_limit`].
+    pub fn check_allocation(&self, bytes: usize) -> Result<(), Error> {
+        match bytes {
+            _ if bytes <= LARGE_ALLOCATION.min(self.env.max_string) || bytes <= self.allocation_limit() => Ok(()),
+            _ if bytes > self.env.max_string => Err(error::keys::VALUE_TOO_LARGE),
+            _ => Err(error::common::OOM),
+        }
+    }
+
+    /// A key that the value of one of the command's keys links to, for a command with `Traits::FOLLOWS_LINKS`. It is then used like
+    /// a declared key. `None` if it cannot be on this node, because it is in another hash slot than `from`.
+    pub fn linked_key<'k>(&self, from: &Key<'_>, name: &'k [u8]) -> Option<Key<'k>> {
+        let key = self.space.key(name);
+        (self.space.map().may_link(from, &key) && self.space.holds(&key)).then_some(key)
+    }
+
+    /// The sorted names of the selected database's keys of a type that have a term, for a `global` command with
+    /// `Traits::READS_BY_PATTERN`. In a cluster it fails, because one node has only a part of the answer.
+    pub fn indexed_keys(&mut self, of: &'static ValueType, term: &[u8]) -> Result<Vec<Box<[u8]>>, Error> {
+        if self.env.cluster {
+            return Err(error::keys::no_cluster_query(self.row.fullname));
+        }
+        Ok(self.space.keys_with_term(of, term))
+    }
+
+    /// Whether the user may read a key, for a command with `Traits::READS_BY_PATTERN`.
+    pub fn may_read(&self, name: &[u8]) -> bool {
+        self.env.readable.as_ref().is_none_or(|readable| (readable.0)(name))
+    }
+}
