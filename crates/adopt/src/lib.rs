@@ -71,9 +71,9 @@ pub fn main(args: &[OsString]) -> i32 {
     code
 }
 
-/// Runs `rubellite upgrade`, with the same exit codes.
-pub fn upgrade_main(args: &[OsString]) -> i32 {
-    let Err((line, code)) = upgrade::main(args.get(1..).unwrap_or_default()) else { return 0 };
+/// Runs `rubellite upgrade`, with the same exit codes. `source` is this program's `rubellite_source_id`.
+pub fn upgrade_main(args: &[OsString], source: &str) -> i32 {
+    let Err((line, code)) = upgrade::main(args.get(1..).unwrap_or_default(), source) else { return 0 };
     let _ = writeln!(std::io::stderr(), "rubellite upgrade: {line}");
     code
 }

@@ -9,9 +9,6 @@
 //!                                        ▼
 //!                            save points, or SAVE? ── yes ─► writes paused ─► a snapshot ─► written: the end
 //!                                        │ no                                                not: no end (unless FORCE)
-//!                                        ▼                                                            ▼
-//!                            FAILOVER, in a cluster? ── yes ─► the foremost replica (`heir`) is told to take over,
-//!                                        │ no                and has a moment to acknowledge it ─► the end
 //!                                        ▼
 //!                                     the end
 //! ```
@@ -21,29 +18,25 @@
 //! world; here clients go on reading meanwhile, and writes wait, so that nothing is acknowledged that the snapshot does not
 //! hold.
 //!
-//! A primary that hands over (`SHUTDOWN FAILOVER`, `shutdown-on-sigterm failover`) looks for its heir and tells it in one operation
-//! that is alone, and no write follows: what it has acknowledged is in the stream before the command. Redis sends the
-//! command and ends at once, whether it has left or not.
+//! With `FAILOVER`, a primary first [hands its role over](failover) to a replica.
+
+mod failover;
 
 use std::time::Duration;
 
-use ::cluster::NodeId;
 use engine::lease::Attempt;
-use engine::lease::Taken;
 use keyspace::UnixMillis;
 use resp::error;
 use session::Message;
 
+use self::failover::Outcome;
 use crate::control::{Change, Control, Pause, PauseReason};
-use crate::life::shutdown::{Progress, Stage, Waiter, Wish};
+use crate::life::shutdown::{Handover, Progress, Stage, Waiter, Wish};
 use crate::replication::primary;
-use crate::run::{Executor, OwnTask};
+use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use persistence::aof::Trouble;
 use persistence::save::{Exit, Kind};
-
-/// How long a replica that takes over is waited for, in ms.
-const HEIR_MS: i64 = 1000;
 
 /// Asks for the end. `waiter` is the client that does. While an end is under way another one changes nothing.
 pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, described: Option<&str>) {
@@ -61,7 +54,8 @@ pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, describe
     }
     // What needs no waiting happens at once, whatever the control thread is waiting for.
     let control = server.control.load();
-    if !rests(server, waiter.is_some()) && needs_no_replicas(server, &control, wish) {
+    let waits = fails_over(server, &control, wish) || !needs_no_replicas(server, &control, wish);
+    if !rests(server, waiter.is_some()) && !waits {
         last_look(server, &control, wish);
     }
     server.host.wake_control();
@@ -93,8 +87,7 @@ pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
         server.durability.begin_final_snapshot(false);
     }
     if good || exit.force {
-        let wish = server.life.shutdown.progress().map(|shutdown| shutdown.wish).unwrap_or_default();
-        end(server, wish);
+        leave(server);
         return true;
     }
     server.host.log(LogLevel::Warning, log_text::shutdown::CANNOT_SAVE);
@@ -117,20 +110,24 @@ pub fn is_under_way(server: &Server) -> bool {
 /// How long an end under way will wait for replicas yet, in ms.
 pub fn left(server: &Server) -> Option<i64> {
     match server.life.shutdown.progress()?.stage {
-        Stage::Replicas(until) => Some((until.0 - server.engine.now().0).max(0)),
+        Stage::Replicas(until) | Stage::Failover(_, until) => Some((until.0 - server.engine.now().0).max(0)),
         _ => None,
     }
 }
 
-/// Whether the end waits for nothing but its snapshot, or what comes behind it. A first base of the append-only file is
+/// Whether this primary is asking its Sentinels to replace it.
+pub(crate) fn wants_failover(server: &Server) -> bool {
+    let stage = server.life.shutdown.progress().map(|progress| progress.stage);
+    matches!(stage, Some(Stage::Failover(Handover::AskingSentinels { .. }, _)))
+}
+
+/// Whether the end waits for nothing but its snapshot. A first base of the append-only file is
 /// waited for as well: without it the next start would find older data, or none.
 pub(crate) fn forbids_rewrite(server: &Server) -> bool {
     let Some(Progress { wish, stage, .. }) = server.life.shutdown.progress() else { return false };
     match stage {
-        Stage::Asked | Stage::Replicas(_) | Stage::Failed | Stage::Aborted => false,
-        Stage::Save | Stage::Saves | Stage::HandOver | Stage::HandedOver { .. } => {
-            wish.force || !server.persistence.aof.is_incomplete()
-        }
+        Stage::Asked | Stage::Failover(..) | Stage::Replicas(_) | Stage::Failed | Stage::Aborted => false,
+        Stage::Save | Stage::Saves => wish.force || !server.persistence.aof.is_incomplete(),
     }
 }
 
@@ -138,8 +135,8 @@ pub(crate) fn forbids_rewrite(server: &Server) -> bool {
 pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>) {
     let server = executor.server;
     // Dropped, and so out of its queue, unless the hand-over is still due.
-    let attempt = hand_over_attempt.take();
-    let Some(Progress { wish, stage, has_waiters, .. }) = server.life.shutdown.progress() else { return };
+    let mut attempt = hand_over_attempt.take();
+    let Some(progress @ Progress { wish, stage, has_waiters, .. }) = server.life.shutdown.progress() else { return };
     if stage == Stage::Asked && rests(server, has_waiters) {
         return;
     }
@@ -147,18 +144,31 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
     match stage {
         Stage::Asked => {
             let control = executor.control();
-            if needs_no_replicas(server, &control, wish) {
-                last_look(server, &control, wish);
-                return server.host.wake_control();
+            let timeout = if wish.now { 0 } else { i64::from(control.config.process.shutdown_timeout) * 1000 };
+            let deadline = UnixMillis(now.0 + timeout);
+            if !fails_over(server, &control, wish) {
+                return wait_for_replicas(executor, wish, deadline);
             }
-            let timeout = i64::from(control.config.process.shutdown_timeout) * 1000;
-            set_stage(server, Stage::Replicas(UnixMillis(now.0 + timeout)));
-            executor.pending.wants_acks = true;
-            primary::ask_for_acks(executor);
-            executor.lease.release();
-            pause_writes(executor);
-            server.host.log(LogLevel::Notice, log_text::shutdown::WAITING);
+            let next = match may_exit(server, &control, wish) {
+                true => Stage::Failover(failover::begin(executor), deadline),
+                false => Stage::Failed,
+            };
+            server.life.shutdown.advance(stage, next);
+            server.host.wake_control();
         }
+        Stage::Failover(state, deadline) => match failover::step(executor, &progress, state, deadline, &mut attempt) {
+            Outcome::Next(next) if next == state => *hand_over_attempt = attempt,
+            Outcome::Next(next) => {
+                server.life.shutdown.advance(stage, Stage::Failover(next, deadline));
+                server.host.wake_control();
+            }
+            Outcome::Replaced => {
+                // Waiting writes are redirected now, not after the snapshot. The other replicas follow the new primary.
+                resume_writes(executor);
+                wait_for_replicas(executor, wish, now);
+            }
+            Outcome::GivenUp => wait_for_replicas(executor, wish, deadline),
+        },
         Stage::Replicas(until) if until <= now || all_in_sync(server) => {
             last_look(server, &executor.control(), wish);
             server.host.wake_control();
@@ -171,13 +181,6 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             server.persistence.save_before_exit(Some(Exit { force: wish.force, asks }));
             server.host.wake_control();
         }
-        Stage::HandOver => *hand_over_attempt = Some(hand_over(executor, attempt)),
-        Stage::HandedOver { until, heir, offset } => {
-            let acked = server.replication.with(|state| state.replica(heir).map(|replica| replica.acked()));
-            if until <= now || acked.is_none_or(|acked| acked >= offset) {
-                leave(server);
-            }
-        }
         Stage::Failed | Stage::Aborted => {
             if stage == Stage::Failed {
                 server.host.log(LogLevel::Warning, log_text::shutdown::ERRORS);
@@ -188,34 +191,55 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
             }
             server.durability.begin_final_snapshot(false);
             server.host.shutdown_aborted();
-            executor.later(Change::new(|control| control.end_pause(PauseReason::Shutdown)));
-            executor.make_changes();
+            resume_writes(executor);
         }
         Stage::Replicas(_) | Stage::Saves => {}
     }
 }
 
+fn fails_over(server: &Server, control: &Control, wish: Wish) -> bool {
+    wish.failover && failover::is_possible(server, control)
+}
+
+/// Gives lagging replicas until `deadline` to catch up.
+fn wait_for_replicas(executor: &mut Executor<'_>, wish: Wish, deadline: UnixMillis) {
+    let server = executor.server;
+    if deadline <= server.engine.now() || all_in_sync(server) {
+        last_look(server, &executor.control(), wish);
+        return server.host.wake_control();
+    }
+    set_stage(server, Stage::Replicas(deadline));
+    pause_for_replicas(executor);
+    server.host.log(LogLevel::Notice, log_text::shutdown::WAITING);
+}
+
+/// Asks the replicas for their offsets, and pauses writes.
+fn pause_for_replicas(executor: &mut Executor<'_>) {
+    executor.pending.wants_acks = true;
+    primary::ask_for_acks(executor);
+    executor.lease.release();
+    pause_writes(executor);
+}
+
+/// Whether the server may exit in its present state. Logs what speaks against it.
+fn may_exit(server: &Server, control: &Control, wish: Wish) -> bool {
+    let view = control.cluster.as_ref();
+    let votes = view.is_some_and(|view| view.me().is_primary && !view.slots_of(view.my_index()).is_empty());
+    let lacks_aof = server.persistence.running() == Some(Kind::Rewrite) && server.persistence.aof.is_incomplete();
+    let obstacles = [
+        (wish.safe && votes, log_text::shutdown::VOTES, log_text::shutdown::VOTES_FORCED),
+        (lacks_aof, log_text::shutdown::WRITING_AOF, log_text::shutdown::WRITING_AOF_FORCED),
+    ];
+    obstacles.into_iter().filter(|(applies, ..)| *applies).all(|(_, refused, forced)| {
+        server.host.log(LogLevel::Warning, if wish.force { forced } else { refused });
+        wish.force
+    })
+}
+
 fn last_look(server: &Server, control: &Control, wish: Wish) {
     log_replicas(server);
-    if wish.safe
-        && control
-            .cluster
-            .as_ref()
-            .is_some_and(|view| view.me().is_primary && !view.slots_of(view.my_index()).is_empty())
-    {
-        if !wish.force {
-            server.host.log(LogLevel::Warning, log_text::shutdown::VOTES);
-            return set_stage(server, Stage::Failed);
-        }
-        server.host.log(LogLevel::Warning, log_text::shutdown::VOTES_FORCED);
-    }
-    let rewrites = server.persistence.running() == Some(Kind::Rewrite);
-    if rewrites && server.persistence.aof.is_incomplete() {
-        if !wish.force {
-            server.host.log(LogLevel::Warning, log_text::shutdown::WRITING_AOF);
-            return set_stage(server, Stage::Failed);
-        }
-        server.host.log(LogLevel::Warning, log_text::shutdown::WRITING_AOF_FORCED);
+    if !may_exit(server, control, wish) {
+        return set_stage(server, Stage::Failed);
     }
     if server.persistence.cancel(&[Kind::Dump, Kind::Sync, Kind::Rewrite]) {
         server.host.log(LogLevel::Warning, log_text::shutdown::SNAPSHOT_GIVEN_UP);
@@ -227,20 +251,10 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
         server.host.log(LogLevel::Warning, log_text::shutdown::ELSEWHERE);
     }
     if control.loading || server.is_emptied() || wish.nosave || !(wish.save || points || elsewhere) {
-        return end(server, wish);
+        return leave(server);
     }
     server.host.log(LogLevel::Notice, log_text::shutdown::SAVING);
     set_stage(server, Stage::Save);
-}
-
-/// Nothing stands before the end but the heir, if there is to be one.
-fn end(server: &Server, wish: Wish) {
-    let primary = server.control.load().cluster.as_ref().is_some_and(|view| view.me().is_primary);
-    if wish.failover && primary && !server.persistence.is_unrecovered() {
-        set_stage(server, Stage::HandOver);
-        return server.host.wake_control();
-    }
-    leave(server);
 }
 
 /// The end in order. Sentinels hear that this is one: the process has not died, and may be back in a moment.
@@ -260,51 +274,6 @@ fn leave(server: &Server) {
     server.stop(0);
 }
 
-/// Tells the [`heir`] to take over, while nobody can write. Without one this server ends all the same.
-fn hand_over(executor: &mut Executor<'_>, attempt: Option<Attempt>) -> Attempt {
-    let server = executor.server;
-    let mut attempt = attempt.unwrap_or_else(|| executor.new_attempt(OwnTask::Shutdown));
-    if executor.lease.take_global_lock(&mut attempt) == Taken::Yes {
-        // What is acknowledged after the last look at the replicas would be lost.
-        executor.publish_control(|control| {
-            control.begin_pause(PauseReason::Shutdown, Pause::Writes, UnixMillis(i64::MAX));
-        });
-        match heir(server).filter(|_| !executor.control().is_replica()) {
-            Some((heir, id)) => {
-                primary::append_take_over(server, id.as_bytes());
-                primary::append_get_ack(server);
-                server.host.log(LogLevel::Notice, &log_text::shutdown::hands_over(&id.to_string()));
-                let until = UnixMillis(server.engine.now().0 + HEIR_MS);
-                set_stage(server, Stage::HandedOver { until, heir, offset: server.journal.end().0 });
-            }
-            None => leave(server),
-        }
-        executor.lease.release();
-        server.host.wake_control();
-    }
-    attempt
-}
-
-/// Who takes over: the client and the name of the foremost replica, if that has acknowledged all from before the wish to end.
-/// What has come since, a PING or a write before the pause, reaches it before the word to take over.
-fn heir(server: &Server) -> Option<(u64, NodeId)> {
-    let wanted = server.life.shutdown.progress()?.offset;
-    let replicas = server.replication.replicas();
-    if replicas.iter().any(|replica| !replica.announced().takes_over()) {
-        server.host.log(LogLevel::Notice, log_text::shutdown::OLD_HEIRS);
-        return None;
-    }
-    let may_lead = |id| server.durability.with(|it, _| it.member.roster().is_none() || it.member_copy(id).is_some());
-    let fit = replicas.iter().filter(|it| it.is_online() && it.acked() >= wanted && may_lead(it.id()) != Some(false));
-    let named = fit
-        .filter_map(|replica| Some((replica.acked(), (replica.id(), NodeId::parse(&replica.announced().node_id?)?))));
-    let heir = named.max_by_key(|(acked, _)| *acked).map(|(_, heir)| heir);
-    if heir.is_none() {
-        server.host.log(LogLevel::Notice, log_text::shutdown::NO_HEIR);
-    }
-    heir
-}
-
 fn set_stage(server: &Server, stage: Stage) {
     server.life.shutdown.set_stage(stage);
 }
@@ -312,6 +281,11 @@ fn set_stage(server: &Server, stage: Stage) {
 fn pause_writes(executor: &mut Executor<'_>) {
     executor
         .later(Change::new(|control| control.begin_pause(PauseReason::Shutdown, Pause::Writes, UnixMillis(i64::MAX))));
+    executor.make_changes();
+}
+
+fn resume_writes(executor: &mut Executor<'_>) {
+    executor.later(Change::new(|control| control.end_pause(PauseReason::Shutdown)));
     executor.make_changes();
 }
 
@@ -392,7 +366,7 @@ mod tests {
         node.say(replica, &format!("REPLCONF ACK {}", node.server.journal.end()));
         assert_eq!(node.say(a, "SHUTDOWN FAILOVER"), "");
         assert_eq!(node.say(b, "FLUSHDB"), "+OK\r\n");
-        node.pass(100);
+        (0..3).for_each(|_| node.pass(100));
         let stream = node.streamed(replica);
         let places = ["FLUSHDB", "REPLICAID"].map(|word| stream.find(word));
         assert!(places[0].is_some() && places.is_sorted(), "{stream}");

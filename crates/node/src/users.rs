@@ -35,13 +35,15 @@ pub fn declared(lines: &[Line], config: &Config, registry: &Registry) -> Result<
 
 /// The `user` lines of the main configuration file. Users that an included file declares as they are stay there; of those
 /// that it declares and that are gone, the main file says that they are off, since nothing can take them back.
+///
+/// The default user has no line while `requirepass` describes it fully. The line would override that directive from then on.
 pub(crate) fn config_lines(users: &Users, config: &Config, registry: &Registry) -> Generated {
     let words = vocabulary(config, registry);
     let included: Vec<Line> = config.sources.included("user").cloned().collect();
     let declared = declared(&included, config, registry).unwrap_or_default();
-    let names: HashSet<&[u8]> = declared.iter().map(|user| &user.name[..]).collect();
-    let there = Users::default().declare(&declared, words).unwrap_or_default();
-    let stands_there = |user: &User| names.contains(&user.name[..]) && there.named(&user.name) == Some(user);
+    let implied = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
+    let there = implied.declare(&declared, words).unwrap_or_default();
+    let stands_there = |user: &User| there.named(&user.name) == Some(user);
     let mut lines: Vec<Vec<u8>> = users.iter().filter(|user| !stands_there(user)).map(User::config_line).collect();
     for gone in declared.iter().filter(|user| !users.knows(&user.name)) {
         let mut line = b"user ".to_vec();
@@ -77,6 +79,12 @@ pub fn at_start(
         if users.named(&user.name).is_some_and(|user| !user.on) {
             platform.notice(log_text::acl::disabled(&text(&user.name)));
         }
+    }
+    let password = security.requirepass.as_deref().filter(|password| !password.is_empty());
+    if password.is_some_and(|password| users.open() || users.authenticate(::acl::DEFAULT_USER, password).is_none()) {
+        platform.warning(
+            "requirepass has no effect, because a 'user default' line overrides it. Change or remove that line.",
+        );
     }
     if security.aclfile.is_empty() {
         return Ok(users);

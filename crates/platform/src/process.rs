@@ -86,6 +86,8 @@ pub struct Ended {
 pub struct ProcessFacts {
     /// Our version.
     pub version: String,
+    /// The fingerprint of the source code, in hex digits.
+    pub source: String,
     /// What tells this build from others, in hex digits.
     pub build: String,
     /// The process id.

@@ -143,7 +143,7 @@ fn main() -> ExitCode {
         Program::Status => topology::status_main(&args),
         Program::Down => topology::down_main(&args),
         Program::Adopt => adopt::main(&args),
-        Program::Upgrade => adopt::upgrade_main(&args),
+        Program::Upgrade => adopt::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID")),
         Program::Restore => backup::restore_main(&args),
         Program::Archive => backup::archive_main(&args),
         Program::Console => console::main(&args),

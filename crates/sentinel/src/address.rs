@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   host "10.0.0.7"        ip 10.0.0.7 for ever
-//!   host "db-1.internal"   ip looked up at every reconnect; none until the first answer
+//!   host "db-1.internal"   ip looked up at every reconnect and periodically; none until the first answer
 //! ```
 //!
 //! Two addresses are the same when their ports are and either the resolved addresses or the written hosts are. A host

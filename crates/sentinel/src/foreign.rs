@@ -19,7 +19,7 @@
 //!    - was already running while a member had the address, or
 //!    - is watched only by other Sentinels, or
 //!    - replicates a server outside the group, or
-//!    - is a primary that loaded other data, or whose replicas are all unknown.
+//!    - is a primary that loaded other data, that has received keys at a replica's address, or whose replicas are all unknown.
 //!
 //! A Sentinel that has just started knows no chain. It goes by the Sentinels that a server lists.
 //!
@@ -80,7 +80,9 @@ impl Sentinel {
         }
         let is_known = |(host, port): &(Vec<u8>, i64)| self.is_in_group(server.group, host, *port);
         let leads_others = !server.listed.is_empty() && !server.listed.iter().any(is_known);
-        let has_own_data = server.data.origin == Origin::Loaded;
+        let was_written_by_others =
+            server.identity.was_replica && server.data.origin == Origin::Empty && server.data.keys > 0;
+        let has_own_data = server.data.origin == Origin::Loaded || was_written_by_others;
         server.identity.predates
             || self.lists_only_others(server)
             || self.follows_outsider(server)
@@ -132,7 +134,7 @@ impl Sentinel {
             true => self.group_of(id).succession.verdict.is_lost() && self.is_stranger(id),
             false => server.foreign,
         };
-        self.is_identified(id) && !is_other
+        self.is_identified(id) && !is_other && self.is_at_its_name(server)
     }
 
     /// Whether the hello channel of a server is this group's.
@@ -168,9 +170,10 @@ impl Sentinel {
             (identity.judged, identity.predates) = (runid, predates == Some(true) && !is_known);
         }
         let server = self.instance_mut(id);
+        let is_replica = server.is_replica() && !server.promoted && server.role_reported == Role::Replica;
         let identity = &mut server.identity;
         if let Some(runid) = server.runid.clone().filter(|_| is_member) {
-            (identity.member, identity.predates) = (Some((runid, now)), false);
+            (identity.member, identity.predates, identity.was_replica) = (Some((runid, now)), false, is_replica);
         }
     }
 

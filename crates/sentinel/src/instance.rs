@@ -79,6 +79,8 @@ pub(crate) enum Guard {
 pub(crate) struct Identity {
     /// The run ID of the last process here that had the group's history, and when it last reported INFO.
     pub member: Option<(Vec<u8>, Ms)>,
+    /// That member was a replica then, so the group's clients do not write to this address.
+    pub was_replica: bool,
     /// The run ID of the process that `predates` is about.
     pub judged: Option<Vec<u8>>,
     /// That process was already running while the member was here, so it is not the member restarted.
@@ -106,6 +108,10 @@ pub(crate) struct Instance {
     pub runid: Option<Vec<u8>>,
     pub addr: Addr,
     pub link: LinkId,
+    /// When the last periodic lookup of its hostname began.
+    pub looked_up: Option<Ms>,
+    /// The last lookup has succeeded, and no other process has answered since.
+    pub is_name_confirmed: bool,
 
     pub s_down: bool,
     pub s_down_since: Option<Ms>,
@@ -132,6 +138,8 @@ pub(crate) struct Instance {
     /// The replicas that its INFO lists: host and port.
     pub listed: Vec<(Vec<u8>, i64)>,
     pub script_kill_sent: bool,
+    /// Since when its INFO asks for a failover because it is shutting down.
+    pub stopping_since: Option<Ms>,
     /// Since when it is known to have restarted without having answered `PONG`.
     pub rebooted_since: Option<Ms>,
     /// When a hello heard on it last spoke for another group.
@@ -174,6 +182,8 @@ impl Instance {
             runid: None,
             addr,
             link,
+            looked_up: None,
+            is_name_confirmed: false,
             s_down: false,
             s_down_since: None,
             o_down: false,
@@ -193,6 +203,7 @@ impl Instance {
             info_conn: None,
             listed: Vec::new(),
             script_kill_sent: false,
+            stopping_since: None,
             rebooted_since: None,
             claimed_at: None,
             foreign: false,

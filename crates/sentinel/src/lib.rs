@@ -41,6 +41,7 @@
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
 //!   replication history only (see `select.rs`).
 //! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
+//! - A primary that is shutting down can ask for such a failover (see `stopping.rs`).
 //! - It is a witness for groups with `durability replicated`, and promotes only their members (see `witness.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
@@ -63,6 +64,7 @@ mod hello;
 mod info;
 mod instance;
 mod link;
+mod lookup;
 mod monitor;
 mod notice;
 mod orders;
@@ -72,6 +74,7 @@ mod reset;
 mod scripts;
 mod select;
 mod settings;
+mod stopping;
 mod succession;
 mod text;
 mod vote;
@@ -90,5 +93,7 @@ pub const HELLO_CHANNEL: &[u8] = b"__sentinel__:hello";
 
 /// What a server of ours says there last, when it ends in order. Others hear no hello in it.
 pub const GOODBYE: &[u8] = b"goodbye";
+/// What a primary publishes there while it waits for a failover before its shutdown.
+pub const STOPPING: &[u8] = b"stopping";
 /// What a server publishes there when it wants to be called with `DURABILITY WITNESS`.
 pub const SUMMONS: &[u8] = b"durability";

@@ -301,9 +301,7 @@ impl Sentinel {
             Some(ip) => self.names.learn(name, ip),
             None => self.log(LogLevel::Warning, text!("Failed to resolve hostname '", name, "'"), out),
         }
-        for instance in self.instances.values_mut().filter(|i| i.addr.host.eq_ignore_ascii_case(name)) {
-            instance.addr.ip = ip.or(instance.addr.ip);
-        }
+        self.note_address(name, ip, out);
         let waiting = |link: &mut Link, instances: &BTreeMap<_, crate::instance::Instance>| {
             let id = link.resolving?;
             let same = instances.get(&id).is_none_or(|i| i.addr.host.eq_ignore_ascii_case(name));
@@ -541,6 +539,7 @@ impl Sentinel {
         if let (Some(b"message"), Some(payload)) = (what.as_bytes(), payload.as_bytes()) {
             match payload {
                 crate::SUMMONS => self.summoned(id, out),
+                crate::STOPPING => self.hear_stopping(id, out),
                 _ => self.hear_hello(payload, Some(id), out),
             }
         }

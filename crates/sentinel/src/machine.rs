@@ -286,7 +286,7 @@ impl Sentinel {
         if self.acts(out) {
             self.check_dead(id, out);
             self.check_objectively_down(id, out);
-            if self.start_failover_if_needed(id, out) {
+            if self.start_failover_if_needed(id, out) || self.replace_stopping_primary(id, out) {
                 self.ask_others(id, true, out);
             }
             self.step_failover(id, out);
@@ -303,6 +303,7 @@ impl Sentinel {
 
     fn tick_instance(&mut self, id: InstanceId, out: &mut Outbox) {
         self.reconnect(id, out);
+        self.look_up_if_due(id, out);
         self.send_periodic(id, out);
         self.call_server(id, out);
         if self.acts(out) {

@@ -105,7 +105,10 @@ impl Sentinel {
                 self.instance_mut(id).rebooted_since = Some(self.now);
             }
         }
-        self.instance_mut(id).runid = Some(runid.clone());
+        let instance = self.instance_mut(id);
+        if instance.runid.replace(runid.clone()).as_ref() != Some(runid) {
+            (instance.looked_up, instance.is_name_confirmed) = (None, false);
+        }
     }
 
     fn note_fields(&mut self, id: InstanceId, report: &Report) {
@@ -115,6 +118,7 @@ impl Sentinel {
         instance.data = report.data.clone();
         instance.listed = report.replicas.clone();
         instance.refuses_since = report.refuses.then(|| instance.refuses_since.unwrap_or(now));
+        instance.stopping_since = report.is_stopping.then(|| instance.stopping_since.unwrap_or(now));
         let host = report.primary_host.as_ref().or(instance.primary_host.as_ref());
         let port = report.primary_port.unwrap_or(instance.primary_port);
         if instance.primary_host.as_ref() != host || instance.primary_port != port {

@@ -5,7 +5,7 @@ use newtypes::LogLevel;
 use crate::address::{Addr, AddrError};
 use crate::event::Outbox;
 use crate::failover::Failover;
-use crate::instance::{Credentials, Group, GroupId, Instance, InstanceId, Kind, Ms, Role};
+use crate::instance::{Credentials, Group, GroupId, Identity, Instance, InstanceId, Kind, Ms, Role};
 use crate::machine::Sentinel;
 use crate::succession::Succession;
 use std::collections::BTreeMap;
@@ -175,7 +175,7 @@ impl Sentinel {
         self.group_mut(id).vouched_until = None;
         self.group_mut(id).succession = Succession::of(identity.member.clone().map(|(runid, _)| runid));
         let primary = self.instance_mut(self.group(id).primary);
-        (primary.addr, primary.identity) = (addr, identity);
+        (primary.addr, primary.identity) = (addr, Identity { was_replica: false, ..identity });
         for (addr, identity) in replicas {
             if let Some(replica) = self.add_replica(id, addr) {
                 self.instance_mut(replica).identity = identity;

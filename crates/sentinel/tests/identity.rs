@@ -367,3 +367,54 @@ fn restarted_sentinels_do_not_promote_a_replica_that_has_never_synced() {
     it.run(15_000);
     assert!(it.any_heard("+elected-leader", 0) && !it.any_heard("+selected-slave", 0), "{}", it.story());
 }
+
+#[test]
+fn a_new_server_at_a_replicas_address_is_converted_only_if_it_has_no_keys() {
+    for keys in [0, 7] {
+        let mut it = with_data(FILE, 30);
+        it.stop(2);
+        it.servers.insert(server_at(2), Server::primary(50));
+        it.server(2).keys = keys;
+        it.run(60_000);
+        assert_eq!(it.server(2).orders.is_empty(), keys > 0, "{}", it.story());
+    }
+}
+
+/// A group whose replica is known as `db`.
+fn with_named_replica(seed: u64) -> Universe {
+    let file = format!(
+        "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n{FILE}sentinel known-replica mymaster db 6379\n"
+    );
+    let mut it = Universe::new(3, &file, seed).with_servers(1);
+    it.hosts.insert(b"db".to_vec(), server_at(2).0);
+    it.server(1).hung = true;
+    it.start_all();
+    it.run(500);
+    it.wake(1);
+    it.settle("mymaster");
+    it
+}
+
+#[test]
+fn a_name_is_followed_while_another_server_answers_at_its_old_address() {
+    let mut it = with_named_replica(31);
+    it.stop(2);
+    it.hosts.clear();
+    it.servers.insert(server_at(2), Server::primary(50));
+    it.run(60_000);
+    assert!(it.server(2).orders.is_empty(), "its name does not lead there");
+    it.servers.insert(server_at(4), Server::primary(4));
+    it.hosts.insert(b"db".to_vec(), server_at(4).0);
+    it.run_until(30_000, |it| it.server(4).primary == Some(server_at(1)));
+    assert!(it.server(2).orders.is_empty());
+}
+
+#[test]
+fn a_dns_outage_does_not_prevent_a_failover() {
+    let mut it = with_named_replica(32);
+    it.hosts.clear();
+    it.run(20_000);
+    assert!(!it.any_heard("+sdown", 0), "{}", it.story());
+    it.kill(1);
+    it.run_until(20_000, |it| it.server(2).primary.is_none());
+}

@@ -413,3 +413,20 @@ fn what_began_after_the_primarys_last_info_is_known_by_its_replicas() {
     it.kill(1);
     it.run_until(10_000, |it| it.any_heard("+switch-master", 0));
 }
+
+#[test]
+fn a_primary_that_is_shutting_down_is_replaced_in_one_election() {
+    for (seed, crashed) in (60..68).zip([None, Some(0), Some(1), Some(2)].into_iter().cycle()) {
+        let mut it = willing(seed, FailsOver::AtOnce);
+        crashed.into_iter().for_each(|node| it.crash(node));
+        it.publish(1, sentinel::STOPPING);
+        it.run(3_000);
+        assert!(!it.any_heard("+try-failover", 0), "any client can publish the word");
+        it.server(1).extra_info = "shutdown_wants_failover:1\r\n".to_owned();
+        it.publish(1, sentinel::STOPPING);
+        it.run_until(1_000, |it| it.any_heard("+promoted-slave", 0));
+        it.run(10_000);
+        assert_eq!(it.server(1).orders, ["failover"]);
+        assert_eq!(it.story().matches("+try-failover").count(), 1, "{}", it.story());
+    }
+}

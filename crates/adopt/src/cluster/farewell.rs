@@ -10,6 +10,10 @@ use crate::record::Record;
 use crate::step::Step;
 use crate::work::{Seen, Work};
 
+/// A `cluster-node-timeout` that never runs out: ten years. Valkey sends `MEET` to a node that has not connected to it for that long,
+/// and would be a member again as soon as its ban has ended.
+const NEVER_MS: &str = "315360000000";
+
 struct Forget;
 
 pub fn steps(_: &Record) -> Vec<Box<dyn Step>> {
@@ -46,7 +50,12 @@ impl Step for Forget {
         }
         for member in &old {
             // Nobody would vote for it; it need not try. A server that does not let us say so is as good.
-            work.connect(&member.address)?.try_ask(&["CONFIG", "SET", "cluster-replica-no-failover", "yes"])?;
+            let mut link = work.connect(&member.address)?;
+            link.try_ask(&["CONFIG", "SET", "cluster-replica-no-failover", "yes"])?;
+            if link.try_ask(&["CONFIG", "SET", "cluster-node-timeout", NEVER_MS])?.as_error().is_some() {
+                work.screen
+                    .tell(&format!("{} refuses CONFIG SET: stop it within a minute, or it may rejoin", member.address));
+            }
         }
         let count = work.record.pairs.len();
         work.wait("waiting until the old nodes are forgotten", |work| {
@@ -64,6 +73,7 @@ impl Step for Forget {
         })?;
         work.screen.tell(&format!("the cluster now consists of {count} Rubellite nodes"));
         work.screen.tell("the old nodes remain replicas, and redirect clients to it, until you stop them");
+        work.screen.tell("do not restart an old node: it may rejoin the cluster");
         Ok(())
     }
 

@@ -89,6 +89,12 @@ impl Fleet {
         self.connect(at)?.info()
     }
 
+    /// The run ID of the server that answers at an address, which may be another name of one of the seats.
+    pub fn run_id_at(&self, address: &Address) -> Option<String> {
+        let info = Link::open(&self.seats.first()?.access, address).ok()?.info().ok()?;
+        info.get("run_id").map(str::to_owned)
+    }
+
     /// Ends a server and starts it anew. The error is for people.
     pub fn restart(&self, at: usize, within: Duration) -> Result<(), String> {
         match &self.starter {

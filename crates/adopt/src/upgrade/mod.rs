@@ -18,6 +18,7 @@
 //! 3. A server whose data are nowhere else and on no disk is not restarted.
 
 mod command;
+mod durable;
 mod effects;
 mod fleet;
 mod hand_over;
@@ -31,10 +32,10 @@ use std::ffi::OsString;
 use crate::screen;
 
 /// The error is a line for people and the exit code.
-pub fn main(words: &[OsString]) -> Result<(), (String, i32)> {
+pub fn main(words: &[OsString], source: &str) -> Result<(), (String, i32)> {
     match words::parse(words) {
         Err(line) => Err((line, 2)),
         Ok(words::Parsed::Print(text)) => screen::print(&text).map_err(|line| (line, 1)),
-        Ok(words::Parsed::Run(request)) => run::run(&request),
+        Ok(words::Parsed::Run(request)) => run::run(&request, look::Release::ours(source)),
     }
 }

@@ -26,15 +26,15 @@ pub struct Upgrade {
 }
 
 /// The error is a line for people and the exit code.
-pub fn run(request: &Request) -> Result<(), (String, i32)> {
+pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
     let in_the_way = |line| (line, 1);
     let code = if matches!(request.target, Target::Folder(_)) { 1 } else { 2 };
     let fleet = Fleet::open(&request.target).map_err(|line| (line, code))?;
-    let (ours, servers) = (Release::ours(), fleet.look());
+    let servers = fleet.look();
     screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet, &servers))).map_err(in_the_way)?;
     let is_down = servers.iter().any(|server| server.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
-    let members = read(&fleet.names(), &servers, &ours)
+    let members = read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address))
         .map_err(|wrong| (format!("all servers must be healthy first:\n  {}{hint}", wrong.join("\n  ")), 1))?;
     let homes = members.homes(request.same_primaries);
     let steps = members.steps(&homes);
@@ -54,7 +54,7 @@ pub fn run(request: &Request) -> Result<(), (String, i32)> {
     screen::print("\n").map_err(in_the_way)?;
     let interrupt = Interrupt::listen().map_err(in_the_way)?;
     let mut upgrade = Upgrade { fleet, screen: Screen::default(), ours, within: request.within, interrupt };
-    upgrade.go(&homes).map_err(|line| {
+    upgrade.go(&homes, &steps).map_err(|line| {
         let standing = table(&upgrade.fleet, &upgrade.fleet.look());
         (format!("{line}\n\nCurrent state:\n{standing}\nThe upgrade has stopped. Rerun the command to resume."), 1)
     })
@@ -104,11 +104,17 @@ fn line(members: &Members, step: Step, homes: &[usize]) -> String {
 }
 
 impl Upgrade {
-    fn go(&mut self, homes: &[usize]) -> Result<(), String> {
+    fn go(&mut self, homes: &[usize], planned: &[Step]) -> Result<(), String> {
         let mut members = self.settle()?;
         while let Some(step) = members.next(homes) {
             if let Some(danger) = members.dangers(&[step]).pop() {
                 return Err(danger);
+            }
+            if matches!(step, Step::Pause(_)) && !planned.contains(&step) {
+                return Err(format!(
+                    "no replica can take over, and the plan does not include: {}",
+                    line(&members, step, homes)
+                ));
             }
             self.screen.begin(&line(&members, step, homes));
             let result = match step {
@@ -128,7 +134,7 @@ impl Upgrade {
         let mut goals: Option<Vec<i64>> = None;
         self.wait("waiting for all servers to be healthy", |fleet| {
             let servers = fleet.look();
-            let members = match read(&fleet.names(), &servers, &ours) {
+            let members = match read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address)) {
                 Ok(members) => members,
                 Err(wrong) => {
                     goals = None;

@@ -1,11 +1,26 @@
 //! `--cluster add-node` and `--cluster del-node`.
 
+use std::thread;
+use std::time::{Duration, Instant};
+
 use cluster_admin::{NodeId, Plan, Step};
+use discovery::Fields;
 
 use super::cluster::Cluster;
 use super::execute::Voice;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
+
+/// How often the members are asked about a new node, and how often it repeats `CLUSTER MEET`.
+const POLL: Duration = Duration::from_millis(100);
+const MEET_AGAIN: Duration = Duration::from_secs(2);
+
+/// For how long the members refuse a node that they have forgotten, if they do not report it; and the time to join after that.
+const BAN_S: u64 = 60;
+const JOIN_S: u64 = 30;
+
+/// A failover under `durability replicated` needs a majority of at least this many witnesses.
+const LEAST_WITNESSES: usize = 3;
 
 pub fn add(manager: &Manager) -> Result<(), Failure> {
     let words = &manager.request.words;
@@ -46,6 +61,7 @@ pub fn add(manager: &Manager) -> Result<(), Failure> {
         let done = cluster.execute(step, Voice::Loud);
         cluster.or_tell(done)?;
     }
+    cluster.wait_until_admitted(&id, &first)?;
     // Slots may be moved to it from the next moment on.
     cluster.wait_until_acquainted()?;
     manager.good("[OK] New node added correctly.\n")
@@ -67,6 +83,13 @@ pub fn remove(manager: &Manager) -> Result<(), Failure> {
     let plan = cluster.plan_removal(&id);
     if !manager.announce(&plan)? {
         return Ok(());
+    }
+    if let Some(harm) = cluster.harm_of_removal(&id) {
+        manager.warn(&format!("[WARNING] {harm}.\n"))?;
+        if !manager.request.yes {
+            return manager
+                .fail("[ERR] The node was not removed. Add another node first, or repeat with --cluster-yes.\n");
+        }
     }
     manager.info(">>> Sending CLUSTER FORGET messages to the cluster...\n")?;
     for other in cluster.picture.nodes.clone().into_iter().filter(|other| other.id != id) {
@@ -130,6 +153,62 @@ impl Cluster<'_> {
         };
         manager.print(&format!("Automatically selected {word} {}\n", node.address()))?;
         Ok(node.id.clone())
+    }
+
+    /// Waits until every member lists a new node, and fails if that does not happen. A node that was removed lately is dropped again
+    /// until its ban has ended, so it has to repeat its `MEET` to `seed`.
+    fn wait_until_admitted(&mut self, id: &NodeId, seed: &NodeId) -> Result<(), Failure> {
+        let ban = self.ask(seed, &["CONFIG", "GET", "cluster-blacklist-ttl"]).ok();
+        let ban = ban.and_then(|reply| Fields::of_reply(&reply).text("cluster-blacklist-ttl").parse().ok());
+        let limit = Duration::from_secs(ban.unwrap_or(BAN_S).saturating_add(JOIN_S));
+        let (began, mut meetings) = (Instant::now(), 1);
+        while let Some(member) = self.ids().into_iter().find(|member| self.lacks(member, id)) {
+            if began.elapsed() > limit {
+                let (new, member) = (self.address(id), self.address(&member));
+                return self.manager.fail(&format!(
+                    "[ERR] Node {new} has not joined the cluster: {member} does not list it. Check the cluster bus ports.\n"
+                ));
+            }
+            if began.elapsed() > MEET_AGAIN * meetings {
+                meetings += 1;
+                if member == *seed {
+                    let done = self.execute(&Step::Meet { at: id.clone(), with: seed.clone() }, Voice::Quiet);
+                    self.or_tell(done)?;
+                }
+                if meetings == 4 {
+                    self.manager
+                        .info(">>> Waiting for all nodes to accept it. After del-node that takes a minute.\n")?;
+                }
+            }
+            thread::sleep(POLL);
+        }
+        Ok(())
+    }
+
+    /// Whether `member` does not list the node `id`. Other members that do not answer are not waited for.
+    fn lacks(&mut self, member: &NodeId, id: &NodeId) -> bool {
+        self.nodes(member).map_or(member == id, |nodes| nodes.iter().all(|node| node.id != *id))
+    }
+
+    /// What a cluster with `durability replicated` could no longer do without this node.
+    fn harm_of_removal(&mut self, id: &NodeId) -> Option<String> {
+        let left: Vec<_> = self.picture.nodes.iter().filter(|node| node.id != *id && node.reachable).cloned().collect();
+        let its_primary = self.picture.node(id).filter(|node| node.reachable).and_then(|node| node.primary.clone());
+        left.iter().filter(|node| !node.slots.is_empty()).find_map(|primary| {
+            let info = Fields::of_info(&self.ask(&primary.id, &["INFO", "durability"]).ok()?);
+            info.int("durability_version").filter(|_| !info.is("durability_state", "off")).filter(|it| *it > 0)?;
+            let replicas = left.iter().filter(|node| node.primary.as_ref() == Some(&primary.id)).count();
+            let needed = usize::try_from(info.int("durability_min_copies")?).ok()?;
+            let place = primary.address();
+            if its_primary.as_ref() == Some(&primary.id) && replicas + 1 < needed {
+                return Some(format!("{place} would refuse writes: its durability-min-copies is {needed}"));
+            }
+            (replicas > 0 && left.len() < LEAST_WITNESSES).then(|| {
+                format!(
+                    "{place} could no longer fail over: durability replicated needs {LEAST_WITNESSES} running nodes"
+                )
+            })
+        })
     }
 
     /// Everybody forgets the node, whose replicas go to other primaries; then the node forgets everybody.

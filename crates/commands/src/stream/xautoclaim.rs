@@ -8,7 +8,7 @@ use structures::number;
 use value::stream::{Parts, Pending};
 use value::{Stream, StreamId};
 
-use super::xreadgroup::greet;
+use super::xreadgroup::{greet, journal_consumer};
 use super::{Delivery, answer_entry, answer_id, is_idle, once_more, start_of};
 use crate::options::is;
 
@@ -40,7 +40,7 @@ pub(super) fn xautoclaim(ctx: &mut Context<'_, '_>) -> Done {
         return Err(error::stream::no_key_or_group(key.bytes, name).into());
     }
     ctx.effects.nothing();
-    greet(ctx, &key, name, consumer, false)?;
+    let is_new = greet(ctx, &key, name, consumer)?;
     let Some(stream) = ctx.space.edit::<Stream>(&key)? else { return Ok(()) };
     let Parts { log, groups, .. } = &mut **stream;
     let Some(group) = groups.get_mut(name) else { return Ok(()) };
@@ -88,5 +88,5 @@ pub(super) fn xautoclaim(ctx: &mut Context<'_, '_>) -> Done {
     gone.into_iter().for_each(|id| answer_id(ctx.reply, id));
     ctx.changed_quietly(&key, deliveries.len() as u64);
     deliveries.iter().for_each(|delivery| delivery.journal(ctx, &key, name));
-    Ok(())
+    if is_new { journal_consumer(ctx, &key, name, consumer) } else { Ok(()) }
 }

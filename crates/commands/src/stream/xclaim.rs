@@ -9,7 +9,7 @@ use structures::number;
 use value::stream::{Parts, Pending};
 use value::{Stream, StreamId};
 
-use super::xreadgroup::greet;
+use super::xreadgroup::{greet, journal_consumer};
 use super::{Delivery, answer_entry, answer_id, id, is_idle, journal_progress, once_more};
 use crate::options::is;
 
@@ -89,12 +89,13 @@ pub(super) fn xclaim(ctx: &mut Context<'_, '_>) -> Done {
         found.last_id = options.last_id;
         moved_on = Some(found.entries_read);
     }
+    let mut is_new = false;
     if options.gives_back(consumer) {
         if let Some(found) = ctx.space.edit::<Stream>(&key)?.and_then(|stream| stream.groups.get_mut(group)) {
             found.nobody();
         }
     } else {
-        greet(ctx, &key, group, consumer, false)?;
+        is_new = greet(ctx, &key, group, consumer)?;
     }
     let header = ctx.reply.deferred();
     let mut count = 0;
@@ -116,7 +117,7 @@ pub(super) fn xclaim(ctx: &mut Context<'_, '_>) -> Done {
         ctx.changed_quietly(&key, 1);
     }
     ctx.reply.set_array_len(header, count);
-    Ok(())
+    if is_new { journal_consumer(ctx, &key, group, consumer) } else { Ok(()) }
 }
 
 /// Takes one entry over, and answers it.

@@ -55,39 +55,47 @@ pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
     let (mut answer, mut budget, mut due) = (Answer::default(), reading.budget(), None);
     for (index, wanted) in wanted.into_iter().enumerate() {
         let key = ctx.key(reading.key_at(index));
-        greet(ctx, &key, group, consumer, reading.no_ack)?;
-        if budget.is_spent() {
-            continue;
+        let is_new = greet(ctx, &key, group, consumer)?;
+        if !budget.is_spent() {
+            let mark = answer.begin(ctx.reply, key.bytes);
+            let mut reader = Reader { key, group, consumer, reading: &reading, budget: &mut budget };
+            let is_served = match wanted {
+                Wanted::New => reader.deliver(ctx, &mut due)?,
+                Wanted::Beyond(id) => reader.repeat(ctx, id)?,
+            };
+            if !is_served {
+                answer.take_back(ctx.reply, mark);
+            }
         }
-        let mark = answer.begin(ctx.reply, key.bytes);
-        let mut reader = Reader { key, group, consumer, reading: &reading, budget: &mut budget };
-        let is_served = match wanted {
-            Wanted::New => reader.deliver(ctx, &mut due)?,
-            Wanted::Beyond(id) => reader.repeat(ctx, id)?,
-        };
-        if !is_served {
-            answer.take_back(ctx.reply, mark);
+        if is_new {
+            let key = ctx.key(reading.key_at(index));
+            journal_consumer(ctx, &key, group, consumer)?;
         }
     }
     if answer.end(ctx.reply) { Ok(()) } else { reading.wait(ctx, Vec::new(), due) }
 }
 
-/// Notes that a consumer has been heard of, and adds it to the group if it is new.
-pub(super) fn greet(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], name: &[u8], journalled: bool) -> Done {
+/// Updates a consumer's seen time. Returns true if it had to be created, which needs [`journal_consumer`] after the deliveries.
+pub(super) fn greet(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], name: &[u8]) -> Result<bool, Error> {
     let now = ctx.now().0;
     let Some(found) = ctx.space.edit::<Stream>(key)?.and_then(|stream| stream.groups.get_mut(group)) else {
-        return Ok(());
+        return Ok(false);
     };
-    match found.find(name) {
-        Some(owner) => found.consumer_mut(owner).seen = now,
-        None => {
-            found.add_consumer(name, now);
-            ctx.changed_quietly(key, 1);
-            ctx.notify(key, class::STREAM, "xgroup-createconsumer");
-            if journalled {
-                ctx.effects.rewrite(ctx.space.db, &[&b"XGROUP"[..], b"CREATECONSUMER", key.bytes, group, name]);
-            }
-        }
+    if let Some(owner) = found.find(name) {
+        found.consumer_mut(owner).seen = now;
+        return Ok(false);
+    }
+    found.add_consumer(name, now);
+    ctx.changed_quietly(key, 1);
+    ctx.notify(key, class::STREAM, "xgroup-createconsumer");
+    Ok(true)
+}
+
+/// Journals a new consumer, unless the `XCLAIM` of a delivery to it creates it on a replica.
+pub(super) fn journal_consumer(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], name: &[u8]) -> Done {
+    let found = ctx.space.edit::<Stream>(key)?.and_then(|stream| stream.groups.get(group));
+    if found.is_some_and(|found| found.find(name).is_some_and(|owner| found.consumer(owner).pending() == 0)) {
+        ctx.effects.rewrite(ctx.space.db, &[&b"XGROUP"[..], b"CREATECONSUMER", key.bytes, group, name]);
     }
     Ok(())
 }
@@ -173,7 +181,7 @@ impl Reader<'_, '_> {
         let Parts { log, groups, .. } = &mut **stream;
         let Some(group) = groups.get_mut(self.group) else { return Ok(false) };
         let header = ctx.reply.deferred();
-        let mut count = 0;
+        let (mut count, mut deliveries) = (0, Vec::new());
         for id in owned(group, self.consumer, after, self.reading.count) {
             let entry = log.get(id);
             let write = |reply: &mut Reply| match &entry {
@@ -189,11 +197,14 @@ impl Reader<'_, '_> {
             }
             count += 1;
             if let Some(pending) = group.pending(id).copied().filter(|_| entry.is_some()) {
-                group.assign(Pending::new(id, now, once_more(pending.count), pending.owner));
+                let pending = Pending::new(id, now, once_more(pending.count), pending.owner);
+                group.assign(pending);
+                deliveries.push(Delivery::of(group, pending));
             }
         }
         ctx.reply.set_array_len(header, count);
         ctx.changed_quietly(&self.key, 1);
+        deliveries.iter().for_each(|delivery| delivery.journal(ctx, &self.key, self.group));
         Ok(true)
     }
 }
@@ -229,4 +240,30 @@ fn owned(group: &Group, consumer: &[u8], after: StreamId, count: u64) -> Vec<Str
     let (Some(owner), Some(from)) = (group.find(consumer), after.next()) else { return Vec::new() };
     let most = if count == 0 { usize::MAX } else { usize::try_from(count).unwrap_or(usize::MAX) };
     Consumer::owned_from(group.consumer(owner), from).take(most).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Keyspace;
+
+    #[test]
+    fn consumers_and_delivery_counts_reach_a_replica() {
+        let (mut primary, mut replica) = (Keyspace::new(), Keyspace::new());
+        for line in [
+            "XADD s 1-1 f v",
+            "XGROUP CREATE s g 0",
+            "XREADGROUP GROUP g ann STREAMS s >",
+            "XREADGROUP GROUP g ann STREAMS s 0",
+            "XREADGROUP GROUP g bob STREAMS s >",
+            "XREADGROUP GROUP g cy STREAMS s 0",
+            "XAUTOCLAIM s g dan 99999 0",
+            "XCLAIM s g eve 99999 1-1",
+        ] {
+            primary.run(line);
+            primary.effects().iter().for_each(|effect| _ = replica.run(effect));
+            for question in ["XPENDING s g - + 10", "XINFO GROUPS s"] {
+                assert_eq!(replica.run(question), primary.run(question), "{line}");
+            }
+        }
+    }
 }

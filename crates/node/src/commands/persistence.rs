@@ -119,10 +119,10 @@ fn end(call: &mut Call<'_, '_>) -> Done {
     if (wish.save && wish.nosave) || (abort && call.args.len() > 2) {
         return Err(error::common::SYNTAX);
     }
-    if wish.failover && call.executor.server.cluster.is_none() {
+    let server = call.executor.server;
+    if wish.failover && server.cluster.is_none() && !server.has_sentinel_client() {
         return Err(error::server::SHUTDOWN_FAILOVER);
     }
-    let server = call.executor.server;
     if abort {
         if !shutdown::abort(server) {
             return Err(error::server::SHUTDOWN_NOT_RUNNING);

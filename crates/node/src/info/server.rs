@@ -14,6 +14,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("redis_version", COMPATIBLE_VERSION);
     page.field("server_name", "rubellite");
     page.field("rubellite_version", &facts.version);
+    page.field("rubellite_source_id", &facts.source);
     page.absent(&["redis_git_sha1", "redis_git_dirty"]);
     page.field("redis_build_id", &facts.build);
     let mode = match page.server {
@@ -47,6 +48,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     listeners(page);
     if let Some(left) = crate::shutdown::left(server) {
         page.field("shutdown_in_milliseconds", left);
+    }
+    if crate::shutdown::wants_failover(server) {
+        page.flag("shutdown_wants_failover", true);
     }
     page.field("threads", server.clients.mailboxes.len());
     page.field("shards", server.engine.map.shards());

@@ -28,20 +28,33 @@ pub struct Wish {
 pub(crate) enum Stage {
     /// The control thread has not seen it.
     Asked,
+    /// A replica is taking over. The time is the end of `shutdown-timeout`.
+    Failover(Handover, UnixMillis),
     /// Replicas are waited for, until then.
     Replicas(UnixMillis),
     /// The last snapshot is to be written.
     Save,
     /// It is being written.
     Saves,
-    /// A replica is to be told to take over.
-    HandOver,
-    /// It is told, and is waited for until then, or until it has acknowledged so much: client, offset.
-    HandedOver { until: UnixMillis, heir: u64, offset: u64 },
     /// It could not be.
     Failed,
     /// ABORT was sent.
     Aborted,
+}
+
+/// How far the failover before a shutdown has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Handover {
+    /// In a cluster: writes are paused, and no replica has caught up yet.
+    Choosing,
+    /// The command for the replica waits for the global lock.
+    Telling,
+    /// The replica has until then to win its election.
+    Told { until: UnixMillis },
+    /// The Sentinels have until then to send `FAILOVER`.
+    AskingSentinels { until: UnixMillis },
+    /// One of them has.
+    BySentinel,
 }
 
 /// A client that waits for the result of its `SHUTDOWN`, and its thread.
@@ -82,6 +95,13 @@ impl Shutdown {
     /// Returns false if no shutdown is in progress.
     pub(crate) fn set_stage(&self, stage: Stage) -> bool {
         self.0.lock().as_mut().map(|(progress, _)| progress.stage = stage).is_some()
+    }
+
+    /// Moves on from the stage `from`, unless another thread has changed it.
+    pub(crate) fn advance(&self, from: Stage, to: Stage) {
+        if let Some((progress, _)) = self.0.lock().as_mut().filter(|(progress, _)| progress.stage == from) {
+            progress.stage = to;
+        }
     }
 
     /// Gives the shutdown up, and returns the clients that wait for it.

@@ -162,9 +162,12 @@ pub(crate) fn append_get_ack(server: &Server) {
 
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
-pub(crate) fn append_take_over(server: &Server, heir: &[u8]) {
+pub(crate) fn append_take_over(server: &Server, heir: &[u8], force: bool) {
+    let mut words = vec![&b"CLUSTER"[..], b"FAILOVER"];
+    words.extend(force.then_some(&b"FORCE"[..]));
+    words.extend([&b"REPLICAID"[..], heir]);
     let mut bytes = Vec::new();
-    encode::command(&mut bytes, &[&b"CLUSTER"[..], b"FAILOVER", b"FORCE", b"REPLICAID", heir]);
+    encode::command(&mut bytes, &words);
     append_raw(server, &bytes);
 }
 

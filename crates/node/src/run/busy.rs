@@ -203,7 +203,11 @@ impl Drop for Stopwatch<'_> {
 
 /// Whether a shutdown needs the global lock for its final snapshot or its failover.
 fn delays_shutdown(server: &Server) -> bool {
-    server.life.shutdown.progress().is_some_and(|it| matches!(it.stage, Stage::Save | Stage::Saves | Stage::HandOver))
+    server
+        .life
+        .shutdown
+        .progress()
+        .is_some_and(|it| matches!(it.stage, Stage::Save | Stage::Saves | Stage::Failover(..)))
 }
 
 /// Answers a request while an operation runs for long. `executor` is a spare one.

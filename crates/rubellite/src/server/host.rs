@@ -61,6 +61,7 @@ impl ProcessHost {
     pub fn new(control: Arc<Waker>, outside: Arc<Outside>, config_file: Option<PathBuf>) -> Self {
         let facts = ProcessFacts {
             version: super::start::VERSION.to_owned(),
+            source: env!("RUBELLITE_SOURCE_ID").to_owned(),
             build: build_id::of_this_program().map_or_else(|| "0".to_owned(), |id| id[..id.len().min(16)].to_owned()),
             pid: std::process::id(),
             os: usage::system_name(),

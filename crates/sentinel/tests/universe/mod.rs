@@ -204,14 +204,17 @@ impl Universe {
 
     /// It ends in order, and says so to those who listen.
     pub fn stop(&mut self, number: u8) {
-        let place = server_at(number);
-        let words = [&b"message"[..], sentinel::HELLO_CHANNEL, sentinel::GOODBYE];
+        self.publish(number, sentinel::GOODBYE);
+        self.kill(number);
+    }
+
+    /// A server publishes a word on the hello channel.
+    pub fn publish(&mut self, number: u8, word: &[u8]) {
+        let words = [&b"message"[..], sentinel::HELLO_CHANNEL, word];
         for (to, conn) in self.server(number).subscribers() {
             let value = Value::Array(words.map(|word| Value::Bulk(word.to_vec())).to_vec());
             self.post_event(to, Event::Reply { conn, value });
         }
-        self.server(number).kill();
-        self.hang_up(place, Broken::Closed);
     }
 
     pub fn restart(&mut self, number: u8) {

@@ -158,3 +158,20 @@ fn a_primary_that_is_shut_down_hands_over() {
     wait::until("the replica leads", || replica.run(&format!("GET {KEY}")).to_string() == "\"here\"");
     wait::until("its log says why", || replica.log().contains("Forced failover primary request accepted"));
 }
+
+#[test]
+fn a_durable_cluster_keeps_three_nodes_and_takes_a_removed_one_back() {
+    let settings = ["--cluster-enabled", "yes", "--cluster-blacklist-ttl", "5", "--durability", "replicated"];
+    let nodes: Vec<Server> = (0..3).map(|_| Server::start(&settings)).collect();
+    let (seed, last) = (address(&nodes[0]), address(&nodes[2]));
+    nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    must(&["add-node", &address(&nodes[1]), &seed, "--cluster-slave"]);
+    must(&["add-node", &last, &seed, "--cluster-slave"]);
+    nodes[0].wait_for_info("durability_copies", "3");
+
+    let refused = super::scene::manage(&["del-node", &seed, &id(&nodes[2])]);
+    assert!(!refused.status.success() && refused.stdout.contains("could no longer fail over"), "{refused:?}");
+    must(&["del-node", &seed, &id(&nodes[2]), "--cluster-yes"]);
+    must(&["add-node", &last, &seed, "--cluster-slave"]);
+    assert!(nodes.iter().all(|node| node.run("CLUSTER NODES").text().contains(&id(&nodes[2]))));
+}

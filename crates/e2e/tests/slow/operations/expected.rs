@@ -43,14 +43,6 @@ const EXPECTED: &[Expected] = &[
         checks: &[Check::Status],
         texts: &["Remote", "is ready, but answers (nil)"],
     },
-    Expected {
-        fault: "a node that is added again within a minute of del-node does not join, although add-node succeeds",
-        topologies: &[Cluster],
-        features: &[],
-        steps: &["remove-and-return"],
-        checks: &[Check::Health],
-        texts: &["knows 5 of 6 nodes"],
-    },
 ];
 
 /// The known fault that explains a finding in the last of `steps`.

@@ -483,3 +483,20 @@ fn the_same_answers_as_a_real_sentinel() {
     );
     assert!(mine.run("SENTINEL REPLICAS myprimary").to_string().contains(&replica.to_string()));
 }
+
+#[test]
+fn a_primary_that_is_shut_down_hands_over_to_its_replica() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("only Rubellite fails over on shutdown under Sentinel");
+    }
+    let (ours, patient) = (Program::ours(), format!("sentinel down-after-milliseconds {NAME} 600000\n"));
+    let mut group = Group::start(&ours, 1, &[Program::ours(), Program::ours(), Program::ours()], 2, &patient);
+    group.servers[1].wait_for_info("master_link_status", "up");
+    let former = group.servers[0].port();
+    group.servers[0].connect().expect("CONFIG SET shutdown-on-sigterm failover", "OK");
+    group.servers[0].connect().expect("SET k v", "OK");
+    group.servers[0].signal("TERM");
+    assert!(group.servers[0].wait_for_end().success());
+    assert_eq!(group.wait_for_another(former), group.servers[1].port());
+    assert_eq!(group.servers[1].run("GET k").text(), "v");
+}

@@ -107,6 +107,10 @@ fn a_cluster_is_adopted_goes_back_and_is_adopted_for_good() {
     wait_for_agreement(&old.iter().collect::<Vec<_>>());
     adoption.begin(&place);
     adoption.must(&["finish"]);
+    for node in &old {
+        let timeout: u64 = node.run("CONFIG GET cluster-node-timeout").items()[1].text().parse().expect("a number");
+        assert!(timeout > 365 * 86_400_000, "after its node timeout Valkey sends MEET, and rejoins");
+    }
     drop(old);
 
     let first = format!("127.0.0.1:{}", adoption.ports().next().expect("a node of ours"));

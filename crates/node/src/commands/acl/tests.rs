@@ -109,7 +109,26 @@ fn users_are_written_into_the_configuration_file() {
     assert_eq!(node.say(a, "CONFIG REWRITE"), "+OK\r\n");
     let text = String::from_utf8(node.disk.get(CONFIG_FILE).unwrap()).unwrap();
     assert!(text.starts_with("hz 10\nuser carol on nopass ~x resetchannels -@all\n"), "{text}");
-    assert!(text.contains("\nuser default on nopass ~* &* +@all\n"), "{text}");
+    assert!(!text.contains("user default"), "{text}");
+}
+
+#[test]
+fn the_default_user_is_written_only_if_requirepass_does_not_describe_it() {
+    let mut node = Node::start("requirepass old");
+    let a = node.connect();
+    node.disk.put(CONFIG_FILE, b"requirepass old\nuser default on >old ~* &* +@all\n");
+    for (command, has_line) in [
+        ("AUTH old", false),
+        ("CONFIG SET requirepass new", false),
+        ("ACL SETUSER default >second", true),
+        ("ACL SETUSER default <second -flushall", true),
+        ("ACL SETUSER default +@all nopass", true),
+    ] {
+        assert_eq!(node.say(a, command), "+OK\r\n");
+        assert_eq!(node.say(a, "CONFIG REWRITE"), "+OK\r\n");
+        let text = String::from_utf8(node.disk.get(CONFIG_FILE).unwrap()).unwrap();
+        assert_eq!(text.contains("user default"), has_line, "{command}: {text}");
+    }
 }
 
 #[test]

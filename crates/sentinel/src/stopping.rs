@@ -1,0 +1,62 @@
+//! A primary that is shutting down asks to be replaced first.
+//!
+//! ```text
+//!   primary                                        Sentinel
+//!   publishes "stopping" to its subscribers ─────►
+//!                                           ◄───── INFO
+//!   shutdown_wants_failover:1 ───────────────────► when it is its turn: a coordinated failover
+//! ```
+//!
+//! All Sentinels hear the request at once. They take turns in the order of their IDs, so that the vote is not split, and one that has
+//! voted lately leaves the failover to its candidate. A coordinated failover needs a majority and loses no write.
+
+use newtypes::LogLevel;
+
+use crate::event::Outbox;
+use crate::failover::Mode;
+use crate::instance::{GroupId, HandOver, InstanceId, Ms, Role};
+use crate::machine::Sentinel;
+use crate::text::text;
+
+/// How long each Sentinel leaves to the one before it.
+const TURN: Ms = 500;
+
+/// For how long a vote or an attempt rules out another attempt.
+const ATTEMPT: Ms = 5_000;
+
+/// For how long the primary's INFO counts as its request, and how often the published word makes us ask for it.
+const VALID: Ms = 1_000;
+const ASK_AGAIN: Ms = 200;
+
+impl Sentinel {
+    /// A server has published [`crate::STOPPING`]. Any client could have, so only its INFO is believed.
+    pub(crate) fn hear_stopping(&mut self, id: InstanceId, out: &mut Outbox) {
+        let server = self.instance(id);
+        let is_fresh = server.stopping_since.is_some() && server.info_refresh > Some(self.now - ASK_AGAIN);
+        if server.is_primary() && server.info_asked.is_none() && !is_fresh {
+            self.send_info(id, out);
+        }
+    }
+
+    /// Starts the failover that the primary asks for, if it is this Sentinel's turn. True if it did.
+    pub(crate) fn replace_stopping_primary(&mut self, id: GroupId, out: &mut Outbox) -> bool {
+        let (group, primary) = (self.group(id), self.primary_of(id));
+        let Some(since) = primary.stopping_since else { return false };
+        let is_before =
+            |other: &&InstanceId| self.instance(**other).name < self.myid && self.link(**other).commands.is_ready();
+        let turn = group.sentinels.values().filter(is_before).count() as Ms;
+        let is_due = self.now - since >= turn * TURN
+            && primary.info_refresh > Some(self.now - VALID)
+            && primary.role_reported == Role::Primary
+            && primary.hand_over == HandOver::Idle
+            && !group.failover.in_progress()
+            && group.failover.started_at.is_none_or(|at| self.now - at > ATTEMPT)
+            && group.failover.not_before.is_none_or(|at| self.now >= at);
+        if !is_due || self.candidate(id, false).is_none() {
+            return false;
+        }
+        self.log(LogLevel::Notice, text!(self.described(primary.id), " is shutting down and asks for a failover"), out);
+        self.start_failover(id, Mode::Coordinated, out);
+        true
+    }
+}
