@@ -1,37 +1,61 @@
 //! Computes `RUBELLITE_SOURCE_ID`, a fingerprint of the source code. It is the same for every build of the same source, whatever the
-//! compiler and the CPU, so `rubellite upgrade` can tell releases apart on any host.
+//! compiler and the CPU, with or without git, so `rubellite upgrade` can tell releases apart on any host.
+//!
+//! It covers `Cargo.lock` and the crates that are linked into the binary, without their test files and specs. A change of any other
+//! file leaves the ID alone and causes no rebuild.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+/// The extensions of the files that are compiled or embedded.
+const SOURCES: [&str; 5] = ["rs", "js", "css", "html", "svg"];
+
 fn main() -> io::Result<()> {
-    let sources = entries(Path::new(".."))?.into_iter().map(|krate| krate.join("src")).filter(|src| src.is_dir());
-    let mut hash = 0xcbf2_9ce4_8422_2325;
-    for path in sources.chain([PathBuf::from("../../Cargo.lock")]) {
+    let mut files = BTreeSet::from([PathBuf::from("../../Cargo.lock")]);
+    add_crate("rubellite", &mut files)?;
+    // FNV-1a, because the standard hasher may change with the compiler.
+    let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+    for path in files {
         println!("cargo::rerun-if-changed={}", path.display());
-        add(&mut hash, &path)?;
+        for byte in path.as_os_str().as_encoded_bytes().iter().chain(&fs::read(&path)?) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        }
     }
     println!("cargo::rustc-env=RUBELLITE_SOURCE_ID={hash:016x}");
     Ok(())
 }
 
-/// Adds the names and contents of a file or directory to an FNV-1a hash. The standard hasher may change with the compiler.
-fn add(hash: &mut u64, path: &Path) -> io::Result<()> {
-    if path.is_dir() {
-        return entries(path)?.iter().try_for_each(|entry| add(hash, entry));
+/// Adds a crate of this workspace and those that it depends on.
+fn add_crate(name: &str, files: &mut BTreeSet<PathBuf>) -> io::Result<()> {
+    let root = Path::new("..").join(name);
+    let manifest = root.join("Cargo.toml");
+    if !manifest.is_file() || !files.insert(manifest.clone()) {
+        return Ok(());
     }
-    for bytes in [path.as_os_str().as_encoded_bytes(), &fs::read(path)?] {
-        for byte in bytes {
-            *hash = (*hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    for directory in ["src", "vendor"].map(|name| root.join(name)).iter().filter(|path| path.is_dir()) {
+        add_sources(directory, files)?;
+    }
+    let manifest = fs::read_to_string(manifest)?;
+    let dependencies = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
+    let mut names =
+        dependencies.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(['.', ' ']));
+    names.try_for_each(|(name, _)| add_crate(name, files))
+}
+
+/// A new file needs no watching, because it is unused until a watched file names it.
+fn add_sources(directory: &Path, files: &mut BTreeSet<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        if stem.starts_with('.') || stem == "tests" || stem == "testing" || stem.ends_with("_tests") {
+            continue;
+        }
+        if path.is_dir() {
+            add_sources(&path, files)?;
+        } else if path.extension().is_some_and(|it| SOURCES.iter().any(|source| it == *source)) {
+            files.insert(path);
         }
     }
     Ok(())
-}
-
-/// The entries of a directory in a fixed order, without hidden files and editors' backups.
-fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut names = fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
-    names.retain(|name| name.to_str().is_some_and(|name| !name.starts_with(['.', '#']) && !name.ends_with('~')));
-    names.sort();
-    Ok(names.into_iter().map(|name| directory.join(name)).collect())
 }

@@ -162,11 +162,8 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
                 server.life.shutdown.advance(stage, Stage::Failover(next, deadline));
                 server.host.wake_control();
             }
-            Outcome::Replaced => {
-                // Waiting writes are redirected now, not after the snapshot. The other replicas follow the new primary.
-                resume_writes(executor);
-                wait_for_replicas(executor, wish, now);
-            }
+            // The other replicas catch up from the new primary.
+            Outcome::Replaced => wait_for_replicas(executor, wish, now),
             Outcome::GivenUp => wait_for_replicas(executor, wish, deadline),
         },
         Stage::Replicas(until) if until <= now || all_in_sync(server) => {

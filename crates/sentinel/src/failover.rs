@@ -415,10 +415,12 @@ impl Sentinel {
         let moving = |replica: &InstanceId| matches!(self.instance(*replica).reconf, Reconf::Sent | Reconf::InProgress);
         let mut in_progress = replicas.iter().filter(|replica| moving(replica)).count() as i64;
         for replica in replicas {
-            if in_progress >= self.group(id).parallel_syncs || !is_intact {
-                break;
+            let (group, instance) = (self.group(id), self.instance(replica));
+            // The new primary holds writes until all members follow it, and after a hand-over none of them needs a full sync.
+            let is_awaited = group.failover.plan.told && instance.calls.part.is_member;
+            if in_progress >= group.parallel_syncs && !is_awaited || !is_intact {
+                continue;
             }
-            let instance = self.instance(replica);
             if instance.promoted || instance.foreign || instance.reconf == Reconf::Done {
                 continue;
             }

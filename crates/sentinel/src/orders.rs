@@ -80,12 +80,15 @@ impl Sentinel {
     }
 
     /// After a hand-over: clients go and ask, those that come back may write. The former primary is told whom it follows,
-    /// should it have missed that it has handed over: two must not take writes.
+    /// should it have missed that it has handed over: two must not take writes. A durable new primary keeps its clients: it
+    /// may already hold replies to their writes, and the other Sentinels are its witnesses.
     pub(crate) fn send_clients_away(&mut self, id: InstanceId, primary: Option<&Addr>, out: &mut Outbox) {
         let follow = primary.map(|addr| vec![self.renamed(id, "SLAVEOF"), self.names.shown(addr), text!(addr.port)]);
         let mut orders: Vec<Vec<Vec<u8>>> = follow.into_iter().collect();
         orders.push(self.rewrite(id));
-        orders.extend(self.kill(id));
+        if primary.is_some() || !self.is_durable(self.instance(id).group) {
+            orders.extend(self.kill(id));
+        }
         orders.push(self.unpause(id));
         self.send_transaction(id, orders, Asked::Order, out);
     }

@@ -430,3 +430,24 @@ fn a_primary_that_is_shutting_down_is_replaced_in_one_election() {
         assert_eq!(it.story().matches("+try-failover").count(), 1, "{}", it.story());
     }
 }
+
+#[test]
+fn after_a_durable_hand_over_all_members_follow_at_once_and_the_new_primary_keeps_its_clients() {
+    for is_durable in [false, true] {
+        let mut it = Universe::new(3, FILE, 70).with_servers(3);
+        it.start_all();
+        it.settle("mymaster");
+        for (number, state) in (1..=4).zip(["leading", "following", "following", "following"]) {
+            let info = format!("durability_state:{state}\r\ndurability_version:1\r\ndurability_member:1\r\n");
+            it.server(number).knows_failover = true;
+            it.server(number).extra_info = if is_durable { info } else { String::new() };
+        }
+        it.server(2).priority = 1;
+        it.run(11_000);
+        assert!(it.sentinel(0, "failover mymaster").is_ok());
+        it.run_until(20_000, |it| it.any_heard("+slave-reconf-sent", 0));
+        assert_eq!(it.story().matches("+slave-reconf-sent").count(), 1 + usize::from(is_durable), "{}", it.story());
+        it.run(10_000);
+        assert_eq!((it.server(1).kills > 0, it.server(2).kills > 0), (true, !is_durable));
+    }
+}

@@ -8,8 +8,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     // Sentinels of every make leave out a replica of priority 0.
     let is_outside =
         server.durability.with(|it, _| it.member.roster().is_some() && !it.member.is_member()) == Some(true);
+    let is_stopping = crate::shutdown::is_under_way(server);
     let put = &mut |name: &str, value: String| match name {
-        "slave_priority" if is_outside => page.field(name, 0u64),
+        "slave_priority" if is_outside || is_stopping => page.field(name, 0u64),
         _ => page.field(name, value),
     };
     let distrusts = server.watched.with(|monitored| monitored.distrusts_primary());

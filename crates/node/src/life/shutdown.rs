@@ -55,6 +55,8 @@ pub(crate) enum Handover {
     AskingSentinels { until: UnixMillis },
     /// One of them has.
     BySentinel,
+    /// This server is a replica now, and has until then to acknowledge its successor.
+    Following { until: UnixMillis },
 }
 
 /// A client that waits for the result of its `SHUTDOWN`, and its thread.

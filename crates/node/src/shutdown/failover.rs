@@ -7,7 +7,8 @@
 //! ```
 //!
 //! The shutdown then continues as that of a replica, or as that of a primary if no replica has taken over in time. Under Sentinel,
-//! writes are paused only by `FAILOVER` itself.
+//! writes are paused only by `FAILOVER` itself. With `durability replicated` the former primary first acknowledges its successor,
+//! which would otherwise hold writes until the former primary's lease has run out.
 //!
 //! A cluster primary chooses its successor and tells it under the global lock, with writes paused, so every acknowledged write is in
 //! the stream before the command.
@@ -25,6 +26,8 @@ use crate::server::{LogLevel, Server};
 
 /// How long a replica that was told to take over has to win its election.
 const ELECTION_MS: i64 = 2_000;
+/// How long a former primary tries to reach its successor.
+const FOLLOW_MS: i64 = 2_000;
 /// How long the Sentinels have to send `FAILOVER`. Those of Redis and Valkey never do.
 const SENTINELS_MS: i64 = 4_000;
 
@@ -73,7 +76,7 @@ pub(super) fn step(
     // A Sentinel ends its pause last, after it has rewritten this server's configuration and disconnected its clients.
     let is_paused = control.pauses[PauseReason::Client as usize].what != Pause::None;
     match state {
-        Handover::Choosing | Handover::Telling | Handover::Told { .. } if is_replica => Outcome::Replaced,
+        Handover::Choosing | Handover::Telling | Handover::Told { .. } if is_replica => follow(executor),
         Handover::Choosing => {
             let candidates = candidates(server);
             let waits = !candidates.is_empty() && candidates.iter().all(|it| it.acked() < progress.offset);
@@ -90,12 +93,25 @@ pub(super) fn step(
             Outcome::Next(state)
         }
         Handover::BySentinel if (is_failing_over || is_paused) && now < deadline => Outcome::Next(state),
-        Handover::BySentinel if is_replica => Outcome::Replaced,
+        Handover::BySentinel if is_replica => follow(executor),
+        Handover::Following { until } if now < until && holds_lease(server) => Outcome::Next(state),
+        Handover::Following { .. } => Outcome::Replaced,
         Handover::Told { .. } | Handover::AskingSentinels { .. } | Handover::BySentinel => {
             server.host.log(LogLevel::Warning, "No replica has taken over in time. Continuing the shutdown.");
             Outcome::GivenUp
         }
     }
+}
+
+/// Waiting writes are redirected now, not after the snapshot.
+fn follow(executor: &mut Executor<'_>) -> Outcome {
+    super::resume_writes(executor);
+    Outcome::Next(Handover::Following { until: UnixMillis(executor.server.engine.now().0 + FOLLOW_MS) })
+}
+
+/// Whether the successor has to assume that this server still answers reads.
+fn holds_lease(server: &Server) -> bool {
+    server.durability.with(|it, _| it.member.roster().is_some() && !it.member.has_acknowledged_reign()) == Some(true)
 }
 
 fn tell_successor(executor: &mut Executor<'_>, wanted: u64, attempt: &mut Option<Attempt>) -> Outcome {
@@ -187,6 +203,15 @@ mod tests {
         pass(&mut node, 3);
         assert!(node.streamed(fast).contains("REPLICAID"));
         assert!(!node.notes.log.lock().iter().any(|line| line == log_text::shutdown::SAVING));
+    }
+
+    #[test]
+    fn a_replica_that_is_saving_before_its_exit_is_no_candidate() {
+        let mut node = Node::start("save 3600 1\nreplicaof 127.0.0.1 7777");
+        let (a, sentinel) = (node.connect(), node.connect());
+        assert!(node.say(sentinel, "INFO replication").contains("slave_priority:100"));
+        assert_eq!(node.say(a, "SHUTDOWN"), "");
+        assert!(node.say(sentinel, "INFO replication").contains("slave_priority:0"));
     }
 
     #[test]

@@ -165,6 +165,11 @@ impl Member {
         Some(Ack { copy: self.stored.copy, reign, offset, notice })
     }
 
+    /// Whether this copy has acknowledged anything in the newest reign. For a former primary, that ends its lease (rule 8).
+    pub fn has_acknowledged_reign(&self) -> bool {
+        self.roster().zip(self.link.acked).is_some_and(|(roster, (reign, _))| roster.reign == reign)
+    }
+
     /// What a replica that is shutting down sends in place of an acknowledgement, so that writes do not wait a timeout for it.
     pub fn leaving(&self) -> Option<Ack> {
         Some(Ack { copy: self.stored.copy, reign: self.link.reign?, offset: 0, notice: Some(Notice::Leaving) })

@@ -58,6 +58,8 @@ pub struct Server {
     pub orders: Vec<String>,
     /// How often a Sentinel has offered to be its witness.
     pub witness_calls: usize,
+    /// How often it was sent `CLIENT KILL`.
+    pub kills: usize,
     /// It accepts `SLAVEOF NO ONE` and stays a replica.
     pub stays_replica: bool,
     authenticated: Vec<(usize, ConnId)>,
@@ -94,6 +96,7 @@ impl Server {
             watchers: BTreeMap::new(),
             orders: Vec::new(),
             witness_calls: 0,
+            kills: 0,
             stays_replica: false,
             authenticated: Vec::new(),
             subscribers: Vec::new(),
@@ -303,6 +306,10 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
         }
         ["CLIENT", what @ ("PAUSE" | "UNPAUSE"), ..] => {
             servers.get_mut(&place).expect("a server").paused = *what == "PAUSE";
+            ok()
+        }
+        ["CLIENT", "KILL", ..] => {
+            servers.get_mut(&place).expect("a server").kills += 1;
             ok()
         }
         ["DURABILITY", "WITNESS", ..] => {
