@@ -207,8 +207,9 @@ mod tests {
 
     #[test]
     fn a_replica_that_is_saving_before_its_exit_is_no_candidate() {
-        let mut node = Node::start("save 3600 1\nreplicaof 127.0.0.1 7777");
+        let mut node = Node::start("save 3600 1");
         let (a, sentinel) = (node.connect(), node.connect());
+        assert_eq!(node.say(a, "REPLICAOF 127.0.0.1 7777"), "+OK\r\n");
         assert!(node.say(sentinel, "INFO replication").contains("slave_priority:100"));
         assert_eq!(node.say(a, "SHUTDOWN"), "");
         assert!(node.say(sentinel, "INFO replication").contains("slave_priority:0"));
