@@ -4,6 +4,8 @@ use std::process::Command;
 
 use e2e::{Output, Program, Server, wait};
 
+use super::scene::{address, id, manage, must};
+
 const SLOT: u16 = 12182;
 /// A key of that slot.
 const KEY: &str = "foo";
@@ -169,7 +171,7 @@ fn a_durable_cluster_keeps_three_nodes_and_takes_a_removed_one_back() {
     must(&["add-node", &last, &seed, "--cluster-slave"]);
     nodes[0].wait_for_info("durability_copies", "3");
 
-    let refused = super::scene::manage(&["del-node", &seed, &id(&nodes[2])]);
+    let refused = manage(&["del-node", &seed, &id(&nodes[2])]);
     assert!(!refused.status.success() && refused.stdout.contains("could no longer fail over"), "{refused:?}");
     must(&["del-node", &seed, &id(&nodes[2]), "--cluster-yes"]);
     must(&["add-node", &last, &seed, "--cluster-slave"]);
