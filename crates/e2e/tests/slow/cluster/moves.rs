@@ -4,6 +4,8 @@ use std::process::Command;
 
 use e2e::{Output, Program, Server, wait};
 
+use super::scene::{address, id, manage, must};
+
 const SLOT: u16 = 12182;
 /// A key of that slot.
 const KEY: &str = "foo";
@@ -157,4 +159,38 @@ fn a_primary_that_is_shut_down_hands_over() {
     assert!(primary.wait_for_end().success());
     wait::until("the replica leads", || replica.run(&format!("GET {KEY}")).to_string() == "\"here\"");
     wait::until("its log says why", || replica.log().contains("Forced failover primary request accepted"));
+}
+
+#[test]
+fn a_durable_cluster_keeps_three_nodes_and_takes_a_removed_one_back() {
+    let settings = ["--cluster-enabled", "yes", "--cluster-blacklist-ttl", "5", "--durability", "replicated"];
+    let nodes: Vec<Server> = (0..3).map(|_| Server::start(&settings)).collect();
+    let (seed, last) = (address(&nodes[0]), address(&nodes[2]));
+    nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    must(&["add-node", &address(&nodes[1]), &seed, "--cluster-slave"]);
+    must(&["add-node", &last, &seed, "--cluster-slave"]);
+    nodes[0].wait_for_info("durability_copies", "3");
+
+    let refused = manage(&["del-node", &seed, &id(&nodes[2])]);
+    assert!(!refused.status.success() && refused.stdout.contains("could no longer fail over"), "{refused:?}");
+    must(&["del-node", &seed, &id(&nodes[2]), "--cluster-yes"]);
+    must(&["add-node", &last, &seed, "--cluster-slave"]);
+    assert!(nodes.iter().all(|node| node.run("CLUSTER NODES").text().contains(&id(&nodes[2]))));
+}
+
+#[test]
+fn a_durable_primary_that_is_shut_down_does_not_leave_its_successor_waiting_for_a_timeout() {
+    let settings = ["--cluster-enabled", "yes", "--durability", "replicated", "--shutdown-on-sigterm", "failover"];
+    let settings = [&settings[..], &["--save", "", "--durability-timeout", "600000"]].concat();
+    let mut nodes: Vec<Server> = (0..3).map(|_| Server::start(&settings)).collect();
+    nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    must(&["add-node", &address(&nodes[1]), &address(&nodes[0]), "--cluster-slave"]);
+    must(&["add-node", &address(&nodes[2]), &address(&nodes[0])]);
+    nodes[1].wait_for_info("durability_member", "1");
+    nodes[0].connect().expect("INCR n", "(integer) 1");
+
+    nodes[0].signal("TERM");
+    assert!(nodes[0].wait_for_end().success());
+    nodes[1].wait_for_info("durability_copies", "1");
+    nodes[1].connect().expect("INCR n", "(integer) 2");
 }
