@@ -16,8 +16,6 @@ pub(crate) const FORMAT: &str = "format.json";
 pub const ID_FILE: &str = "archive.id";
 /// The file in a server's directory that holds its [`Ticket`].
 pub const TICKET_FILE: &str = "archive.ticket";
-/// The argument of the `PING` that precedes the deletions of a `SITE FLUSH` in the stream.
-pub const SITE_FLUSH: &[u8] = b"site-flush";
 /// The most bytes of the stream in one log.
 pub(crate) const LOG_BYTES: u64 = 8 << 20;
 /// An idle writer uploads an empty log this often.

@@ -1,7 +1,7 @@
 //! Finds out whether the unarchived journal holds a write. Replicas and Sentinels keep the stream of an idle server moving.
 
 use aof::{Item, Scanner};
-use journal::{Journal, ReplOffset};
+use journal::{Journal, Record, RecordKind, ReplOffset};
 
 use crate::feed::Run;
 
@@ -42,7 +42,7 @@ fn is_idle(journal: &Journal, from: u64, to: u64) -> bool {
     while let Ok(Some(Item::Command(args, _))) = scanner.next() {
         let is = |name: &str| args.get(0).is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()));
         // Other arguments of PING are records that a restore applies.
-        let is_heartbeat = is("ping") && args.get(1).is_none_or(|text| text.starts_with(b"durability "));
+        let is_heartbeat = is("ping") && (args.len() == 1 || Record::payload_of(RecordKind::Roster, &args).is_some());
         if !is_heartbeat && !["select", "publish", "spublish", "replconf"].into_iter().any(is) {
             return false;
         }

@@ -8,12 +8,12 @@
 //! Numbers are little-endian. The seed ties an object to its name, so one that was renamed or copied to another history is refused.
 
 use aof::{Item, Scanner};
-use journal::Mark;
 use journal::renames::original_name;
+use journal::{Mark, Record, RecordKind};
 use memchr::memmem;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::format::{Log, Notes, SITE_FLUSH};
+use crate::format::{Log, Notes};
 
 const MAGIC: &[u8; 8] = b"RBLOG001";
 /// LZ4 cannot expand a block by more than this factor.
@@ -88,9 +88,9 @@ impl Segment {
             self.stream.get(at..at + text.len()).is_some_and(|found| found.eq_ignore_ascii_case(text))
         };
         let is_flush = |at: usize| starts(at + 5, b"8\r\nflushall") || starts(at + 5, b"7\r\nflushdb");
+        let has_record = |kind: RecordKind| memmem::find(&self.stream, kind.prefix().as_bytes()).is_some();
         [b"*1\r\n$", b"*2\r\n$"].iter().any(|head| memmem::find_iter(&self.stream, head).any(is_flush))
-            || memmem::find(&self.stream, b"renamed-command:").is_some()
-            || memmem::find(&self.stream, SITE_FLUSH).is_some()
+            || [RecordKind::RenamedCommand, RecordKind::SiteFlush].into_iter().any(has_record)
     }
 
     /// Each flush with its time and the offset of its atomic operation.
@@ -107,7 +107,7 @@ impl Segment {
             let Ok(Some(Item::Command(args, _))) = scanner.next() else { return found };
             let name = original_name(&args).or(args.get(0)).unwrap_or_default();
             let flush = FLUSHES.into_iter().find(|flush| name.eq_ignore_ascii_case(flush.as_bytes()));
-            let is_site_flush = name.eq_ignore_ascii_case(b"ping") && args.get(1) == Some(SITE_FLUSH);
+            let is_site_flush = Record::payload_of(RecordKind::SiteFlush, &args).is_some();
             if let Some(name) = flush.or(is_site_flush.then_some("SITE FLUSH")) {
                 let time = self.marks.iter().rfind(|mark| mark.offset <= offset).unwrap_or(first).time;
                 found.push((Mark { time, offset }, name));

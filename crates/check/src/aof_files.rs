@@ -17,6 +17,7 @@ use aof::scan::Fault;
 use aof::{Annotation, Item, Lack, Manifest, Scanner};
 use client::os_text;
 use command::registry::{Mode as CommandMode, Registry};
+use node::import::Decoder;
 
 use crate::console::Console;
 use crate::snapshot;
@@ -68,7 +69,8 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
         },
         _ => return usage(console, args, 1),
     };
-    let mut check = Check { console, mode, now, registry: Registry::new(CommandMode::Server), unknown: None };
+    let (registry, decoder) = (Registry::new(CommandMode::Server), Decoder::default());
+    let mut check = Check { console, mode, now, registry, decoder, unknown: None };
     i32::from(check.path(Path::new(path)).is_err())
 }
 
@@ -84,6 +86,7 @@ struct Check<'c, 't> {
     mode: Mode,
     now: i64,
     registry: Registry,
+    decoder: Decoder,
     /// Where the first command stands that the server does not have, and what a start would say of it.
     unknown: Option<(u64, String)>,
 }
@@ -182,6 +185,7 @@ impl Check<'_, '_> {
                 return self.abort("RDB preamble of AOF file is not sane, aborting.");
             };
             self.console.line(format_args!("RDB preamble is OK, proceeding with AOF tail..."));
+            self.decoder.is_native |= checked.is_site;
             scanner = Scanner::new(checked.len);
             scanner.feed(&checked.rest);
         }
@@ -194,7 +198,7 @@ impl Check<'_, '_> {
         let diff = size.saturating_sub(good);
         if let (0, Mode::Until(seconds)) = (diff, self.mode) {
             self.console.line(format_args!("Truncate nothing in AOF {name} to timestamp {seconds}"));
-            return Ok(Outcome::Good);
+            return self.unless_refused(name, size, Outcome::Good);
         }
         self.console.line(format_args!(
             "AOF analyzed: filename={name}, size={size}, ok_up_to={good}, ok_up_to_line={}, diff={diff}",
@@ -253,7 +257,6 @@ impl Check<'_, '_> {
         last: bool,
     ) -> Result<Scan, Aborted> {
         let mut chunk = vec![0; CHUNK];
-        let mut renamed = node::import::Renamed::default();
         loop {
             let (start, unit) = (scanner.offset(), scanner.good_up_to());
             match scanner.next() {
@@ -267,7 +270,7 @@ impl Check<'_, '_> {
                 Ok(Some(Item::Command(args, _))) => {
                     if self.unknown.is_none()
                         && let Err(error) =
-                            node::import::knows(&self.registry, &node::commands::ALL, &mut renamed, &args)
+                            node::import::knows(&self.registry, &node::commands::ALL, &mut self.decoder, &args)
                     {
                         let error = String::from_utf8_lossy(&error).into_owned();
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));

@@ -35,6 +35,7 @@ struct Counts {
     functions: u64,
     scripts: u64,
     greatest_db: u64,
+    is_site: bool,
     /// The databases already reported.
     selected: BTreeSet<u64>,
     profiles: Profiles,
@@ -50,6 +51,8 @@ pub struct Checked {
     pub len: u64,
     /// What was read behind them.
     pub rest: Vec<u8>,
+    /// It has the metadata of an active-active site.
+    pub is_site: bool,
 }
 
 impl Counts {
@@ -156,7 +159,7 @@ impl<'c, 't> Check<'c, 't> {
             self.info(offset, format_args!("\\o/ RDB looks OK! \\o/"));
         }
         self.summary();
-        Some(Checked { len: offset, rest: decoder.rest().to_vec() })
+        Some(Checked { len: offset, rest: decoder.rest().to_vec(), is_site: self.counts.is_site })
     }
 
     /// Reads to the end of the snapshot; false, and all is told, if it is damaged.
@@ -207,7 +210,7 @@ impl<'c, 't> Check<'c, 't> {
                 return Some(format!("Foreign RDB version {} detected", header.version.0));
             }
             // An active-active site writes one for each key.
-            Event::Aux { name: b"site", .. } => {}
+            Event::Aux { name: b"site", .. } => self.counts.is_site = true,
             Event::Aux { name, value } => {
                 self.counts.scripts += u64::from(name.eq_ignore_ascii_case(b"lua"));
                 return Some(format!("AUX FIELD {} = '{}'", shown(name), shown(value)));

@@ -17,6 +17,7 @@
 //! - [`history`]: replication IDs and the rule for partial resynchronization.
 //! - `level`: the durability levels that replies wait for.
 //! - `marks`: the times of appends, for archives.
+//! - `record`: Rubellite's own records, which travel inside `PING`.
 //! - [`renames`]: how renamed commands are written.
 //! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
 //!
@@ -29,6 +30,7 @@ mod level;
 mod log;
 mod marks;
 pub mod operation;
+mod record;
 pub mod renames;
 mod sync;
 mod tail;
@@ -41,5 +43,6 @@ pub use log::{Backlog, Hold, Journal, Reader};
 pub use marks::Mark;
 pub use newtypes::{DbIndex, ReplOffset};
 pub use operation::{Kind, Operation};
+pub use record::{BadRecord, Record, RecordKind, Scope};
 pub use tail::{Boundary, Chunk, ReadError};
 pub use watermark::{Reached, Watermark};

@@ -12,8 +12,7 @@ use resp::args::Args;
 use resp::encode;
 
 use crate::operation::{Kind, Operation};
-
-const MARKER: &[u8] = b"renamed-command:";
+use crate::record::{Record, RecordKind};
 
 /// The original and the new names of the renamed commands.
 #[derive(Debug, Default)]
@@ -49,10 +48,8 @@ impl Renames {
                 out.raw(db, kind, &bytes);
                 continue;
             };
-            let mut record = Vec::new();
-            encode::command(&mut record, &[&b"PING"[..], &[MARKER, original].concat()]);
-            out.raw(db, Kind::StreamOnly, &record);
-            record = count.to_vec();
+            out.raw(db, Kind::StreamOnly, &RecordKind::RenamedCommand.encode(original));
+            let mut record = count.to_vec();
             encode::arg(&mut record, new);
             record.extend_from_slice(rest);
             out.raw(db, kind, &record);
@@ -72,7 +69,7 @@ impl Renames {
 
 /// The original name of the command that follows this one, if this one is the PING that gives it.
 pub fn original_name<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
-    args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?.strip_prefix(MARKER)
+    Record::payload_of(RecordKind::RenamedCommand, args)
 }
 
 #[cfg(test)]

@@ -107,6 +107,14 @@ pub fn stops_before(name: &str) -> String {
     )
 }
 
+/// The stream has a journal record that this server cannot decode. `offset` is where its transaction starts.
+pub fn stops_before_record(why: &str, offset: u64) -> String {
+    format!(
+        "Replication stops at offset {offset}: {why}. Upgrade this server, or set 'propagation-error-behavior ignore' to \
+         skip the record"
+    )
+}
+
 /// A command of the primary's stream has failed.
 pub fn stops_behind(name: &str, reply: &str) -> String {
     format!(

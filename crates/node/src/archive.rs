@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::archive::format::{Layout, Move, ONLY_SHARD, SITE_FLUSH};
+use ::archive::format::{Layout, Move, ONLY_SHARD};
 use ::archive::{Archiver, Error, Loaded, Refusal};
 use ::cluster::{Slot, SlotSet, View};
 use journal::{Journal, Kind, Operation};
@@ -85,9 +85,8 @@ impl Archive {
 
     /// Marks the deletions that follow, so that `archive list` can show them. The caller holds the global lock.
     pub(crate) fn note_site_flush(&self) {
-        let (mut bytes, mut operation) = (Vec::new(), Operation::new());
-        resp::encode::command(&mut bytes, &[&b"PING"[..], SITE_FLUSH]);
-        operation.raw(None, Kind::StreamOnly, &bytes);
+        let mut operation = Operation::new();
+        operation.raw(None, Kind::StreamOnly, &journal::RecordKind::SiteFlush.encode(b""));
         self.journal.append(&operation);
     }
 

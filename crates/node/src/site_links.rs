@@ -91,7 +91,7 @@ impl Keyspace for Shards<'_> {
             if !notes.is_empty() && server.journal.is_awake() {
                 notes
                     .iter()
-                    .for_each(|(db, note)| operation.command(*db, journal::Kind::Command, &[b"PING", note], None));
+                    .for_each(|(db, note)| operation.command(*db, journal::Kind::Command, &journal::Record::command(note), None));
                 server.journal.append(&operation);
             }
         });

@@ -82,7 +82,7 @@ impl Records {
     pub fn note(self, out: &mut Vec<u8>, note: &[u8]) {
         match self {
             Records::Rdb(form) => form.aux(out, shadow::AUX_FIELD, note),
-            Records::Commands => encode::command(out, &[b"PING", note]),
+            Records::Commands => encode::command(out, &journal::Record::command(note)),
         }
     }
 

@@ -67,6 +67,11 @@ struct Saved {
 
 codec!(Saved { site, clock, settled, peers, terms });
 
+/// Whether the payload of a state record can be decoded.
+pub fn is_valid_state(state: &[u8]) -> bool {
+    Saved::from_bytes(state).is_ok()
+}
+
 #[derive(Default)]
 pub(crate) struct Ledger {
     /// The name of the site whose primary has last written it.

@@ -43,6 +43,7 @@ mod walk;
 
 pub use by_slot::BySlot;
 pub use editor::Notes;
+pub use ledger::is_valid_state;
 pub use link::{Action, LinkId, Links};
 pub use merge::{MERGE, encode_merge};
 pub use message::Role;

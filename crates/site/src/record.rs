@@ -107,7 +107,7 @@ fn may_read_expired(ctx: &mut Context<'_, '_>, keys: &[KeyAt]) -> bool {
 
 /// Adds notes to the command's effects.
 pub(crate) fn journal(ctx: &mut Context<'_, '_>, notes: &Notes) {
-    notes.iter().for_each(|(db, note)| ctx.effects.rewrite(*db, &[b"PING", note]));
+    notes.iter().for_each(|(db, note)| ctx.effects.rewrite(*db, &journal::Record::command(note)));
 }
 
 /// Looks at each key that the command may write, and deletes it if it has expired.

@@ -9,17 +9,13 @@
 //!            PING "cluster-export-revoked job"
 //! ```
 //!
-//! The `SYNCSLOTS` records are Valkey's. The others are `PING`s so that Valkey and Redis ignore them.
+//! The `SYNCSLOTS` records are Valkey's. The others are [`journal::Record`]s, which Valkey and Redis ignore.
 
+use journal::RecordKind as Kind;
 use resp::error::{Error, common::SYNTAX};
 
 use super::{Handover, JobName, SlotRanges};
 use crate::id::NodeId;
-
-const COMPLETE: &str = "cluster-import-complete";
-const ABORTED: &str = "cluster-import-aborted";
-const GRANTED: &str = "cluster-export-granted";
-const REVOKED: &str = "cluster-export-revoked";
 
 /// One record of the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -82,27 +78,27 @@ impl Record {
         Ok(Record::Finish { name: name.and_then(NodeId::parse).ok_or(SYNTAX)?, success, message })
     }
 
-    /// The record that the argument of a `PING` is, if it is one.
-    pub fn from_ping(argument: &[u8]) -> Option<Record> {
-        match std::str::from_utf8(argument).ok()?.split_once(' ')? {
-            (COMPLETE, name) => NodeId::parse(name.as_bytes()).map(Record::Complete),
-            (ABORTED, name) => NodeId::parse(name.as_bytes()).map(Record::Aborted),
-            (GRANTED, grant) => Handover::parse(grant).map(Record::Granted),
-            (REVOKED, name) => NodeId::parse(name.as_bytes()).map(Record::Revoked),
+    /// `None` if the journal record is of another kind, or damaged.
+    pub fn decode(record: &journal::Record<'_>) -> Option<Record> {
+        let name = NodeId::parse(record.payload);
+        match record.kind {
+            Kind::ImportComplete => name.map(Record::Complete),
+            Kind::ImportAborted => name.map(Record::Aborted),
+            Kind::ExportGranted => Handover::parse(str::from_utf8(record.payload).ok()?).map(Record::Granted),
+            Kind::ExportRevoked => name.map(Record::Revoked),
             _ => None,
         }
     }
 
     /// The record as a command.
     pub fn command(&self) -> Vec<String> {
-        let ping = |kind: &str, text: &dyn ToString| vec!["PING".to_owned(), format!("{kind} {}", text.to_string())];
         let mut words = vec!["CLUSTER", "SYNCSLOTS"];
         let numbers: Vec<String>;
         match self {
-            Record::Complete(name) => return ping(COMPLETE, name),
-            Record::Aborted(name) => return ping(ABORTED, name),
-            Record::Granted(grant) => return ping(GRANTED, grant),
-            Record::Revoked(name) => return ping(REVOKED, name),
+            Record::Complete(name) => return Kind::ImportComplete.words(name),
+            Record::Aborted(name) => return Kind::ImportAborted.words(name),
+            Record::Granted(grant) => return Kind::ExportGranted.words(grant),
+            Record::Revoked(name) => return Kind::ExportRevoked.words(name),
             Record::Establish(import) => {
                 words.push("ESTABLISH");
                 words.extend(import.source.iter().flat_map(|source| ["SOURCE", source.as_str()]));
@@ -235,7 +231,7 @@ mod tests {
         ] {
             let command = record.command();
             let read = match &command.iter().map(String::as_bytes).collect::<Vec<_>>()[..] {
-                [b"PING", argument] => Record::from_ping(argument),
+                [b"PING", argument] => Record::decode(&journal::Record::parse(argument).unwrap().unwrap()),
                 [_, _, b"ESTABLISH", rest @ ..] => Record::establish(rest).ok().map(Record::Establish),
                 [_, _, b"FINISH", rest @ ..] => Record::finish(rest).ok(),
                 _ => None,

@@ -1,6 +1,6 @@
 //! How shadows are written to the journal and to snapshots: as notes that Redis and Valkey pass over.
 //!
-//! A note is the argument of a `PING` in a stream of commands, and an auxiliary field in an RDB file. It is about the selected
+//! A note is a journal [`Record`] in a stream of commands, and an auxiliary field in an RDB file. It is about the selected
 //! database.
 //!
 //! ```text
@@ -11,13 +11,11 @@
 //!
 //! Keys, names and values follow their lengths ([`structures::varint`]).
 
-use resp::args::Args;
+use journal::{Record, RecordKind};
 use structures::varint;
 
 /// The name of the auxiliary field.
 pub const AUX_FIELD: &[u8] = b"site";
-
-const PREFIX: &[u8] = b"site ";
 
 /// An update is continued in another note when it has reached this size.
 const PIECE: usize = 16 * 1024;
@@ -36,27 +34,23 @@ pub enum Note<'a> {
 impl<'a> Note<'a> {
     /// `None` if the bytes are no note, or a damaged one.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let (kind, mut rest) = bytes.strip_prefix(PREFIX)?.split_first()?;
-        match kind {
-            b's' => Some(Note::State(rest)),
-            b'r' => Some(Note::Remove(rest)),
-            b'u' => {
-                let key = varint::read_bytes(&mut rest)?;
-                let mut fields = Fields(rest);
+        Note::of_record(&Record::parse(bytes).ok()??)
+    }
+
+    /// `None` if the record is of another kind, or damaged.
+    pub fn of_record(record: &Record<'a>) -> Option<Self> {
+        match record.kind {
+            RecordKind::SiteState => Some(Note::State(record.payload)),
+            RecordKind::SiteRemove => record.key().map(Note::Remove),
+            RecordKind::SiteUpdate => {
+                let mut fields = Fields(record.payload);
                 while !fields.0.is_empty() {
                     fields.next()?;
                 }
-                Some(Note::Update(key, Fields(rest)))
+                Some(Note::Update(record.key()?, Fields(record.payload)))
             }
             _ => None,
         }
-    }
-
-    /// The note that a command carries, if it is such a `PING`.
-    #[inline]
-    pub fn of_command(args: &Args<'a>) -> Option<Self> {
-        let is_ping = args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping");
-        if is_ping { Note::parse(args.at(1)) } else { None }
     }
 
     /// The key that it is about.
@@ -69,12 +63,12 @@ impl<'a> Note<'a> {
 
     /// Encodes a [`Note::Remove`].
     pub fn removal(key: &[u8]) -> Vec<u8> {
-        [PREFIX, b"r", key].concat()
+        RecordKind::SiteRemove.text(key)
     }
 
     /// Encodes a [`Note::State`].
     pub fn state(state: &[u8]) -> Vec<u8> {
-        [PREFIX, b"s", state].concat()
+        RecordKind::SiteState.text(state)
     }
 }
 
@@ -108,8 +102,7 @@ impl NoteWriter {
     /// An update of this key's shadow, without fields yet.
     pub fn new(key: &[u8]) -> Self {
         let mut open = Vec::with_capacity(key.len() + 64);
-        open.extend_from_slice(PREFIX);
-        open.push(b'u');
+        open.extend_from_slice(RecordKind::SiteUpdate.prefix().as_bytes());
         varint::write_bytes(&mut open, key);
         NoteWriter { full: Vec::new(), header: open.len(), open }
     }

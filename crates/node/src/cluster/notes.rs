@@ -11,11 +11,9 @@
 //! takes over; for everybody else (a peer's replica, a peer that loads the file) it is a PING, and the DELs do what Redis does.
 
 use ::cluster::{NodeId, Record, Slot};
+use journal::RecordKind;
 use resp::args::Args;
 use structures::number;
-
-const SET_ASIDE: &str = "cluster-set-aside ";
-const PUT_BACK: &str = "cluster-put-back ";
 
 /// See the head of this file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,13 +29,12 @@ pub(crate) enum Note {
 impl Note {
     /// The note as a command.
     pub fn command(&self) -> Vec<String> {
-        let text = match self {
-            Note::SetAside(slot, None) => format!("{SET_ASIDE}{slot}"),
-            Note::SetAside(slot, Some(owner)) => format!("{SET_ASIDE}{slot} {owner}"),
-            Note::PutBack(slot) => format!("{PUT_BACK}{slot}"),
-            Note::Migration(record) => return record.command(),
-        };
-        vec!["PING".to_owned(), text]
+        match self {
+            Note::SetAside(slot, None) => RecordKind::SetAside.words(slot),
+            Note::SetAside(slot, Some(owner)) => RecordKind::SetAside.words(format_args!("{slot} {owner}")),
+            Note::PutBack(slot) => RecordKind::PutBack.words(slot),
+            Note::Migration(record) => record.command(),
+        }
     }
 
     /// The note that a `CLUSTER SYNCSLOTS` command of the stream is, if it is one.
@@ -51,38 +48,32 @@ impl Note {
         record.ok().map(|record| Note::Migration(Box::new(record)))
     }
 
-    /// The note that a command of the stream is, if it is one.
-    pub fn of(args: &Args<'_>) -> Option<Note> {
-        let text = args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?;
+    /// `None` if the record is of another kind, or damaged.
+    pub fn of_record(record: &journal::Record<'_>) -> Option<Note> {
         let slot = |text: &[u8]| number::parse_u64(text).and_then(|n| u16::try_from(n).ok()).and_then(Slot::new);
-        if let Some(record) = Record::from_ping(text) {
-            return Some(Note::Migration(Box::new(record)));
+        match (record.kind, &record.payload.splitn(2, |byte| *byte == b' ').collect::<Vec<_>>()[..]) {
+            (RecordKind::SetAside, [number]) => Some(Note::SetAside(slot(number)?, None)),
+            (RecordKind::SetAside, [number, owner]) => Some(Note::SetAside(slot(number)?, Some(NodeId::parse(owner)?))),
+            (RecordKind::PutBack, [number]) => slot(number).map(Note::PutBack),
+            _ => Record::decode(record).map(|record| Note::Migration(Box::new(record))),
         }
-        if let Some(rest) = text.strip_prefix(PUT_BACK.as_bytes()) {
-            return slot(rest).map(Note::PutBack);
-        }
-        let mut words = text.strip_prefix(SET_ASIDE.as_bytes())?.split(|byte| *byte == b' ');
-        Some(Note::SetAside(slot(words.next()?)?, words.next().and_then(NodeId::parse)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use resp::args::OwnedArgs;
 
     #[test]
-    fn notes_are_understood_and_other_pings_are_none() {
+    fn notes_are_read_back_and_damaged_ones_are_refused() {
+        let read = |text: &str| Note::of_record(&journal::Record::parse(text.as_bytes()).unwrap().unwrap());
         let slot = Slot::new(1994).expect("a slot");
         let owner = NodeId::parse(b"07c37dfeb235213a872192d90877d0cd55635b91");
         for note in [Note::SetAside(slot, owner), Note::SetAside(slot, None), Note::PutBack(slot)] {
-            let words = note.command();
-            let ping = OwnedArgs::from_slices(&words.iter().map(String::as_bytes).collect::<Vec<_>>());
-            assert_eq!(Note::of(&ping.as_args()), Some(note));
+            assert_eq!(read(&note.command()[1]), Some(note));
         }
-        for text in ["", "hello", "cluster-set-aside 16384", "cluster-put-back x"] {
-            let ping = OwnedArgs::from_slices(&[b"PING", text.as_bytes()]);
-            assert_eq!(Note::of(&ping.as_args()), None, "{text}");
+        for text in ["cluster-set-aside 16384", "cluster-set-aside 1 x", "cluster-put-back x"] {
+            assert_eq!(read(text), None, "{text}");
         }
     }
 }

@@ -170,7 +170,7 @@ fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
 }
 
 fn note_command(note: &[u8]) -> OwnedArgs {
-    OwnedArgs::from_slices(&[b"PING", note])
+    OwnedArgs::from_slices(&journal::Record::command(note))
 }
 
 fn refused(args: Args<'_>, refusal: Refused) -> String {

@@ -21,6 +21,7 @@ use command::binding::Class;
 use command::registry::{Lookup, RowId};
 use command::row::Row;
 use engine::lease::Taken;
+use journal::{BadRecord, Record};
 use keyspace::shadow;
 pub use persistence::load::Refused;
 use resp::args::Args;
@@ -30,7 +31,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::files::{Files, Loading};
 pub use self::replay::{Replay, knows};
-pub use self::resolve::Renamed;
+pub use self::resolve::Decoder;
 use self::resolve::Step;
 pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
@@ -65,15 +66,16 @@ pub struct Resolved<'a> {
 }
 
 impl<'a> Resolved<'a> {
-    /// Looks the commands up. `renamed` carries a note about a renamed command from one call to the next.
+    /// Looks the commands up. `decoder` carries the state of the stream from one call to the next.
     pub fn resolve(
         server: &Server,
         source: Source,
-        renamed: &mut Renamed,
+        decoder: &mut Decoder,
         commands: impl IntoIterator<Item = Args<'a>>,
     ) -> Self {
+        decoder.is_native |= server.site.is_some() || server.durability.is_on();
         let bound = |id: RowId| server.handlers.bound[id.index()];
-        let resolve = |args| (resolve::resolve(&server.registry, bound, source, renamed, &args), args);
+        let resolve = |args| (resolve::resolve(&server.registry, bound, source, decoder, &args), args);
         Resolved { source, steps: commands.into_iter().map(resolve).collect() }
     }
 
@@ -92,8 +94,11 @@ impl<'a> Resolved<'a> {
                 Lookup::Found(id) if server.registry.row(id).accepts(args.len()) => {
                     match server.handlers.bound[id.index()] {
                         Bound::Data(_, Class::Keys) => Some(Step::Run(id)),
-                        _ if shadow::Note::of_command(&args).is_some() => Some(Step::Shadow(id)),
-                        _ => matches!(server.registry.row(id).fullname, "multi" | "exec").then_some(Step::Frame(id)),
+                        _ if matches!(server.registry.row(id).fullname, "multi" | "exec") => Some(Step::Frame(id)),
+                        _ => {
+                            let step = record_of(&args).and_then(|record| resolve::decode(id, &record).ok()?);
+                            step.filter(|step| matches!(step, Step::Shadow(_)))
+                        }
                     }
                 }
                 _ => None,
@@ -125,6 +130,11 @@ impl<'a> Resolved<'a> {
     /// The first command that this server does not have.
     pub fn unknown(&self) -> Option<Args<'a>> {
         self.steps.iter().find(|(step, _)| matches!(step, Step::Unknown(_))).map(|(_, args)| *args)
+    }
+
+    /// The first record that this server can neither apply nor skip.
+    pub fn bad_record(&self) -> Option<&BadRecord> {
+        self.steps.iter().find_map(|(step, _)| if let Step::BadRecord(bad) = step { Some(bad) } else { None })
     }
 
     /// Takes the locks, with the client's attempt. Unless that returns `Yes` it is called again: at once, or after a wake if `Parked`.
@@ -216,7 +226,7 @@ impl<'a> Resolved<'a> {
                 }
                 Step::Select => select(client, &control, args).err().map(|e| Refused::Failed(e.text().to_vec())),
                 Step::Skip => None,
-                Step::Unknown(error) => Some(Refused::Unknown(error.text().to_vec())),
+                Step::Unknown(_) | Step::BadRecord(_) => step.error().map(Refused::Unknown),
             };
             if let Some(refusal) = refusal {
                 report(executor, Event::Refused(args, refusal));
@@ -246,9 +256,13 @@ fn perform(
     refusal
 }
 
+fn record_of<'a>(args: &Args<'a>) -> Option<Record<'a>> {
+    Record::of_command(args).ok()?
+}
+
 /// The key that a note of an active-active site is about.
 fn noted_key<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
-    shadow::Note::of_command(args)?.key()
+    record_of(args)?.key()
 }
 
 /// A server that is no site has met a site's metadata. It warns the first time.
@@ -261,12 +275,12 @@ fn skip_site_note(executor: &mut Executor<'_>) {
 }
 
 fn apply_site_note(executor: &mut Executor<'_>, control: &Control, db: keyspace::DbIndex, args: Args<'_>) {
-    let (Some(site), Some(note)) = (&executor.server.site, shadow::Note::of_command(&args)) else {
+    let (Some(site), Some(note)) = (&executor.server.site, shadow::Note::parse(args.at(1))) else {
         return skip_site_note(executor);
     };
     site.apply_note(&mut executor.lease.space_for(db, note.key()), &note, &control.env.limits);
     executor.scratch.count_dirty(u64::from(note.key().is_some() && executor.op.purpose != Purpose::Replay));
-    executor.log(db, &[b"PING", args.at(1)], false);
+    executor.log(db, &Record::command(args.at(1)), false);
 }
 
 fn select(client: &mut Client, control: &Control, args: Args<'_>) -> Result<(), Error> {
@@ -304,7 +318,7 @@ mod tests {
         let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         let commands: Vec<_> = lines.iter().map(words).collect();
         let commands = commands.iter().map(OwnedArgs::as_args);
-        let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
+        let resolved = Resolved::resolve(server, source, &mut Decoder::default(), commands);
         assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
         resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
             if let Event::Refused(_, refusal) = event {

@@ -3,6 +3,7 @@
 use command::registry::{Lookup, Registry, RowId};
 use command::row::Flags;
 use command::traits::Traits;
+use journal::{BadRecord, Record, RecordKind, Scope};
 use keyspace::shadow;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -11,9 +12,14 @@ use super::Source;
 use crate::cluster::notes::Note;
 use crate::handlers::Bound;
 
-/// The original name of the next command, if that was renamed (`journal::renames`).
+/// What the earlier commands of a stream mean for the next one.
 #[derive(Default)]
-pub struct Renamed(Option<Vec<u8>>);
+pub struct Decoder {
+    /// The original name of the next command, if that was renamed (`journal::renames`).
+    original: Option<Vec<u8>>,
+    /// Rubellite has written the stream, so no `PING` in it carries a user's text.
+    pub is_native: bool,
+}
 
 pub(super) enum Step {
     Run(RowId),
@@ -29,22 +35,73 @@ pub(super) enum Step {
     Skip,
     /// Its changes would be missing.
     Unknown(Error),
+    /// A record that is damaged, or mandatory and unknown.
+    BadRecord(BadRecord),
+}
+
+impl Step {
+    /// Why it cannot be applied.
+    pub(super) fn error(&self) -> Option<Vec<u8>> {
+        match self {
+            Step::Unknown(error) => Some(error.text().to_vec()),
+            Step::BadRecord(bad) => Some(error::persistence::bad_record(&bad.to_string()).text().to_vec()),
+            _ => None,
+        }
+    }
+}
+
+/// Has the record's owner decode it. `id` is the row of `PING`. `None` if the importer has nothing to apply.
+pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, BadRecord> {
+    use RecordKind as Kind;
+    let step = match record.kind {
+        Kind::RenamedCommand | Kind::SiteFlush => Some(None),
+        Kind::Roster => {
+            let text = str::from_utf8(record.payload).ok();
+            text.and_then(|text| text.parse::<roster::Announcement>().ok()).map(|_| None)
+        }
+        Kind::SiteState => site::is_valid_state(record.payload).then_some(Some(Step::Shadow(id))),
+        Kind::SiteUpdate | Kind::SiteRemove => shadow::Note::of_record(record).map(|_| Some(Step::Shadow(id))),
+        Kind::SetAside
+        | Kind::PutBack
+        | Kind::ImportComplete
+        | Kind::ImportAborted
+        | Kind::ExportGranted
+        | Kind::ExportRevoked => Note::of_record(record).map(|note| Some(Step::Note(id, note))),
+    };
+    step.ok_or_else(|| record.damaged())
+}
+
+impl Decoder {
+    /// The step for a command that carries a record which must be applied or refused.
+    fn record(&mut self, id: RowId, source: Source, args: &Args<'_>) -> Option<Step> {
+        let decoded = Record::of_command(args).transpose()?.and_then(|record| Ok((record, decode(id, &record)?)));
+        let (record, step) = match decoded {
+            Ok(decoded) => decoded,
+            Err(bad) => return (self.is_native || !bad.may_be_text).then_some(Step::BadRecord(bad)),
+        };
+        // Any text that begins with the prefix of a removal is a valid one.
+        self.is_native |= record.kind != RecordKind::SiteRemove;
+        if record.kind == RecordKind::RenamedCommand {
+            self.original = Some(record.payload.to_vec());
+        }
+        // The source's slots and state are not the target's.
+        step.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_)))
+    }
 }
 
 pub(super) fn resolve(
     registry: &Registry,
     bound: impl Fn(RowId) -> Bound,
     source: Source,
-    renamed: &mut Renamed,
+    decoder: &mut Decoder,
     args: &Args<'_>,
 ) -> Step {
-    let original = std::mem::replace(&mut renamed.0, journal::renames::original_name(args).map(<[u8]>::to_vec));
+    let original = decoder.original.take();
     let lookup = registry.lookup_logged(args, original.as_deref());
-    if let (Lookup::Found(id), Some(note), false) = (&lookup, Note::of(args), source == Source::Migration) {
-        return Step::Note(*id, note);
-    }
-    if let (Lookup::Found(id), Some(_)) = (&lookup, shadow::Note::of_command(args)) {
-        return Step::Shadow(*id);
+    if let Lookup::Found(id) = &lookup
+        && let Some(step) = decoder.record(*id, source, args)
+    {
+        return step;
     }
     if source != Source::Primary {
         let is = |name: &[u8]| original.as_deref().unwrap_or(args.at(0)).eq_ignore_ascii_case(name);

@@ -202,7 +202,7 @@ fn delete(executor: &mut Executor<'_>, db: DbIndex, names: &[Box<[u8]>], sent: &
     debug_assert!(blocked.is_ok(), "DEL waits for nothing");
     for name in names.iter().filter(|_| stays_in_site) {
         executor.within(&control, db, |operation| operation.space.apply_note(&Note::Remove(name), &env.limits));
-        executor.log(db, &[b"PING", &Note::removal(name)], false);
+        executor.log(db, &journal::Record::command(&Note::removal(name)), false);
     }
 }
 

@@ -13,7 +13,7 @@ use ::cluster::Slot;
 use command::registry::RowId;
 use config::directives::replication::PropagationErrorBehavior as Behavior;
 use engine::lease::Taken;
-use journal::History;
+use journal::{History, Journal};
 use platform::process::Crash;
 use platform::replication_id;
 use replication::follower::LinkError;
@@ -24,7 +24,7 @@ use smallvec::SmallVec;
 use super::Applier;
 use crate::cluster::route;
 use crate::control::{Control, Pause, PauseReason};
-use crate::import::{self, Event, Refused, Renamed, Resolved, Source};
+use crate::import::{self, Event, Refused, Decoder, Resolved, Source};
 use crate::replication::gate;
 use crate::run::Executor;
 use crate::run::busy::Nobody;
@@ -81,8 +81,8 @@ impl Applier<'_> {
     /// Locks the first operation of the batch.
     fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Resolved<'b>, LinkError> {
         let commands = batch.operations().take(1).flat_map(|operation| operation.commands());
-        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
-        if let Some(why) = obstacle(self.executor.present(), &resolved) {
+        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Decoder::default(), commands);
+        if let Some(why) = obstacle(self.executor.present(), &resolved, &self.server.journal) {
             add(&self.executor.counters.unexpected_errors, 1);
             return Err(LinkError::Refused(why));
         }
@@ -159,15 +159,17 @@ fn changes_no_data(args: &Args<'_>) -> bool {
 }
 
 /// Why the link ends before this operation, while the data are still the primary's.
-fn obstacle(control: &Control, resolved: &Resolved<'_>) -> Option<String> {
+fn obstacle(control: &Control, resolved: &Resolved<'_>, journal: &Journal) -> Option<String> {
     // The commands after a failed SELECT would go to the wrong database.
     let mut selected = resolved.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
     if let Some(db) = selected.find(|db| import::database(control, db).is_none()) {
         return Some(log_text::replica::no_database(&db.escape_ascii().to_string()));
     }
-    let unknown =
-        resolved.unknown().filter(|_| control.config.replication.propagation_error_behavior == Behavior::Stop);
-    unknown.map(|args| log_text::replica::stops_before(&args.at(0).escape_ascii().to_string()))
+    if control.config.replication.propagation_error_behavior != Behavior::Stop {
+        return None;
+    }
+    let record = resolved.bad_record().map(|bad| log_text::replica::stops_before_record(&bad.to_string(), journal.end().0));
+    record.or_else(|| Some(log_text::replica::stops_before(&resolved.unknown()?.at(0).escape_ascii().to_string())))
 }
 
 /// Adds a command to the statistics of its slot. `EXEC` counts for the slot of its transaction.
@@ -189,6 +191,10 @@ fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused
     let (server, config) = (executor.server, &control.config.replication);
     let name = name.escape_ascii().to_string().to_lowercase();
     let reply = match refused {
+        // Only a record makes a PING fail.
+        Refused::Unknown(error) if name == "ping" => {
+            format!("-{} at offset {}", String::from_utf8_lossy(error), server.journal.end().0)
+        }
         Refused::Unknown(_) => "unknown command".to_owned(),
         Refused::Failed(error) => format!("-{}", String::from_utf8_lossy(error)),
     };

@@ -2,7 +2,7 @@
 //!
 //! A heartbeat is a `PING` in the stream. One that carries the roster tells the replicas which reign the stream belongs to.
 
-use journal::Kind;
+use journal::{Kind, Record, RecordKind};
 use resp::args::Args;
 use resp::encode;
 use roster::Announcement;
@@ -11,8 +11,6 @@ use crate::control::{Gate, Pause, PauseReason};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
-
-const ANNOUNCEMENT: &str = "durability ";
 
 /// Closes the connections whose replies or pushes wait for a commit. Their commands have run, so an error would be wrong too.
 pub(crate) fn abandon_replies(server: &Server) {
@@ -70,8 +68,7 @@ pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
     }
     let journal = &executor.server.journal;
     executor.server.durability.with(|state, at| {
-        let text = state.member.heartbeat(at).map(|roster| format!("{ANNOUNCEMENT}{roster}"));
-        let words: Vec<&str> = ["PING"].into_iter().chain(text.as_deref()).collect();
+        let words = state.member.heartbeat(at).map_or(vec!["PING".to_owned()], |it| RecordKind::Roster.words(it));
         let (mut bytes, mut operation) = (Vec::new(), journal::Operation::new());
         encode::command(&mut bytes, &words);
         operation.raw(None, Kind::StreamOnly, &bytes);
@@ -81,8 +78,7 @@ pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
 
 /// What a command of the stream announces, if it is such a heartbeat.
 pub(crate) fn announced(args: &Args<'_>) -> Option<Announcement> {
-    let text = args.get(1).filter(|_| args.len() == 2 && args.at(0).eq_ignore_ascii_case(b"ping"))?;
-    std::str::from_utf8(text).ok()?.strip_prefix(ANNOUNCEMENT)?.parse().ok()
+    str::from_utf8(Record::payload_of(RecordKind::Roster, args)?).ok()?.parse().ok()
 }
 
 /// A client begins to sync.

@@ -107,7 +107,7 @@ impl Executor<'_> {
                         Layer::Keys => {}
                         Layer::Shadows(db) if logs_keys => {
                             let log =
-                                |view: View<'_>| scratch.log(db, &[b"PING", &shadow::Note::removal(view.key())], false);
+                                |view: View<'_>| scratch.log(db, &journal::Record::command(&shadow::Note::removal(view.key())), false);
                             return keys.views().for_each(log);
                         }
                         Layer::Shadows(_) | Layer::Indexes => return,

@@ -11,10 +11,11 @@
 
 use std::io::Write;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use ::aof::Annotation;
 use bytes::Bytes;
-use journal::Chunk;
+use journal::{Chunk, RecordKind};
 
 const GAP: &str = "GAP:";
 /// The length of `PUBLISH "" ""` under a name of one letter.
@@ -24,10 +25,8 @@ const COPIED: usize = 16 * 1024;
 
 const MESSAGES: [&[u8]; 2] = [b"*3\r\n$7\r\npublish\r\n", b"*3\r\n$8\r\nspublish\r\n"];
 /// What precedes a message under `rename-command` (`journal::renames`).
-const RENAMED: [&[u8]; 2] = [
-    b"*2\r\n$4\r\nping\r\n$23\r\nrenamed-command:publish\r\n",
-    b"*2\r\n$4\r\nping\r\n$24\r\nrenamed-command:spublish\r\n",
-];
+static RENAMED: LazyLock<[Vec<u8>; 2]> =
+    LazyLock::new(|| [&b"publish"[..], b"spublish"].map(|name| RecordKind::RenamedCommand.encode(name).to_ascii_lowercase()));
 
 /// What the AOF stores of a part of the stream.
 pub(super) struct Stored {

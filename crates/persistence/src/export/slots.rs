@@ -17,9 +17,8 @@ use ::aof::{Item, Scanner};
 use command::registry::{Lookup, Mode, Registry};
 use command::row::Row;
 use journal::renames::original_name;
-use journal::{DbIndex, Journal, ReplOffset};
+use journal::{DbIndex, Journal, Record, ReplOffset};
 use keyspace::RdbFeatures;
-use keyspace::shadow::Note;
 use newtypes::{Slot, SlotSet};
 use resp::args::Args;
 use resp::encode;
@@ -208,7 +207,7 @@ impl Filter {
             _ => {}
         }
         let keys = row.keys_of(args).map_err(|_| unroutable())?;
-        let noted = Note::of_command(args).and_then(|note| note.key());
+        let noted = Record::of_command(args).map_err(|_| unroutable())?.and_then(|record| record.key());
         let slots = keys.iter().map(|key| args.at(key.index as usize)).chain(noted).map(Slot::of);
         let Some(slot) = slots.clone().find(|slot| self.slots.contains(*slot)) else { return Ok(()) };
         if keys.len() > 1 && slots.clone().any(|other| other != slot) {

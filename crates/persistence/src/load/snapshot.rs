@@ -187,7 +187,8 @@ impl Loader {
                 Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::parse(value), &self.shadows) {
                     (Some(Note::State(state)), _) => self.summary.site_state = Some(state.to_vec()),
                     (Some(note), Some(limits)) => space.apply_note(&note, limits),
-                    _ => {}
+                    (None, Some(_)) => return Err(SnapshotError::SiteMetadata { offset: self.decoder.offset() }),
+                    (_, None) => {}
                 },
                 Event::Aux { name, value } => note(persistence, &mut self.summary, name, value),
                 Event::Key(mut record) => {

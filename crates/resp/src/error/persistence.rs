@@ -17,6 +17,11 @@ pub fn cannot_replay(fullname: &str) -> Error {
     Error::composed(&[b"ERR '", fullname.as_bytes(), b"' cannot be replayed"])
 }
 
+/// A journal record that can be neither applied nor skipped.
+pub fn bad_record(why: &str) -> Error {
+    Error::composed(&[b"ERR ", why.as_bytes()])
+}
+
 pub const ARCHIVE_OFF: Error = Error::fixed("ERR Archiving is disabled. Set archive-url and restart the server.");
 pub const ARCHIVE_ON_REPLICA: Error = Error::fixed("ERR Only a primary writes to the archive");
 pub const ARCHIVE_NOT_BEGUN: Error =
