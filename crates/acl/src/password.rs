@@ -31,11 +31,7 @@ impl PasswordHash {
 
     /// 64 hexadecimal digits.
     pub fn hex(&self) -> Vec<u8> {
-        self.0
-            .iter()
-            .flat_map(|byte| [byte >> 4, byte & 15])
-            .map(|nibble| b"0123456789abcdef"[nibble as usize])
-            .collect()
+        structures::number::hex::<64>(&self.0).to_vec()
     }
 
     /// Compares in a time that does not depend on where the hashes differ.

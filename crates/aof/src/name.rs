@@ -34,7 +34,7 @@ impl Names {
 
     /// `appendonly.aof.position`: the replication id and offset.
     pub fn position(&self) -> Vec<u8> {
-        self.with(b".position")
+        statefile::POSITION.name_for(&self.stem)
     }
 
     fn with(&self, suffix: &[u8]) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! The names of objects, and the JSON documents. `ARCHITECTURE.md` specifies the format.
+//! The names of objects, and the JSON documents. `docs/reference/formats.md` specifies the format.
 //!
 //! Names carry all that planning needs, so one listing describes an archive. Readers ignore unknown objects and JSON fields.
 
@@ -13,9 +13,10 @@ use crate::{Error, Store, StoreError};
 pub(crate) const VERSION: u64 = 1;
 pub(crate) const FORMAT: &str = "format.json";
 /// The file in a server's directory that names its deployment.
-pub const ID_FILE: &str = "archive.id";
+pub const ID_FILE: &str = statefile::ARCHIVE_ID.name;
 /// The file in a server's directory that holds its [`Ticket`].
-pub const TICKET_FILE: &str = "archive.ticket";
+pub const TICKET_FILE: &str = statefile::ARCHIVE_TICKET.name;
+const TICKET_ENVELOPE: statefile::Envelope = statefile::ARCHIVE_TICKET.envelope();
 /// The most bytes of the stream in one log.
 pub(crate) const LOG_BYTES: u64 = 8 << 20;
 /// An idle writer uploads an empty log this often.
@@ -134,14 +135,14 @@ impl Ticket {
         Some(start.map_or(position, |(_, start)| start).clone())
     }
 
-    /// A damaged file entitles to nothing.
-    pub fn parse(bytes: &[u8]) -> Ticket {
-        serde_json::from_slice(bytes).unwrap_or_default()
+    /// `None` for a damaged file, which entitles to nothing.
+    pub fn parse(bytes: &[u8]) -> Option<Ticket> {
+        serde_json::from_str(TICKET_ENVELOPE.open(bytes).ok()?).ok()
     }
 
     /// The content of the file.
     pub fn to_text(&self) -> String {
-        serde_json::to_string(self).expect("a ticket has only string keys") + "\n"
+        TICKET_ENVELOPE.seal(&(serde_json::to_string(self).expect("a ticket has only string keys") + "\n"))
     }
 }
 

@@ -17,7 +17,6 @@ use aof::scan::Fault;
 use aof::{Annotation, Item, Lack, Manifest, Scanner};
 use client::os_text;
 use command::registry::{Mode as CommandMode, Registry};
-use node::import::Decoder;
 
 use crate::console::Console;
 use crate::snapshot;
@@ -69,8 +68,7 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
         },
         _ => return usage(console, args, 1),
     };
-    let (registry, decoder) = (Registry::new(CommandMode::Server), Decoder::default());
-    let mut check = Check { console, mode, now, registry, decoder, unknown: None };
+    let mut check = Check { console, mode, now, registry: Registry::new(CommandMode::Server), unknown: None };
     i32::from(check.path(Path::new(path)).is_err())
 }
 
@@ -86,7 +84,6 @@ struct Check<'c, 't> {
     mode: Mode,
     now: i64,
     registry: Registry,
-    decoder: Decoder,
     /// Where the first command stands that the server does not have, and what a start would say of it.
     unknown: Option<(u64, String)>,
 }
@@ -185,7 +182,6 @@ impl Check<'_, '_> {
                 return self.abort("RDB preamble of AOF file is not sane, aborting.");
             };
             self.console.line(format_args!("RDB preamble is OK, proceeding with AOF tail..."));
-            self.decoder.is_native |= checked.is_site;
             scanner = Scanner::new(checked.len);
             scanner.feed(&checked.rest);
         }
@@ -257,6 +253,7 @@ impl Check<'_, '_> {
         last: bool,
     ) -> Result<Scan, Aborted> {
         let mut chunk = vec![0; CHUNK];
+        let mut renamed = node::import::Renamed::default();
         loop {
             let (start, unit) = (scanner.offset(), scanner.good_up_to());
             match scanner.next() {
@@ -270,7 +267,7 @@ impl Check<'_, '_> {
                 Ok(Some(Item::Command(args, _))) => {
                     if self.unknown.is_none()
                         && let Err(error) =
-                            node::import::knows(&self.registry, &node::commands::ALL, &mut self.decoder, &args)
+                            node::import::knows(&self.registry, &node::commands::ALL, &mut renamed, &args)
                     {
                         let error = String::from_utf8_lossy(&error).into_owned();
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));
@@ -353,12 +350,11 @@ impl Check<'_, '_> {
 /// The files by which a server with `durability replicated` vouches for an AOF. They are in the directory above the AOF's own.
 fn durability_states(aof: &Path) -> Vec<PathBuf> {
     let entries = aof.canonicalize().ok().and_then(|aof| aof.parent()?.parent()?.read_dir().ok());
-    let is_state = |name: &[u8]| name.starts_with(b"durability-") && name.ends_with(b".state");
     entries
         .into_iter()
         .flatten()
         .flatten()
-        .filter(|it| is_state(it.file_name().as_bytes()))
+        .filter(|it| statefile::DURABILITY.matches(it.file_name().as_bytes()))
         .map(|it| it.path())
         .collect()
 }

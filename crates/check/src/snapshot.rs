@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use client::os_text;
+use keyspace::shadow;
 use rdb::decode::{Doing, Options};
 use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Remedy, Summed};
 
@@ -35,7 +36,6 @@ struct Counts {
     functions: u64,
     scripts: u64,
     greatest_db: u64,
-    is_site: bool,
     /// The databases already reported.
     selected: BTreeSet<u64>,
     profiles: Profiles,
@@ -51,8 +51,6 @@ pub struct Checked {
     pub len: u64,
     /// What was read behind them.
     pub rest: Vec<u8>,
-    /// It has the metadata of an active-active site.
-    pub is_site: bool,
 }
 
 impl Counts {
@@ -159,7 +157,7 @@ impl<'c, 't> Check<'c, 't> {
             self.info(offset, format_args!("\\o/ RDB looks OK! \\o/"));
         }
         self.summary();
-        Some(Checked { len: offset, rest: decoder.rest().to_vec(), is_site: self.counts.is_site })
+        Some(Checked { len: offset, rest: decoder.rest().to_vec() })
     }
 
     /// Reads to the end of the snapshot; false, and all is told, if it is damaged.
@@ -193,6 +191,12 @@ impl<'c, 't> Check<'c, 't> {
                 }
                 continue;
             };
+            if let Event::Aux { name: shadow::AUX_FIELD, value } = event
+                && let Err(record) = shadow::Note::of_field(value)
+            {
+                self.damage(decoder, decoder.offset(), &record.to_string());
+                return false;
+            }
             // What an event says is told with the offset behind it.
             if let Some(text) = self.event(event) {
                 self.info(decoder.offset(), format_args!("{text}"));
@@ -210,7 +214,7 @@ impl<'c, 't> Check<'c, 't> {
                 return Some(format!("Foreign RDB version {} detected", header.version.0));
             }
             // An active-active site writes one for each key.
-            Event::Aux { name: b"site", .. } => self.counts.is_site = true,
+            Event::Aux { name: shadow::AUX_FIELD, .. } => {}
             Event::Aux { name, value } => {
                 self.counts.scripts += u64::from(name.eq_ignore_ascii_case(b"lua"));
                 return Some(format!("AUX FIELD {} = '{}'", shown(name), shown(value)));

@@ -196,10 +196,7 @@ fn average(sum: u64, count: u64) -> f64 {
 }
 
 fn human_bytes(n: i64) -> String {
-    const UNITS: [(f64, &str); 4] = [(1e0, "B"), (1024.0, "K"), (1048576.0, "M"), (1073741824.0, "G")];
-    let size = n as f64;
-    let (unit, letter) = UNITS.into_iter().rev().find(|(unit, _)| size.abs() >= *unit).unwrap_or(UNITS[0]);
-    if letter == "B" { format!("{n}B") } else { format!("{:.2}{letter}", size / unit) }
+    format!("{}{}", if n < 0 { "-" } else { "" }, structures::number::human_bytes(n.unsigned_abs()))
 }
 
 /// A key in quotes, escaped.

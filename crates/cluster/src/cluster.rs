@@ -10,6 +10,8 @@
 //!
 //! What is saved comes before what is sent: packets tell of epochs and votes that must not be forgotten in a crash.
 
+use structures::random::Random;
+
 use crate::action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
 use crate::clock::StepBack;
 use crate::codec::{Flags, Kind};
@@ -27,7 +29,6 @@ use crate::membership::Blacklist;
 use crate::migration::Migrations;
 use crate::node::{Node, Nodes};
 use crate::ping::Audience;
-use crate::random::Random;
 use crate::recovery::{Loaded, Recovery};
 use crate::role::Followed;
 use crate::seek::Seek;

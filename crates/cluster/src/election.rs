@@ -140,7 +140,7 @@ impl Cluster {
     /// Sets the time of a new attempt.
     fn schedule(&mut self, t: &mut Turn<'_>) {
         let unit = self.delay_unit();
-        let random = self.random.below(u64::try_from(unit).unwrap_or(0));
+        let random = self.random.modulo(u64::try_from(unit).unwrap_or(0));
         let offset = self.replication.offset;
         let manual = self.manual.is_running();
         let election = &mut self.election;

@@ -23,10 +23,10 @@ impl NodeId {
     }
 
     /// A name made of random numbers: 160 bits in hexadecimal.
-    pub(crate) fn random(random: &mut crate::random::Random) -> NodeId {
+    pub(crate) fn random(random: &mut structures::random::Random) -> NodeId {
         let mut name = [0; NAME_LEN];
         for byte in &mut name {
-            *byte = b"0123456789abcdef"[(random.next() >> 60) as usize & 15];
+            *byte = b"0123456789abcdef"[(random.draw() >> 60) as usize & 15];
         }
         NodeId(name)
     }
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn random_names_are_names_and_differ() {
-        let mut random = crate::random::Random::new(7);
+        let mut random = structures::random::Random::new(7);
         let (one, other) = (NodeId::random(&mut random), NodeId::random(&mut random));
         assert_eq!(NodeId::parse(one.as_bytes()), Some(one));
         assert_ne!(one, other);

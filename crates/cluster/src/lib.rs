@@ -38,7 +38,6 @@ mod nodes_conf;
 mod packets;
 mod ping;
 mod publish;
-mod random;
 mod recovery;
 mod replica_migration;
 mod role;

@@ -331,7 +331,7 @@ fn plain(ip: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Random;
+    use structures::random::Random;
 
     #[test]
     fn a_forgotten_node_stays_away_for_a_while() {

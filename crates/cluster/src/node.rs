@@ -305,7 +305,7 @@ impl IndexMut<Key> for Nodes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Random;
+    use structures::random::Random;
 
     fn node(random: &mut Random, flags: Flags) -> Node {
         Node::new(NodeId::random(random), NodeId::random(random), flags, 0)

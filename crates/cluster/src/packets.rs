@@ -495,8 +495,8 @@ mod tests {
     use crate::cluster::Saved;
     use crate::config::Config;
     use crate::node::Node;
-    use crate::random::Random;
     use newtypes::{LogLevel, Slot, UnixMillis};
+    use structures::random::Random;
 
     #[test]
     fn a_smaller_epoch_is_stale_from_who_had_slots_only() {

@@ -94,7 +94,7 @@ impl Cluster {
         let share = if is_brief { 0 } else { known as u64 * self.config.gossip_percent / 100 };
         let wanted = usize::try_from(share).unwrap_or(known).max(LEAST_GOSSIP).min(known.saturating_sub(2));
         let keys = self.nodes.keys();
-        let start = self.random.below(keys.len() as u64) as usize;
+        let start = self.random.modulo(keys.len() as u64) as usize;
         let mut entries = Vec::with_capacity(wanted);
         for key in keys[start..].iter().chain(&keys[..start]).copied() {
             if entries.len() >= wanted {

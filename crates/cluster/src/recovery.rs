@@ -198,8 +198,8 @@ mod tests {
 
     use super::*;
     use crate::id::NodeId;
-    use crate::random::Random;
     use crate::testing::with_another_primary;
+    use structures::random::Random;
 
     #[test]
     fn a_restarted_primary_does_not_wait_for_the_replica_of_a_predecessor_that_has_kept_slots() {

@@ -185,9 +185,9 @@ mod tests {
     use crate::action::{Action, Outbox};
     use crate::codec::Flags;
     use crate::node::Node;
-    use crate::random::Random;
     use crate::testing::with_another_primary;
     use newtypes::UnixMillis;
+    use structures::random::Random;
 
     struct NoKeys;
 

@@ -436,7 +436,7 @@ mod tests {
     use crate::codec::Flags;
     use crate::id::NodeId;
     use crate::node::Node;
-    use crate::random::Random;
+    use structures::random::Random;
 
     fn two() -> (Nodes, Key, Key) {
         let random = &mut Random::new(3);

@@ -1,6 +1,7 @@
 //! Setup that the unit tests of several modules share.
 
 use newtypes::UnixMillis;
+use structures::random::Random;
 
 use crate::action::Outbox;
 use crate::cluster::{Cluster, Saved};
@@ -8,7 +9,6 @@ use crate::codec::Flags;
 use crate::config::Config;
 use crate::id::NodeId;
 use crate::node::Node;
-use crate::random::Random;
 
 /// A new node that knows one other primary, and the ID of that primary.
 pub(crate) fn with_another_primary() -> (Cluster, NodeId) {

@@ -87,7 +87,7 @@ impl Cluster {
         let keys = self.nodes.keys();
         let mut oldest: Option<Key> = None;
         for _ in 0..LOOKED_AT {
-            let key = keys[self.random.below(keys.len() as u64) as usize];
+            let key = keys[self.random.modulo(keys.len() as u64) as usize];
             let node = &self.nodes[key];
             let idle = self.is_linked(key) && node.ping_sent == 0 && !node.is(Flags::MYSELF | Flags::HANDSHAKE);
             if idle && oldest.is_none_or(|oldest| node.pong_received < self.nodes[oldest].pong_received) {

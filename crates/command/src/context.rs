@@ -27,6 +27,7 @@ use keyspace::{DbIndex, Deletion, Expiry, Key, Note, Space, Typed, UnixMillis, W
 use resp::args::Args;
 use resp::error::Error;
 use resp::reply::Reply;
+pub use structures::random::Random;
 use value::{Limits, SHARED_MIN, StringRef};
 
 use crate::effects::{Effects, Event, class};
@@ -171,31 +172,6 @@ impl Env {
     /// What the keyspace has to note for these events.
     pub fn wanted(&self) -> Wanted {
         Wanted { new: self.notify & class::NEW != 0, misses: self.notify & class::KEY_MISS != 0 }
-    }
-}
-
-/// Randomness for commands: SPOP, SRANDMEMBER, HRANDFIELD, RANDOMKEY. Seeded by the runtime, so a simulation can repeat it.
-#[derive(Clone, Debug)]
-pub struct Random(u64);
-
-impl Random {
-    /// A generator that repeats itself for equal seeds.
-    pub fn new(seed: u64) -> Self {
-        Random(seed)
-    }
-
-    /// The next 64 bits (splitmix64).
-    pub fn draw(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// A number below `n`, which is not 0.
-    pub fn below(&mut self, n: usize) -> usize {
-        ((u128::from(self.draw()) * n as u128) >> 64) as usize
     }
 }
 

@@ -2,6 +2,7 @@
 
 use command::context::Context;
 use keyspace::UnixMillis;
+use resp::args::Args;
 use resp::error::{self, Error};
 use structures::extended::Extended;
 use structures::number;
@@ -20,6 +21,33 @@ pub(crate) fn int32(arg: &[u8]) -> Result<i32, Error> {
 /// Whether an argument is this word, in any case.
 pub(crate) fn is(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
+}
+
+/// The arguments of `LMPOP` and `ZMPOP`, and of their blocking forms, from the number of keys on.
+pub(crate) struct MultiPop<End> {
+    pub keys: std::ops::Range<usize>,
+    pub end: End,
+    pub count: usize,
+}
+
+impl<End> MultiPop<End> {
+    /// `at` is the index of the number of keys, and `end` parses the word after the keys.
+    pub fn parse(args: &Args<'_>, at: usize, end: fn(&[u8]) -> Result<End, Error>) -> Result<Self, Error> {
+        let positive =
+            |arg, e: Error| number::parse_i64(arg).and_then(|n| usize::try_from(n).ok()).filter(|&n| n > 0).ok_or(e);
+        let numkeys = positive(args.at(at), error::common::NUMKEYS_NOT_POSITIVE)?;
+        let place = numkeys.saturating_add(at + 1);
+        let end = end(args.get(place).ok_or(error::common::SYNTAX)?)?;
+        let count = match (args.get(place + 1), args.get(place + 2)) {
+            (None, _) => 1,
+            (Some(word), Some(count)) if is(word, "COUNT") => positive(count, error::common::COUNT_NOT_POSITIVE)?,
+            _ => return Err(error::common::SYNTAX),
+        };
+        if args.len() > place + 3 {
+            return Err(error::common::SYNTAX);
+        }
+        Ok(MultiPop { keys: at + 1..place, end, count })
+    }
 }
 
 /// In which unit, and from when, the time of an option is counted.

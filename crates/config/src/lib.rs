@@ -35,7 +35,6 @@ pub mod change;
 pub mod command_line;
 pub mod directives;
 pub mod effect;
-mod glob;
 mod line;
 pub mod load;
 pub mod notify;

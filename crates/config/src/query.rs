@@ -1,7 +1,6 @@
 //! `CONFIG GET`: names and values as text.
 
 use crate::directives::{self, Config};
-use crate::glob;
 
 /// The directives that `patterns` name or match, with their values, sorted by name. An alias is shown under the name
 /// that matched; a hidden directive only when named exactly, with the name as given. O(patterns × table).
@@ -14,20 +13,25 @@ pub fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
         }
     };
     for pattern in patterns {
-        if !glob::is_pattern(pattern) {
+        if !is_pattern(pattern) {
             if let Some(directive) = directives::find(pattern) {
                 add(pattern, directive);
             }
             continue;
         }
         for directive in directives::all().filter(|directive| !directive.flags.hidden) {
-            for name in directive.names().filter(|name| glob::matches(pattern, name.as_bytes())) {
+            for name in directive.names().filter(|name| structures::glob::matches_nocase(pattern, name.as_bytes())) {
                 add(name.as_bytes(), directive);
             }
         }
     }
     shown.sort_unstable();
     shown
+}
+
+/// Whether `pattern` has a character that makes it more than a name.
+pub(crate) fn is_pattern(pattern: &[u8]) -> bool {
+    pattern.iter().any(|byte| matches!(byte, b'[' | b'*' | b'?'))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //! drawn by uPlot (`vendor/uplot`).
 //!
 //! Invariants
-//! 1. Access needs the token printed in the terminal (`door.rs`), or an ACL login on a server's built-in console
+//! 1. Access needs the token printed in the terminal (`auth.rs`), or an ACL login on a server's built-in console
 //!    (`lobby.rs`).
 //! 2. Without `--write` no command that changes data or settings is sent. The backend enforces this, not the page
 //!    (`permit.rs`).
@@ -25,10 +25,10 @@
 #![forbid(unsafe_code)]
 
 mod ask;
+mod auth;
 mod board;
 mod colours;
 mod destructive;
-mod door;
 mod edit;
 mod explain;
 mod growth;
@@ -61,7 +61,7 @@ use std::thread;
 
 use arguments::Server;
 
-use door::{Door, Entry};
+use auth::{Auth, Entry};
 use link::{Access, Trouble};
 use lobby::Lobby;
 pub use lobby::RemoteRules;
@@ -99,16 +99,16 @@ pub fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) 
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
     let room = Room::new(Watch::begin(Access::new(server), u64::MAX), may_write, "");
-    let door = Door::new();
+    let auth = Auth::new();
     // Who serves all addresses is reached here by this machine's own.
     let host = if bind.is_unspecified() { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { bind };
-    let tell = move |door: &Door| invite(&format!("http://{}{}", SocketAddr::new(host, address.port()), door.ticket()));
-    tell(&door);
-    let answer = move |request: &http::Request| match door.enter(request) {
+    let tell = move |auth: &Auth| invite(&format!("http://{}{}", SocketAddr::new(host, address.port()), auth.ticket()));
+    tell(&auth);
+    let answer = move |request: &http::Request| match auth.enter(request) {
         Entry::Inside(path) => pages::answer(&room, path, request),
         Entry::Outside(response) => response,
         Entry::Opened(response) => {
-            tell(&door);
+            tell(&auth);
             response
         }
     };

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   GET /            a form: user, password, and whether to change things
-//!   POST /login      the server is asked with them ─► a door and a room of his own
-//!   /<room>/…        behind that door (`door.rs`)
+//!   POST /login      the server is asked with them ─► a cookie and a session
+//!   /<room>/…        that user's pages (`auth.rs`)
 //! ```
 //!
 //! Who comes as the same user sees the same board, so ten readers cost the server what one does. A board at which nobody looks for a
@@ -18,7 +18,7 @@ use arguments::Server;
 use resp::inline;
 use serde_json::json;
 
-use crate::door::{Door, Entry, PAGE, turn_away};
+use crate::auth::{Auth, Entry, PAGE, turn_away};
 use crate::http::{Request, Response};
 use crate::link::Access;
 use crate::pages::{self, Room};
@@ -48,7 +48,7 @@ pub struct Lobby {
 
 #[derive(Clone)]
 struct Guest {
-    door: Arc<Door>,
+    auth: Arc<Auth>,
     room: Arc<Room>,
 }
 
@@ -65,12 +65,12 @@ impl Lobby {
         let guest = {
             let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
             guests.retain(|guest| !guest.room.watch.is_over());
-            guests.iter().find(|guest| guest.door.leads_to(&request.path)).cloned()
+            guests.iter().find(|guest| guest.auth.leads_to(&request.path)).cloned()
         };
-        if let Some(Guest { door, room }) = guest {
-            return match door.enter(request) {
+        if let Some(Guest { auth, room }) = guest {
+            return match auth.enter(request) {
                 Entry::Inside("/api/leave") if request.method == "POST" => {
-                    self.let_out(&door);
+                    self.let_out(&auth);
                     Response::new(200, "application/json", "null")
                 }
                 Entry::Inside("/api/run") if !self.may_run(request) => {
@@ -121,15 +121,15 @@ impl Lobby {
         if guests.len() >= MOST {
             guests.remove(0);
         }
-        let door = Arc::new(Door::new());
-        let response = door.let_in();
-        guests.push(Guest { door, room });
+        let auth = Arc::new(Auth::new());
+        let response = auth.let_in();
+        guests.push(Guest { auth, room });
         response
     }
 
-    fn let_out(&self, door: &Arc<Door>) {
+    fn let_out(&self, auth: &Arc<Auth>) {
         let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(at) = guests.iter().position(|guest| Arc::ptr_eq(&guest.door, door)) else { return };
+        let Some(at) = guests.iter().position(|guest| Arc::ptr_eq(&guest.auth, auth)) else { return };
         let guest = guests.remove(at);
         if guests.iter().all(|other| !Arc::ptr_eq(&other.room, &guest.room)) {
             guest.room.watch.end();

@@ -71,7 +71,7 @@ pub fn file(path: &str) -> Option<Response> {
     Some(Response::new(200, kind, *text))
 }
 
-/// Answers a request of somebody who has been let in; `path` is the one behind the door.
+/// Answers a request of somebody who has been let in; `path` is the one below the secret prefix.
 pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     if let Some(response) = file(path) {
         return response;

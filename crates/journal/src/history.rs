@@ -26,13 +26,7 @@ impl ReplId {
 
     /// An id from twenty random bytes.
     pub fn from_entropy(entropy: [u8; 20]) -> Self {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let mut hex = [0; 40];
-        for (pair, byte) in hex.chunks_exact_mut(2).zip(entropy) {
-            pair[0] = DIGITS[usize::from(byte >> 4)];
-            pair[1] = DIGITS[usize::from(byte & 15)];
-        }
-        ReplId(hex)
+        ReplId(structures::number::hex(&entropy))
     }
 
     /// An id as a peer writes it: forty hexadecimal digits of either case.

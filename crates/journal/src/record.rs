@@ -9,7 +9,7 @@
 //! Only this module builds and recognises prefixes. The owner of a kind decodes its payload, and reports a bad one with
 //! [`Record::damaged`]. To add a kind, or a new version of one, add a row to `kinds!`.
 //!
-//! A `PING` with any other text is not a record, and changes nothing.
+//! No server propagates a client's `PING`, so the prefixes in `RESERVED` are ours. A `PING` with any other text changes nothing.
 
 use std::fmt;
 
@@ -61,10 +61,9 @@ kinds! {
     ExportRevoked = "cluster-export-revoked ",
 }
 
-/// A text that begins like this and is of no known kind must not be skipped.
-const REQUIRED: [&str; 4] = ["rubellite:required:", "site ", "cluster-import-", "cluster-export-"];
-/// Prefixes with which an ordinary sentence could begin too.
-const WORDS: [&str; 2] = ["site ", "durability "];
+/// A text that begins like this and is of no known kind must not be skipped, unless it says so.
+const RESERVED: [&str; 4] = ["rubellite:", "site ", "site-", "cluster-"];
+const OPTIONAL: &str = "rubellite:optional:";
 /// An error shows at most this many bytes of a record.
 const SHOWN: usize = 64;
 
@@ -123,12 +122,15 @@ impl<'a> Record<'a> {
         use RecordKind as Kind;
         let known = Kind::ALL.iter().find_map(|kind| Some((*kind, text.strip_prefix(kind.prefix().as_bytes())?)));
         let Some((kind, mut payload)) = known else {
-            return if begins_with(text, &REQUIRED) { Err(BadRecord::new(text, true)) } else { Ok(None) };
+            let is_required = begins_with(text, &RESERVED) && !begins_with(text, &[OPTIONAL]);
+            return if is_required { Err(BadRecord::new(text, true)) } else { Ok(None) };
         };
         let scope = match kind {
-            Kind::SiteUpdate => Scope::Key(varint::read_bytes(&mut payload).ok_or_else(|| BadRecord::new(text, false))?),
+            Kind::SiteUpdate => {
+                Scope::Key(varint::read_bytes(&mut payload).ok_or_else(|| BadRecord::new(text, false))?)
+            }
             Kind::SiteRemove => Scope::Key(std::mem::take(&mut payload)),
-            Kind::SiteFlush if !payload.is_empty() => return Ok(None),
+            Kind::SiteFlush if !payload.is_empty() => return Err(BadRecord::new(text, true)),
             Kind::RenamedCommand if payload.is_empty() => return Err(BadRecord::new(text, false)),
             Kind::SiteState | Kind::SiteFlush | Kind::Roster | Kind::RenamedCommand => Scope::Server,
             Kind::SetAside | Kind::PutBack => Scope::Slots,
@@ -168,20 +170,17 @@ pub struct BadRecord {
     /// The beginning of its text, up to the first byte that may be user data.
     head: Box<str>,
     is_unknown: bool,
-    /// It reads like a sentence (`site is up`). That is an error only in a stream that Rubellite is known to have written.
-    pub may_be_text: bool,
 }
 
 impl BadRecord {
     #[cold]
     fn new(text: &[u8], is_unknown: bool) -> Self {
-        let is_text = str::from_utf8(text).is_ok_and(|text| !text.contains(char::is_control));
         let name = match text.starts_with(b"site ") {
             true => &text[..text.len().min("site u".len())],
             false => text.split(|byte| *byte == b' ').next().unwrap_or_default(),
         };
         let head = name[..name.len().min(SHOWN)].escape_ascii().to_string().into();
-        BadRecord { head, is_unknown, may_be_text: is_text && begins_with(text, &WORDS) }
+        BadRecord { head, is_unknown }
     }
 }
 
@@ -209,26 +208,29 @@ mod tests {
     #[test]
     fn a_new_kind_says_whether_it_may_be_skipped() {
         for kind in RecordKind::ALL.iter().skip_while(|kind| **kind != RecordKind::ExportRevoked).skip(1) {
-            assert!(begins_with(kind.prefix().as_bytes(), &["rubellite:required:", "rubellite:optional:"]), "{kind:?}");
+            assert!(begins_with(kind.prefix().as_bytes(), &["rubellite:required:", OPTIONAL]), "{kind:?}");
         }
     }
 
     #[test]
     fn texts_are_records_errors_or_neither() {
         let update = Record::parse(b"site u\x01kfields").unwrap().unwrap();
-        assert_eq!((update.kind, update.scope, update.payload), (RecordKind::SiteUpdate, Scope::Key(b"k"), &b"fields"[..]));
-        for text in ["", "hello", "site", "site-flushed", "rubellite:optional:index:1 x"] {
+        assert_eq!(
+            (update.kind, update.scope, update.payload),
+            (RecordKind::SiteUpdate, Scope::Key(b"k"), &b"fields"[..])
+        );
+        for text in ["", "hello", "site", "rubellite:optional:index:1 x"] {
             assert_eq!(Record::parse(text.as_bytes()), Ok(None), "{text}");
         }
-        for (text, error, may_be_text) in [
-            ("rubellite:required:index:1 secret", "unknown journal record <rubellite:required:index:1>,", false),
-            ("site x\x01secret", "unknown journal record <site x>,", false),
-            ("site is up", "unknown journal record <site i>,", true),
-            ("site u\x09secret", "damaged journal record <site u>", false),
-            ("renamed-command:", "damaged journal record <renamed-command:>", false),
+        for (text, error) in [
+            ("rubellite:required:index:1 secret", "unknown journal record <rubellite:required:index:1>,"),
+            ("site x\x01secret", "unknown journal record <site x>,"),
+            ("site-flushed", "unknown journal record <site-flushed>,"),
+            ("site u\x09secret", "damaged journal record <site u>"),
+            ("renamed-command:", "damaged journal record <renamed-command:>"),
         ] {
             let bad = Record::parse(text.as_bytes()).unwrap_err();
-            assert!(bad.to_string().starts_with(error) && bad.may_be_text == may_be_text, "{bad:?}");
+            assert!(bad.to_string().starts_with(error), "{bad:?}");
         }
     }
 }

@@ -89,9 +89,9 @@ impl Keyspace for Shards<'_> {
             let changes = notes.iter().filter(|(_, note)| Note::parse(note).is_some_and(|it| it.key().is_some()));
             stats::add(&counters.changes, changes.count() as u64);
             if !notes.is_empty() && server.journal.is_awake() {
-                notes
-                    .iter()
-                    .for_each(|(db, note)| operation.command(*db, journal::Kind::Command, &journal::Record::command(note), None));
+                notes.iter().for_each(|(db, note)| {
+                    operation.command(*db, journal::Kind::Command, &journal::Record::command(note), None)
+                });
                 server.journal.append(&operation);
             }
         });

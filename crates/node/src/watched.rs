@@ -70,7 +70,7 @@ impl Watched {
 
 /// The file that lists the Sentinels, in the current directory: CONFIG SET may have changed that.
 pub(crate) fn file_name(control: &Control) -> Vec<u8> {
-    let name = format!("sentinels-{}.conf", control.config.main_port()).into_bytes();
+    let name = statefile::SENTINELS.of_port(control.config.main_port()).into_bytes();
     match control.config.general.dir.as_slice() {
         dir @ [b'/', ..] => [dir, b"/", &name].concat(),
         _ => name,

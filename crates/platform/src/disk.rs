@@ -1,4 +1,4 @@
-//! All files of a server, by one door.
+//! The one interface to all files of a server.
 //!
 //! ```text
 //!   append-only file, snapshots, nodes.conf, users, configuration ─► Disk ─┬─ the system's files (the program)

@@ -22,6 +22,7 @@ pub mod event_loop;
 pub mod process;
 pub mod product;
 pub mod sockets;
+pub mod state_file;
 
 pub use background::Background;
 pub use disk::{Disk, DiskError};

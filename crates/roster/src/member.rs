@@ -23,8 +23,9 @@ mod reseat;
 pub(crate) mod status;
 
 use newtypes::LogLevel;
+use structures::random::Random;
 
-use crate::id::{CopyId, GroupId, ProcessId, Random, Reign};
+use crate::id::{CopyId, GroupId, ProcessId, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
 use crate::peers::Peers;
 use crate::placement::Place;
@@ -136,11 +137,11 @@ impl Member {
         seed: u64,
         started: u64,
     ) -> Member {
-        let mut random = Random(seed);
-        let fresh = Stored { copy: CopyId(random.next()), roster: None, proof: Proof::None };
+        let mut random = Random::new(seed);
+        let fresh = Stored { copy: CopyId(random.draw()), roster: None, proof: Proof::None };
         let mut member = Member {
             settings,
-            process: ProcessId(random.next()),
+            process: ProcessId(random.draw()),
             random,
             unverified: None,
             is_unsaved: false,
@@ -451,7 +452,7 @@ impl Member {
         };
         if matches!(self.state, State::Leading(_)) {
             let next = Roster { primary: to, ..roster.next() };
-            let reign = Reign(self.random.next());
+            let reign = Reign(self.random.draw());
             self.enter(at.now, State::Idle);
             self.is_primary = false;
             self.learn(at, &Roster { reign, ..next });
@@ -464,9 +465,9 @@ impl Member {
         let own = self.stored.roster.as_ref();
         let is_confirmed = own.is_some_and(|own| self.peers.confirm(at.now, own));
         let known = self.foreign.as_ref().filter(|_| !is_confirmed).or(own);
-        let group = self.shard.or(known.map(|known| known.group)).unwrap_or(GroupId(self.random.next()));
+        let group = self.shard.or(known.map(|known| known.group)).unwrap_or(GroupId(self.random.draw()));
         let generation = known.map_or(0, |known| known.generation + 1).max(unix_ms);
-        let reign = Reign(self.random.next());
+        let reign = Reign(self.random.draw());
         let roster = Roster { generation, ..self.first_roster(group, reign) };
         self.warn(&format!("this copy is declared complete by DURABILITY FORCE, in generation {generation}"));
         self.enter(at.now, State::Won { reign, is_forced: true, failed: None });
@@ -478,7 +479,7 @@ impl Member {
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
-        (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.next()), Proof::None, None);
+        (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
         (self.link.acked, self.unverified) = (None, None);
         self.enter(now, State::Idle);
@@ -555,7 +556,7 @@ impl Member {
     }
 
     fn stand(&mut self, now: u64, is_planned: bool) {
-        let (reign, replaces) = (Reign(self.random.next()), self.roster().map(|roster| roster.primary));
+        let (reign, replaces) = (Reign(self.random.draw()), self.roster().map(|roster| roster.primary));
         self.enter(now, State::Candidate(Candidacy { reign, replaces, is_planned }));
     }
 
@@ -718,7 +719,7 @@ impl Member {
         if !self.settings.may_found {
             return None;
         }
-        let group = self.shard.unwrap_or(GroupId(self.random.next()));
+        let group = self.shard.unwrap_or(GroupId(self.random.draw()));
         let mut first = self.first_roster(group, reign);
         if let Some(last) = &self.stored.roster {
             (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);

@@ -11,7 +11,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::id::Random;
+use structures::random::Random;
+
 use crate::peers::LEAST_WITNESSES;
 use crate::roster::{Roster, Seat};
 use crate::witness::{Ballot, Record, Request, Step};
@@ -49,7 +50,7 @@ pub(crate) struct Proposer {
 
 impl Proposer {
     pub fn new(base: Option<Roster>, own: Option<Roster>, random: &mut Random) -> Self {
-        let ballot = Ballot { round: 1, proposer: random.next() };
+        let ballot = Ballot { round: 1, proposer: random.draw() };
         Proposer { base, own, ballot, phase: Phase::Prepare(None), votes: BTreeSet::new(), due: 0 }
     }
 
@@ -98,7 +99,7 @@ impl Proposer {
         }
         if record.promised > self.ballot {
             self.ballot.round = record.promised.round + 1;
-            self.begin(Phase::Prepare(None), now + random.next() % PAUSE_MS);
+            self.begin(Phase::Prepare(None), now + random.draw() % PAUSE_MS);
             return None;
         }
         match &mut self.phase {

@@ -4,12 +4,14 @@
 //! under which the next process finds all of that. The proof on disk is weakened before a write is acknowledged under weaker
 //! terms, and strengthened only when the earlier writes satisfy it too.
 
+use statefile::Envelope;
+
 use crate::id::CopyId;
 use crate::roster::Roster;
-use crate::text::{Fields, Malformed, Optional, seal, unseal};
+use crate::text::{Fields, Malformed, Optional};
 use crate::weaken::{Rule, is_weak};
 
-const FORMAT: &str = "rubellite-durability 1";
+const ENVELOPE: Envelope = statefile::DURABILITY.envelope();
 
 /// Why nothing acknowledged will be missing after a restart.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -85,11 +87,11 @@ impl Stored {
             Proof::Synced => "synced".to_owned(),
             Proof::Saved { history, offset } => format!("saved {history} {offset}"),
         };
-        seal(FORMAT, &format!("{} {} {proof}\n", self.copy, Optional(self.roster.as_ref())))
+        ENVELOPE.seal(&format!("{} {} {proof}\n", self.copy, Optional(self.roster.as_ref()))).into_bytes()
     }
 
     pub fn from_file(file: &[u8]) -> Result<Stored, Malformed> {
-        let mut fields = Fields::of(unseal(FORMAT, file)?.trim_end_matches('\n'), ' ');
+        let mut fields = Fields::of(ENVELOPE.open(file).map_err(|_| Malformed)?.trim_end_matches('\n'), ' ');
         let (copy, roster) = (fields.value()?, fields.optional()?);
         let proof = match fields.word()? {
             "none" => Proof::None,

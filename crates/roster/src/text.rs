@@ -3,8 +3,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use structures::crc64::crc64;
-
 /// A message or file that cannot be parsed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Malformed;
@@ -53,18 +51,4 @@ impl<T: fmt::Display> fmt::Display for Optional<'_, T> {
             None => f.write_str("-"),
         }
     }
-}
-
-/// A file: a line that names its format, the lines of `body`, and a line with the CRC-64 of all before it.
-pub(crate) fn seal(format: &str, body: &str) -> Vec<u8> {
-    let text = format!("{format}\n{body}");
-    format!("{text}crc64 {:016x}\n", crc64(0, text.as_bytes())).into_bytes()
-}
-
-/// The body of a file that [`seal`] has made.
-pub(crate) fn unseal<'a>(format: &str, file: &'a [u8]) -> Result<&'a str, Malformed> {
-    let text = std::str::from_utf8(file).map_err(|_| Malformed)?;
-    let (text, _) = text.rsplit_once("crc64 ").ok_or(Malformed)?;
-    let body = text.strip_prefix(format).and_then(|rest| rest.strip_prefix('\n')).ok_or(Malformed)?;
-    if seal(format, body) == file { Ok(body) } else { Err(Malformed) }
 }

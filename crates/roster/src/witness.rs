@@ -9,11 +9,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::id::{Random, WitnessId};
-use crate::roster::{LARGEST, Roster};
-use crate::text::{Fields, Malformed, Optional, is_name, seal, unseal};
+use statefile::Envelope;
+use structures::random::Random;
 
-const FORMAT: &str = "rubellite-witness 1";
+use crate::id::WitnessId;
+use crate::roster::{LARGEST, Roster};
+use crate::text::{Fields, Malformed, Optional, is_name};
+
+const ENVELOPE: Envelope = statefile::WITNESS.envelope();
 
 /// A Paxos ballot. The random part makes it unique to one proposer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -88,7 +91,7 @@ pub struct Witnesses {
 impl Witnesses {
     /// A witness that remembers nothing. `seed` must be fresh entropy.
     pub fn new(seed: u64) -> Self {
-        Witnesses { records: BTreeMap::new(), random: Random(seed), is_unsaved: false }
+        Witnesses { records: BTreeMap::new(), random: Random::new(seed), is_unsaved: false }
     }
 
     /// Reads the file that [`Witnesses::unsaved`] has made.
@@ -97,7 +100,7 @@ impl Witnesses {
             let (group, record) = line.split_once(' ').filter(|(group, _)| is_name(group)).ok_or(Malformed)?;
             Ok((group.to_owned(), record.parse()?))
         };
-        let records = unseal(FORMAT, file)?.lines().map(line).collect::<Result<_, _>>()?;
+        let records = ENVELOPE.open(file).map_err(|_| Malformed)?.lines().map(line).collect::<Result<_, _>>()?;
         Ok(Witnesses { records, ..Witnesses::new(seed) })
     }
 
@@ -110,7 +113,7 @@ impl Witnesses {
         debug_assert!(is_name(group));
         let record = self.records.entry(group.to_owned()).or_insert_with(|| {
             self.is_unsaved = true;
-            Record { id: WitnessId(self.random.next()), newest: None, promised: Ballot::default(), accepted: None }
+            Record { id: WitnessId(self.random.draw()), newest: None, promised: Ballot::default(), accepted: None }
         });
         if let Some(request) = request {
             let before = record.clone();
@@ -131,7 +134,7 @@ impl Witnesses {
     /// The content of the file, if it has changed since [`Witnesses::saved`].
     pub fn unsaved(&self) -> Option<Vec<u8>> {
         let lines = self.records.iter().map(|(group, record)| format!("{group} {record}\n"));
-        self.is_unsaved.then(|| seal(FORMAT, &lines.collect::<String>()))
+        self.is_unsaved.then(|| ENVELOPE.seal(&lines.collect::<String>()).into_bytes())
     }
 
     pub fn saved(&mut self) {

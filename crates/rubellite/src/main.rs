@@ -10,6 +10,7 @@
 //!                                   rubellite adopt        takes over a running Redis or Valkey
 //!                                   rubellite upgrade      gives running servers a new version
 //!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
+//!                                   rubellite reset-identity      a new identity for a copied directory
 //!                                   rubellite console      all this in a browser
 //!                                   rubellite doctor, top  what is wrong with a running server, and what it does
 //!                                   rubellite man, completions    pages of the manual, and what the Tab key knows
@@ -25,6 +26,7 @@
 #![forbid(unsafe_code)]
 
 mod backup;
+mod identity;
 mod manual;
 mod names;
 mod proxy;
@@ -62,6 +64,7 @@ enum Program {
     Upgrade,
     Restore,
     Archive,
+    ResetIdentity,
     Console,
     Doctor,
     Top,
@@ -95,6 +98,7 @@ impl Program {
             "upgrade" => Program::Upgrade,
             "restore" => Program::Restore,
             "archive" => Program::Archive,
+            "reset-identity" => Program::ResetIdentity,
             "console" => Program::Console,
             "doctor" => Program::Doctor,
             "top" => Program::Top,
@@ -146,6 +150,7 @@ fn main() -> ExitCode {
         Program::Upgrade => adopt::upgrade_main(&args),
         Program::Restore => backup::restore_main(&args),
         Program::Archive => backup::archive_main(&args),
+        Program::ResetIdentity => identity::main(&args),
         Program::Console => console::main(&args),
         Program::Doctor => inspect::doctor_main(&args),
         Program::Top => inspect::top_main(&args),

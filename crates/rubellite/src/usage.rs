@@ -5,26 +5,27 @@ use std::ffi::OsString;
 pub const USAGE: &str = "\
 Usage: rubellite <program> [arguments]
 
-  server       run a server:                  rubellite server [redis.conf] [--directive value]
-  cli          command-line client:           rubellite cli [-h host] [-p port] [command]
-  sentinel     run a Sentinel:                rubellite sentinel /path/to/sentinel.conf
-  proxy        run a proxy:                   rubellite proxy [proxy.conf] --upstream host:port
-  benchmark    benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
-  check-rdb    check an RDB file:             rubellite check-rdb dump.rdb
-  check-aof    check or repair an AOF:        rubellite check-aof [--fix] file.manifest
-  up           start a local topology:        rubellite up primary-replica|sentinel|cluster|active-active
-  status       show a local topology:         rubellite status [--dir directory]
-  down         stop a local topology:         rubellite down [--dir directory]
-  adopt        migrate from Redis or Valkey:  rubellite adopt host:port
-  upgrade      upgrade running servers:       rubellite upgrade [--dir directory]
-  restore      restore to a point in time:    rubellite restore url directory [--to-time time]
-  archive      list or verify backups:        rubellite archive list|verify url
-  console      serve the web console:         rubellite console [host:port]
-  doctor       diagnose a deployment:         rubellite doctor [host:port]
-  top          show live statistics:          rubellite top [host:port]
-  man          print a man page:              rubellite man [program]
-  completions  print shell completions:       rubellite completions bash|zsh|fish
-  link         create Redis-named links:      rubellite link [directory]
+  server          run a server:                  rubellite server [redis.conf] [--directive value]
+  cli             command-line client:           rubellite cli [-h host] [-p port] [command]
+  sentinel        run a Sentinel:                rubellite sentinel /path/to/sentinel.conf
+  proxy           run a proxy:                   rubellite proxy [proxy.conf] --upstream host:port
+  benchmark       benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
+  check-rdb       check an RDB file:             rubellite check-rdb dump.rdb
+  check-aof       check or repair an AOF:        rubellite check-aof [--fix] file.manifest
+  up              start a local topology:        rubellite up primary-replica|sentinel|cluster|active-active
+  status          show a local topology:         rubellite status [--dir directory]
+  down            stop a local topology:         rubellite down [--dir directory]
+  adopt           migrate from Redis or Valkey:  rubellite adopt host:port
+  upgrade         upgrade running servers:       rubellite upgrade [--dir directory]
+  restore         restore to a point in time:    rubellite restore url directory [--to-time time]
+  archive         list or verify backups:        rubellite archive list|verify url
+  reset-identity  renew a copied directory:      rubellite reset-identity directory
+  console         serve the web console:         rubellite console [host:port]
+  doctor          diagnose a deployment:         rubellite doctor [host:port]
+  top             show live statistics:          rubellite top [host:port]
+  man             print a man page:              rubellite man [program]
+  completions     print shell completions:       rubellite completions bash|zsh|fish
+  link            create Redis-named links:      rubellite link [directory]
 
 Run `rubellite <program> --help` for a program's options. `rubellite link` creates links named redis-server, redis-cli,
 valkey-server and so on, which run the matching program.

@@ -41,12 +41,12 @@ const BATCH: usize = 64;
 struct Entry {
     group: &'static str,
     listener: Listener,
-    door: Door,
+    transport: Transport,
 }
 
-/// What is spoken behind a listener.
+/// What the connections of a listener use.
 #[derive(Clone)]
-pub enum Door {
+pub enum Transport {
     /// Plain text.
     Plain,
     /// TLS, as the configuration says that is current when somebody comes; while there is none, nobody gets in.
@@ -105,16 +105,16 @@ impl Acceptor {
 
     /// Accepts from these as well. The group names them for [`Acceptor::close`] (`"tcp"`, `"unix"`).
     pub fn open(&self, group: &'static str, listeners: Vec<Listener>) -> io::Result<()> {
-        self.open_as(group, listeners, &Door::Plain)
+        self.open_as(group, listeners, &Transport::Plain)
     }
 
     /// The same where TLS may be spoken.
-    pub fn open_as(&self, group: &'static str, listeners: Vec<Listener>, door: &Door) -> io::Result<()> {
+    pub fn open_as(&self, group: &'static str, listeners: Vec<Listener>, transport: &Transport) -> io::Result<()> {
         let mut table = self.shared.listeners.lock();
         for mut listener in listeners {
             let token = self.shared.next_token.fetch_add(1, Ordering::Relaxed) as usize;
             source(&mut listener).register(&self.shared.registry, Token(token), Interest::READABLE)?;
-            table.insert(token, Entry { group, listener, door: door.clone() });
+            table.insert(token, Entry { group, listener, transport: transport.clone() });
         }
         Ok(())
     }
@@ -189,7 +189,7 @@ impl Shared {
             let listeners = self.listeners.lock();
             let Some(entry) = listeners.get(&token) else { break true };
             let accepted = accept(&entry.listener);
-            let door = entry.door.clone();
+            let transport = entry.transport.clone();
             drop(listeners);
             match accepted {
                 Ok(incoming) => {
@@ -197,7 +197,7 @@ impl Shared {
                         log::notice(process::ACCEPTS_AGAIN);
                     }
                     self.prepare(&incoming.stream);
-                    self.let_in(incoming, &door);
+                    self.let_in(incoming, &transport);
                     dealt += 1;
                 }
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => break true,
@@ -223,11 +223,11 @@ impl Shared {
         }
     }
 
-    fn let_in(&self, incoming: Incoming, door: &Door) {
-        let (config, or_plain) = match door {
-            Door::Plain => (None, true),
-            Door::Tls(config) => (config.get(), false),
-            Door::Either(config) => (config.get(), true),
+    fn let_in(&self, incoming: Incoming, transport: &Transport) {
+        let (config, or_plain) = match transport {
+            Transport::Plain => (None, true),
+            Transport::Tls(config) => (config.get(), false),
+            Transport::Either(config) => (config.get(), true),
         };
         match (config, incoming) {
             (Some(config), Incoming { stream: Stream::Tcp(socket), info }) => {

@@ -17,12 +17,7 @@ pub fn seed() -> u64 {
 pub fn hex_id() -> [u8; 40] {
     let mut bytes = [0; 20];
     fill(&mut bytes);
-    let mut id = [0; 40];
-    for (pair, byte) in id.chunks_exact_mut(2).zip(bytes) {
-        pair[0] = b"0123456789abcdef"[usize::from(byte >> 4)];
-        pair[1] = b"0123456789abcdef"[usize::from(byte & 15)];
-    }
-    id
+    structures::number::hex(&bytes)
 }
 
 #[cfg(test)]

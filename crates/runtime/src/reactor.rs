@@ -32,10 +32,10 @@
 mod crowd;
 mod inbox;
 mod linger;
-mod loan;
 mod low_water;
 mod transfer;
 mod waker;
+mod zero_copy;
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -49,14 +49,14 @@ use mio::{Events, Interest, Poll, Token};
 use tls::Caller;
 
 pub use inbox::{ConnInfo, Inbox, Incoming};
-pub use loan::set_zero_copy;
 pub use waker::Waker;
+pub use zero_copy::set_zero_copy;
 
 use self::crowd::{Crowd, Idle};
 use self::linger::Lingering;
-use self::loan::Lender;
 use self::low_water::Mark;
 use self::transfer::{fill, send};
+use self::zero_copy::ZeroCopySender;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
 use crate::{clock, dial};
 
@@ -246,7 +246,7 @@ struct Core {
     /// A long argument or a long reply is under way. Who sleeps meanwhile finds more of it at once.
     streams: bool,
     crowd: Crowd,
-    lender: Lender,
+    sender: ZeroCopySender,
     lingering: Lingering,
     low_water: Option<Mark>,
 }
@@ -272,7 +272,7 @@ impl Reactor {
             patience: 1,
             streams: false,
             crowd: Crowd::new(Instant::now()),
-            lender: Lender::default(),
+            sender: ZeroCopySender::default(),
             lingering: Lingering::default(),
             low_water: None,
         };
@@ -556,7 +556,7 @@ impl Core {
             }
         }
         if !conn.full && conn.broken.is_none() {
-            all_out = handler.output(token, &mut |slices| send(conn, &mut self.lender, slices));
+            all_out = handler.output(token, &mut |slices| send(conn, &mut self.sender, slices));
             all_out &= !conn.full && conn.broken.is_none();
         }
         self.streams |= conn.full;

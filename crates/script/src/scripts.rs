@@ -24,7 +24,6 @@ use crate::engine::Engine;
 use crate::first_line;
 use crate::flags::Flags;
 use crate::habits::Habits;
-use crate::server_table::hex;
 
 /// So many scripts that came with `EVAL` are kept.
 const MOST_EVALUATED: usize = 500;
@@ -98,7 +97,7 @@ impl Sha {
 
     /// Forty lower-case digits.
     pub fn text(&self) -> [u8; 40] {
-        hex(&self.0)
+        structures::number::hex(&self.0)
     }
 }
 

@@ -83,19 +83,9 @@ fn sha1hex(run: &mut Run<'_>, arguments: Arguments) -> Returned {
         value if value.is_number() => run.shown(value)?,
         value => value,
     };
-    let digest = hex(&Sha1::digest(run.bytes_of(text).unwrap_or_default()).into());
+    let digest = structures::number::hex::<40>(&Sha1::digest(run.bytes_of(text).unwrap_or_default()));
     let digest = run.text(&digest);
     run.give(arguments, digest)
-}
-
-/// Twenty bytes as forty lower-case digits.
-pub fn hex(digest: &[u8; 20]) -> [u8; 40] {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = [0; 40];
-    for (pair, byte) in text.chunks_exact_mut(2).zip(digest) {
-        pair.copy_from_slice(&[DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]);
-    }
-    text
 }
 
 /// The one text that a function got; anything else is an error that it returns.

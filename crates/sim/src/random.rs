@@ -2,26 +2,22 @@
 
 /// See the head of this file.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Random(structures::random::Random);
 
 impl Random {
     /// A generator; different seeds give unrelated rows.
     pub fn new(seed: u64) -> Self {
-        Random(seed ^ 0x5851_f42d_4c95_7f2d)
+        Random(structures::random::Random::new(seed ^ 0x5851_f42d_4c95_7f2d))
     }
 
     /// 64 bits.
     pub fn bits(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
+        self.0.draw()
     }
 
     /// A number below `limit`; 0 when that is 0.
     pub fn below(&mut self, limit: u64) -> u64 {
-        if limit == 0 { 0 } else { self.bits() % limit }
+        self.0.modulo(limit)
     }
 
     /// A number from `low` to `high`, both included.

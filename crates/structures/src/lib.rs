@@ -16,6 +16,7 @@
 //! - [`footprint`]: the memory that a structure owns, as a running sum.
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`pace`]: yielding while a huge value is freed.
+//! - [`random`]: the seeded random generator.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
@@ -49,6 +50,7 @@ pub mod number;
 pub mod pace;
 pub mod packed;
 pub mod quicklist;
+pub mod random;
 pub mod ranked;
 pub mod runs;
 pub mod sealed;

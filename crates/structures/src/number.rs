@@ -227,11 +227,34 @@ pub fn whole(value: f64) -> Option<i64> {
     (truncated as f64 == value).then_some(truncated)
 }
 
+/// Bytes as lower-case hexadecimal digits. `DIGITS` is twice their number.
+pub fn hex<const DIGITS: usize>(bytes: &[u8]) -> [u8; DIGITS] {
+    debug_assert_eq!(DIGITS, 2 * bytes.len());
+    std::array::from_fn(|at| b"0123456789abcdef"[usize::from((bytes[at / 2] >> (4 - at % 2 * 4)) & 15)])
+}
+
+/// A size as in the `_human` fields of `INFO`: `512B`, `1.50K`.
+pub fn human_bytes(bytes: u64) -> String {
+    match bytes.checked_ilog(1024).unwrap_or(0).min(5) as usize {
+        0 => format!("{bytes}B"),
+        power => format!("{:.2}{}", bytes as f64 / (1u64 << (10 * power)) as f64, ["K", "M", "G", "T", "P"][power - 1]),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn sizes_and_hexadecimal_digits() {
+        for (bytes, text) in [(0, "0B"), (1023, "1023B"), (1024, "1.00K"), (990_976, "967.75K"), (3 << 30, "3.00G")] {
+            assert_eq!(human_bytes(bytes), text);
+        }
+        assert_eq!(human_bytes(u64::MAX), "16384.00P");
+        assert_eq!(&hex(&[0x01, 0xaf]), b"01af");
+    }
 
     #[test]
     fn only_canonical_integers_are_integers() {

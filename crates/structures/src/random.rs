@@ -25,4 +25,9 @@ impl Random {
     pub fn below(&mut self, n: usize) -> usize {
         ((u128::from(self.draw()) * n as u128) >> 64) as usize
     }
+
+    /// The same by a division, which gives other numbers. The recorded seeds of the simulator depend on them.
+    pub fn modulo(&mut self, n: u64) -> u64 {
+        if n == 0 { 0 } else { self.draw() % n }
+    }
 }

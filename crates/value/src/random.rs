@@ -31,14 +31,8 @@ impl Selection {
 
 #[cfg(test)]
 pub(crate) fn test_rng(seed: u64) -> impl FnMut() -> u64 {
-    let mut state = seed;
-    move || {
-        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = state;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
-    }
+    let mut random = structures::random::Random::new(seed);
+    move || random.draw()
 }
 
 #[cfg(test)]

@@ -12,10 +12,10 @@ use std::path::Path;
 
 /// From the foundations up to the proof.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("foundations", &["plaintext", "structures", "newtypes", "log-text", "resp", "value", "rdb", "aof"]),
+    ("foundations", &["plaintext", "structures", "statefile", "newtypes", "log-text", "resp", "value", "rdb", "aof"]),
     (
         "data plane",
-        &["keyspace", "journal", "archive", "command", "acl", "config", "commands", "lua", "script", "engine"],
+        &["journal", "keyspace", "archive", "command", "acl", "config", "commands", "lua", "script", "engine"],
     ),
     (
         "control",

@@ -53,7 +53,7 @@ pub(crate) struct Lineage {
 
 impl Lineage {
     pub fn new(loaded: Loaded, local: &dyn Local) -> Self {
-        let ticket = local.read(TICKET_FILE).map(|bytes| Ticket::parse(&bytes)).unwrap_or_default();
+        let ticket = local.read(TICKET_FILE).and_then(|bytes| Ticket::parse(&bytes)).unwrap_or_default();
         let (deployment, watch, beaten, served, released_to, is_unsaved) = Default::default();
         Lineage { loaded, deployment, ticket, watch, beaten, served, released_to, is_unsaved }
     }

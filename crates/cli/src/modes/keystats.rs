@@ -10,6 +10,8 @@
 
 use std::collections::BTreeMap;
 
+use structures::number::human_bytes;
+
 use super::keysizes::{Type, key_sizes, key_types, known_types};
 use super::{Walk, allow_reads_from_replica, average, db_size, quoted};
 use crate::failure::Failure;
@@ -145,14 +147,18 @@ impl Report {
     }
 
     fn keys(&self) -> Vec<String> {
-        vec![format!("Keys sampled: {}", self.sampled), format!("Keys size:    {}", human(self.bytes)), String::new()]
+        vec![
+            format!("Keys sampled: {}", self.sampled),
+            format!("Keys size:    {}", human_bytes(self.bytes)),
+            String::new(),
+        ]
     }
 
     fn largest(&self, types: &[Type]) -> Vec<String> {
         let mut lines = vec![format!("--- Top {} key sizes ---", self.top_count)];
         lines.extend(self.top.iter().enumerate().map(|(i, place)| {
             let kind = &types[place.kind].name;
-            format!("{:3} {:>8} {kind:<10} {}", i + 1, human(place.size), quoted(&place.key))
+            format!("{:3} {:>8} {kind:<10} {}", i + 1, human_bytes(place.size), quoted(&place.key))
         }));
         lines.extend([String::new(), "--- Top size per type ---".to_owned()]);
         let bare = |place: &Place| {
@@ -160,7 +166,7 @@ impl Report {
             key[1..key.len() - 1].to_owned()
         };
         for place in self.kinds.iter().filter_map(|figures| figures.largest.as_ref()) {
-            lines.push(format!("{:<10} {} is {}", types[place.kind].name, bare(place), human(place.size)));
+            lines.push(format!("{:<10} {} is {}", types[place.kind].name, bare(place), human_bytes(place.size)));
         }
         lines.extend([String::new(), "--- Top length and cardinality per type ---".to_owned()]);
         for place in self.kinds.iter().filter_map(|figures| figures.longest.as_ref()) {
@@ -174,13 +180,13 @@ impl Report {
     fn distribution(&self) -> Vec<String> {
         let mut lines = vec!["Key size Percentile Total keys".to_owned(), "-------- ---------- -----------".to_owned()];
         for line in self.sizes.lines() {
-            lines.push(format!("{:>8} {:9.4}% {:11}", human(line.size), line.percent, line.keys));
+            lines.push(format!("{:>8} {:9.4}% {:11}", human_bytes(line.size), line.percent, line.keys));
         }
         let (mean, deviation) = self.sizes.mean_and_deviation();
         lines.push(format!(
             "Note: 0.01% size precision, Mean: {}, StdDeviation: {}",
-            human(mean as u64),
-            human(deviation as u64)
+            human_bytes(mean as u64),
+            human_bytes(deviation as u64)
         ));
         lines.push(String::new());
         lines.push("Key name length Percentile Total keys".to_owned());
@@ -189,10 +195,10 @@ impl Report {
         for (count, most) in self.names.iter().zip(NAME_LENGTHS).filter(|(count, _)| **count > 0) {
             seen += count;
             let percent = 100.0 * average(seen, self.sampled);
-            lines.push(format!("{:>15} {percent:9.4}% {seen:11}", human(most.min(self.longest_name))));
+            lines.push(format!("{:>15} {percent:9.4}% {seen:11}", human_bytes(most.min(self.longest_name))));
         }
         let mean = average(self.name_bytes, self.sampled) as u64;
-        lines.push(format!("Total key length is {} ({} avg)", human(self.name_bytes), human(mean)));
+        lines.push(format!("Total key length is {} ({} avg)", human_bytes(self.name_bytes), human_bytes(mean)));
         lines.push(String::new());
         lines
     }
@@ -209,10 +215,10 @@ impl Report {
                 kind.name,
                 figures.keys,
                 100.0 * average(figures.keys, self.sampled),
-                human(figures.bytes),
-                human(average(figures.bytes, figures.keys) as u64),
+                human_bytes(figures.bytes),
+                human_bytes(average(figures.bytes, figures.keys) as u64),
                 length(kind, figures.length),
-                if kind.counts_bytes() { human(mean.round() as u64) } else { format!("{mean:.2}") }
+                if kind.counts_bytes() { human_bytes(mean.round() as u64) } else { format!("{mean:.2}") }
             ));
         }
         lines
@@ -220,7 +226,7 @@ impl Report {
 }
 
 fn length(kind: &Type, n: u64) -> String {
-    if kind.counts_bytes() { human(n) } else { format!("{n} {}", kind.unit) }
+    if kind.counts_bytes() { human_bytes(n) } else { format!("{n} {}", kind.unit) }
 }
 
 /// Sizes by bucket: exact below 2^15, by steps of 2^-14 of a power of two above.
@@ -274,10 +280,6 @@ impl Sizes {
 /// The width of the bucket that holds a size; a power of two.
 fn step(size: u64) -> u64 {
     1 << size.checked_ilog2().unwrap_or(0).saturating_sub(14)
-}
-
-fn human(n: u64) -> String {
-    super::human_bytes(i64::try_from(n).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
 use client::Value;
+use structures::random::Random;
 
 use super::ask_all;
 use crate::failure::{Failure, fatal};
@@ -20,14 +21,15 @@ const SECOND: Duration = Duration::from_secs(1);
 const EXPONENT: f64 = 6.2;
 
 pub fn run(session: &mut Session, keys: u64) -> Result<(), Failure> {
-    let mut random = Random(RandomState::new().hash_one(keys) | 1);
+    let mut random = Random::new(RandomState::new().hash_one(keys));
     loop {
         let (mut hits, mut misses) = (0u64, 0u64);
         let begin = Instant::now();
         while begin.elapsed() < SECOND {
-            let writes: Vec<_> = (0..BATCH).map(|_| vec![b"SET".to_vec(), random.key(keys), random.value()]).collect();
+            let writes: Vec<_> =
+                (0..BATCH).map(|_| vec![b"SET".to_vec(), key(&mut random, keys), value(&mut random)]).collect();
             ask_all(session, &writes)?;
-            let reads: Vec<_> = (0..BATCH).map(|_| vec![b"GET".to_vec(), random.key(keys)]).collect();
+            let reads: Vec<_> = (0..BATCH).map(|_| vec![b"GET".to_vec(), key(&mut random, keys)]).collect();
             for reply in ask_all(session, &reads)? {
                 match reply {
                     Value::Error(text) => complain!("{}", String::from_utf8_lossy(&text)),
@@ -49,29 +51,17 @@ pub fn run(session: &mut Session, keys: u64) -> Result<(), Failure> {
     }
 }
 
-/// A small generator; its numbers only have to look random.
-struct Random(u64);
+/// From 0 up to, but not including, 1.
+fn fraction(random: &mut Random) -> f64 {
+    (random.draw() >> 11) as f64 / (1u64 << 53) as f64
+}
 
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
+fn key(random: &mut Random, keys: u64) -> Vec<u8> {
+    format!("lru:{}", power_law(fraction(random), keys)).into_bytes()
+}
 
-    /// From 0 up to, but not including, 1.
-    fn fraction(&mut self) -> f64 {
-        (self.next() >> 11) as f64 / (1u64 << 53) as f64
-    }
-
-    fn key(&mut self, keys: u64) -> Vec<u8> {
-        format!("lru:{}", power_law(self.fraction(), keys)).into_bytes()
-    }
-
-    fn value(&mut self) -> Vec<u8> {
-        (0..5).map(|_| b'A' + (self.next() >> 33) as u8 % (b'z' - b'A')).collect()
-    }
+fn value(random: &mut Random) -> Vec<u8> {
+    (0..5).map(|_| b'A' + random.below(usize::from(b'z' - b'A')) as u8).collect()
 }
 
 /// A number from 1 to `most`, small ones by far the likeliest.
@@ -88,8 +78,8 @@ mod tests {
 
     #[test]
     fn a_fifth_of_the_keys_takes_most_requests() {
-        let mut random = Random(7);
-        let drawn: Vec<u64> = (0..10_000).map(|_| power_law(random.fraction(), 1000)).collect();
+        let mut random = Random::new(7);
+        let drawn: Vec<u64> = (0..10_000).map(|_| power_law(fraction(&mut random), 1000)).collect();
         assert!(drawn.iter().all(|n| (1..=1000).contains(n)));
         let few = drawn.iter().filter(|n| **n <= 200).count();
         assert!((7_500..8_500).contains(&few), "{few}");

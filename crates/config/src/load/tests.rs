@@ -8,8 +8,8 @@ struct Files(&'static [(&'static str, &'static str)]);
 impl Surroundings for Files {
     fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
         let matching = |name: &str| {
-            if crate::glob::is_pattern(path) {
-                crate::glob::matches(path, name.as_bytes())
+            if crate::query::is_pattern(path) {
+                structures::glob::matches(path, name.as_bytes())
             } else {
                 name.as_bytes() == path
             }
@@ -17,7 +17,7 @@ impl Surroundings for Files {
         let found = self.0.iter().filter(|(name, _)| matching(name));
         let files: Vec<Included> =
             found.map(|(name, text)| Included { path: (*name).into(), text: (*text).into() }).collect();
-        if files.is_empty() && !crate::glob::is_pattern(path) {
+        if files.is_empty() && !crate::query::is_pattern(path) {
             return Err(Reason::fixed("No such file or directory"));
         }
         Ok(files)

@@ -13,13 +13,13 @@ const ID: &str = "0123456789012345678901234567890123456789";
 const FOREIGN: &[u8] = b"\x07\x06points\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03";
 
 /// A primary that says what the test wants: its copy holds `keys`, and `stream` comes behind it. It tells what it is asked.
-struct Pretender {
-    port: u16,
+pub struct Pretender {
+    pub port: u16,
     asked: Receiver<String>,
 }
 
 impl Pretender {
-    fn start(keys: &'static [u8], stream: &'static [u8]) -> Pretender {
+    pub fn start(keys: &'static [u8], stream: &'static [u8]) -> Pretender {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let (asks, asked) = channel();

@@ -18,3 +18,12 @@ pub mod terminal;
 pub mod tls;
 pub mod topology;
 pub mod vectors;
+
+/// Whether the server under test is Rubellite. If not, the test of this feature is reported as skipped.
+pub fn is_rubellite(feature: &str) -> bool {
+    let is_ours = e2e::Program::ours().is_rubellite();
+    if !is_ours {
+        e2e::absent(feature);
+    }
+    is_ours
+}

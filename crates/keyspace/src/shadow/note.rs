@@ -11,7 +11,7 @@
 //!
 //! Keys, names and values follow their lengths ([`structures::varint`]).
 
-use journal::{Record, RecordKind};
+use journal::{BadRecord, Record, RecordKind};
 use structures::varint;
 
 /// The name of the auxiliary field.
@@ -34,7 +34,12 @@ pub enum Note<'a> {
 impl<'a> Note<'a> {
     /// `None` if the bytes are no note, or a damaged one.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
-        Note::of_record(&Record::parse(bytes).ok()??)
+        Note::of_field(bytes).ok()?
+    }
+
+    /// Decodes the auxiliary field of an RDB file. `None` if it may be skipped.
+    pub fn of_field(bytes: &'a [u8]) -> Result<Option<Self>, BadRecord> {
+        Record::parse(bytes)?.map(|record| Note::of_record(&record).ok_or_else(|| record.damaged())).transpose()
     }
 
     /// `None` if the record is of another kind, or damaged.

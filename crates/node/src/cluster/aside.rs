@@ -149,7 +149,7 @@ impl Aside {
 
     /// The same for slots that are put back: from now on the file is not to be written without them, one that is being
     /// written included, until it is known how far they are in the journal.
-    pub(crate) fn take_back(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
+    pub(crate) fn take_slots(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
         let mut table = self.table.lock();
         table.put_back = Some(u64::MAX);
         table.times_put_back += 1;
@@ -374,7 +374,7 @@ impl Held {
 
 /// The file beside the node's own.
 fn file_name(control: &Control) -> Vec<u8> {
-    [&control.config.cluster.config_file[..], b".aside"].concat()
+    statefile::SET_ASIDE.name_for(&control.config.cluster.config_file)
 }
 
 /// What [`Aside::field`] has written; what makes no sense is left out.
@@ -399,6 +399,7 @@ impl Aside {
             None => Ok(()),
         });
         if let Err(why) = read {
+            let why = format!("{}: {why}", file_name(control).escape_ascii());
             host.log(LogLevel::Warning, &log_text::cluster_node::aside_unreadable(&why));
         }
         let (slots, keys) = (self.slots(), self.keys());

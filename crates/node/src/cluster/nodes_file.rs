@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use config::Config;
 use parking_lot::Mutex;
-
 use platform::disk::{self, Disk, DiskError, Lock, Making};
+use statefile::{DAMAGED, NODES_LOCK, NODES_PREVIOUS, SET_ASIDE};
 
 /// The newest copy and the one before it, as far as there are any.
 pub struct Copies {
@@ -31,12 +31,6 @@ pub struct NodesFile {
 struct Place {
     path: PathBuf,
     lock: Option<Lock>,
-}
-
-fn beside(path: &Path, extension: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(extension);
-    PathBuf::from(name)
 }
 
 /// Where the file is under a configuration, whatever the working directory is later.
@@ -66,8 +60,8 @@ impl NodesFile {
             return Err(log_text::cluster_node::of_another(&new.display().to_string()));
         }
         let failed = |e: DiskError| log_text::cluster_node::cannot_write(&new.display().to_string(), &e.text);
-        for extension in [".previous", ".aside"] {
-            match disk.copy(&beside(&place.path, extension), &beside(&new, extension)) {
+        for file in [&NODES_PREVIOUS, &SET_ASIDE] {
+            match disk.copy(&file.beside(&place.path), &file.beside(&new)) {
                 Err(e) if e.kind != ErrorKind::NotFound => return Err(failed(e)),
                 _ => {}
             }
@@ -88,7 +82,7 @@ impl NodesFile {
         if disk.len(&place.path).is_none() {
             return Ok(Copies { newest: None, previous: None });
         }
-        Ok(Copies { newest: read(disk, &place.path)?, previous: read(disk, &beside(&place.path, ".previous"))? })
+        Ok(Copies { newest: read(disk, &place.path)?, previous: read(disk, &NODES_PREVIOUS.beside(&place.path))? })
     }
 
     /// Keeps the damaged newest copy beside the file, and puts the `previous` one in its place, so that the next save does not
@@ -96,7 +90,7 @@ impl NodesFile {
     pub fn restore(&self, damaged: &[u8], previous: &[u8], why: &str) -> Result<String, String> {
         let place = self.place.lock();
         let (path, shown) = (&place.path, place.path.display().to_string());
-        let kept = self.disk.replace_copy(&beside(path, ".damaged"), path, damaged);
+        let kept = self.disk.replace_copy(&DAMAGED.beside(path), path, damaged);
         let restored = kept.and_then(|()| self.disk.replace(path, previous));
         restored.map_err(|e| log_text::cluster_node::cannot_restore(&shown, why, &e.text))?;
         Ok(log_text::cluster_node::restored(&shown, why))
@@ -111,7 +105,7 @@ impl NodesFile {
             let mut file = self.disk.create(path, Making::default())?;
             file.write(bytes)?;
             if keep {
-                self.disk.keep(path, &beside(path, ".previous"))?;
+                self.disk.keep(path, &NODES_PREVIOUS.beside(path))?;
             }
             if fsync { file.commit() } else { file.commit_soon() }
         };
@@ -126,7 +120,7 @@ impl NodesFile {
 
 fn lock(disk: &dyn Disk, path: &Path) -> Result<Lock, String> {
     let shown = path.display().to_string();
-    match disk.lock(&beside(path, ".lock")) {
+    match disk.lock(&NODES_LOCK.beside(path)) {
         Ok(lock) => lock.ok_or_else(|| log_text::cluster_node::locked(&shown)),
         Err(e) => Err(log_text::cluster_node::cannot_lock(&shown, &e.text)),
     }

@@ -16,7 +16,6 @@ use config::directives::memory::MaxmemoryPolicy;
 use keyspace::DbIndex;
 
 use super::{Call, ControlBinding, Done, cursor, free};
-use crate::info::human;
 use crate::server::memory::{Figures, percent};
 
 pub(super) const TABLE: &[ControlBinding] = &[
@@ -158,7 +157,7 @@ fn largest_gap(figures: &Figures) -> String {
         (facts.rss.saturating_sub(facts.resident), "outside the allocator"),
     ];
     let (bytes, place) = parts.into_iter().max_by_key(|(bytes, _)| *bytes).unwrap_or_default();
-    format!("Most of it, {}, is {place}.", human(bytes))
+    format!("Most of it, {}, is {place}.", structures::number::human_bytes(bytes))
 }
 
 /// What is out of proportion, in words. `limit` is what is to be said of `maxmemory`.

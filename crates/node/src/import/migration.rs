@@ -10,7 +10,7 @@ use resp::args::Args;
 use session::{Client, Waiting};
 
 use super::resolve::Step;
-use super::{Event, Refused, Decoder, Resolved, Source};
+use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::cluster::route;
 use crate::control::{Control, Pause};
 use crate::run::admission::asked;
@@ -77,7 +77,7 @@ impl<'a> Batch<'a> {
             let is_keyed = matches!(server.handlers.bound[id.index()].class(), Class::Keys | Class::Patterns);
             route::slot_of(server.registry.row(*id), args).ok()?.and_then(Slot::new).filter(|_| is_keyed)
         };
-        let mut resolved = Resolved::resolve(server, Source::Migration, &mut Decoder::default(), [first]);
+        let mut resolved = Resolved::resolve(server, Source::Migration, &mut Renamed::default(), [first]);
         let slot = slot_of_last(&resolved);
         if slot.is_some() {
             resolved.steps.reserve(following.size_hint().1.unwrap_or(0));

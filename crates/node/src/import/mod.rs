@@ -31,7 +31,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::files::{Files, Loading};
 pub use self::replay::{Replay, knows};
-pub use self::resolve::Decoder;
+pub use self::resolve::Renamed;
 use self::resolve::Step;
 pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
@@ -66,16 +66,15 @@ pub struct Resolved<'a> {
 }
 
 impl<'a> Resolved<'a> {
-    /// Looks the commands up. `decoder` carries the state of the stream from one call to the next.
+    /// Looks the commands up. `renamed` carries a record about a renamed command from one call to the next.
     pub fn resolve(
         server: &Server,
         source: Source,
-        decoder: &mut Decoder,
+        renamed: &mut Renamed,
         commands: impl IntoIterator<Item = Args<'a>>,
     ) -> Self {
-        decoder.is_native |= server.site.is_some() || server.durability.is_on();
         let bound = |id: RowId| server.handlers.bound[id.index()];
-        let resolve = |args| (resolve::resolve(&server.registry, bound, source, decoder, &args), args);
+        let resolve = |args| (resolve::resolve(&server.registry, bound, source, renamed, &args), args);
         Resolved { source, steps: commands.into_iter().map(resolve).collect() }
     }
 
@@ -318,7 +317,7 @@ mod tests {
         let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         let commands: Vec<_> = lines.iter().map(words).collect();
         let commands = commands.iter().map(OwnedArgs::as_args);
-        let resolved = Resolved::resolve(server, source, &mut Decoder::default(), commands);
+        let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
         assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
         resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
             if let Event::Refused(_, refusal) = event {

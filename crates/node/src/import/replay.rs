@@ -7,7 +7,7 @@ use resp::args::Args;
 use session::{Client, ClientInfo};
 
 use super::resolve::resolve;
-use super::{Event, Refused, Decoder, Resolved, Source};
+use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::handlers::Commands;
 use crate::handlers::bind;
 use crate::run::Executor;
@@ -17,7 +17,7 @@ use crate::run::busy::{Meanwhile, Nobody};
 pub struct Replay {
     /// Its database is the file's.
     client: Box<Client>,
-    decoder: Decoder,
+    renamed: Renamed,
     /// Commands executed.
     pub commands: u64,
 }
@@ -25,7 +25,7 @@ pub struct Replay {
 impl Default for Replay {
     fn default() -> Self {
         let client = Box::new(Client::new(Arc::new(ClientInfo::new(0, 0, -1, 0)), true));
-        Replay { client, decoder: Decoder::default(), commands: 0 }
+        Replay { client, renamed: Renamed::default(), commands: 0 }
     }
 }
 
@@ -48,7 +48,7 @@ impl Replay {
         meanwhile: &mut dyn Meanwhile,
     ) -> Result<(), Refused> {
         let server = executor.server;
-        let resolved = Resolved::resolve(server, Source::File, &mut self.decoder, [args]);
+        let resolved = Resolved::resolve(server, Source::File, &mut self.renamed, [args]);
         let mut result = Ok(None);
         resolved.run(executor, &mut self.client, meanwhile, |_, event| match event {
             Event::Ran(id, _) => (result, self.commands) = (Ok(Some(id)), self.commands + 1),
@@ -62,6 +62,6 @@ impl Replay {
 }
 
 /// Whether a server could load this command of an AOF. The error is the one that it would log.
-pub fn knows(registry: &Registry, commands: &Commands, decoder: &mut Decoder, args: &Args<'_>) -> Result<(), Vec<u8>> {
-    resolve(registry, |id| bind(registry.row(id), commands), Source::File, decoder, args).error().map_or(Ok(()), Err)
+pub fn knows(registry: &Registry, commands: &Commands, renamed: &mut Renamed, args: &Args<'_>) -> Result<(), Vec<u8>> {
+    resolve(registry, |id| bind(registry.row(id), commands), Source::File, renamed, args).error().map_or(Ok(()), Err)
 }

@@ -12,14 +12,9 @@ use super::Source;
 use crate::cluster::notes::Note;
 use crate::handlers::Bound;
 
-/// What the earlier commands of a stream mean for the next one.
+/// The original name of the next command, if that was renamed (`journal::renames`).
 #[derive(Default)]
-pub struct Decoder {
-    /// The original name of the next command, if that was renamed (`journal::renames`).
-    original: Option<Vec<u8>>,
-    /// Rubellite has written the stream, so no `PING` in it carries a user's text.
-    pub is_native: bool,
-}
+pub struct Renamed(Option<Vec<u8>>);
 
 pub(super) enum Step {
     Run(RowId),
@@ -50,7 +45,7 @@ impl Step {
     }
 }
 
-/// Has the record's owner decode it. `id` is the row of `PING`. `None` if the importer has nothing to apply.
+/// Passes a record to its owner's decoder. `id` is the row of `PING`. `None` if the importer has nothing to apply.
 pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, BadRecord> {
     use RecordKind as Kind;
     let step = match record.kind {
@@ -71,35 +66,27 @@ pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, Bad
     step.ok_or_else(|| record.damaged())
 }
 
-impl Decoder {
-    /// The step for a command that carries a record which must be applied or refused.
-    fn record(&mut self, id: RowId, source: Source, args: &Args<'_>) -> Option<Step> {
-        let decoded = Record::of_command(args).transpose()?.and_then(|record| Ok((record, decode(id, &record)?)));
-        let (record, step) = match decoded {
-            Ok(decoded) => decoded,
-            Err(bad) => return (self.is_native || !bad.may_be_text).then_some(Step::BadRecord(bad)),
-        };
-        // Any text that begins with the prefix of a removal is a valid one.
-        self.is_native |= record.kind != RecordKind::SiteRemove;
-        if record.kind == RecordKind::RenamedCommand {
-            self.original = Some(record.payload.to_vec());
-        }
-        // The source's slots and state are not the target's.
-        step.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_)))
+/// The step for a command that carries a record which must be applied or refused.
+fn record_step(id: RowId, source: Source, renamed: &mut Renamed, args: &Args<'_>) -> Result<Option<Step>, BadRecord> {
+    let Some(record) = Record::of_command(args)? else { return Ok(None) };
+    if record.kind == RecordKind::RenamedCommand {
+        renamed.0 = Some(record.payload.to_vec());
     }
+    // The source's slots and state are not the target's.
+    Ok(decode(id, &record)?.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_))))
 }
 
 pub(super) fn resolve(
     registry: &Registry,
     bound: impl Fn(RowId) -> Bound,
     source: Source,
-    decoder: &mut Decoder,
+    renamed: &mut Renamed,
     args: &Args<'_>,
 ) -> Step {
-    let original = decoder.original.take();
+    let original = renamed.0.take();
     let lookup = registry.lookup_logged(args, original.as_deref());
     if let Lookup::Found(id) = &lookup
-        && let Some(step) = decoder.record(*id, source, args)
+        && let Some(step) = record_step(*id, source, renamed, args).unwrap_or_else(|bad| Some(Step::BadRecord(bad)))
     {
         return step;
     }

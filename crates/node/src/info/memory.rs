@@ -2,7 +2,7 @@
 //!
 //! `used_memory` is what the allocator has given out; what its parts are, [`Figures`] says.
 
-use super::{Page, human};
+use super::Page;
 use crate::server::memory::{Figures, percent};
 
 /// About what the sections behind this one take.
@@ -46,7 +46,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("used_memory_functions", code);
     page.bytes("used_memory_scripts", cached + code);
     page.field("maxmemory", config.memory.maxmemory);
-    page.field("maxmemory_human", human(config.memory.maxmemory));
+    page.field("maxmemory_human", structures::number::human_bytes(config.memory.maxmemory));
     page.field("maxmemory_policy", config.memory.maxmemory_policy.name());
     page.field("allocator_frag_ratio", format_args!("{:.2}", figures.fragmentation()));
     page.field("allocator_frag_bytes", memory.active.saturating_sub(memory.allocated));

@@ -110,28 +110,13 @@ impl Page<'_> {
     pub fn bytes(&mut self, name: &str, bytes: u64) {
         self.field(name, bytes);
         self.text.push_str(name);
-        self.field("_human", human(bytes));
+        self.field("_human", structures::number::human_bytes(bytes));
     }
 
     /// Adds one or zero.
     pub fn flag(&mut self, name: &str, on: bool) {
         self.field(name, u8::from(on));
     }
-}
-
-/// A number of bytes with an operation, as people read it.
-pub fn human(bytes: u64) -> String {
-    const UNITS: [char; 5] = ['K', 'M', 'G', 'T', 'P'];
-    if bytes < 1024 {
-        return format!("{bytes}B");
-    }
-    let mut value = bytes as f64 / 1024.0;
-    let mut operation = 0;
-    while value >= 1024.0 && operation + 1 < UNITS.len() {
-        value /= 1024.0;
-        operation += 1;
-    }
-    format!("{value:.2}{}", UNITS[operation])
 }
 
 /// The page for the sections that `names` (the arguments behind INFO) ask for.
@@ -190,13 +175,6 @@ mod tests {
         let prefix = format!("{name}:");
         let line = text.split("\r\n").find(|line| line.starts_with(&prefix));
         line.unwrap_or_else(|| panic!("{name} in {text}"))[prefix.len()..].to_owned()
-    }
-
-    #[test]
-    fn bytes_for_people() {
-        for (bytes, text) in [(0, "0B"), (1023, "1023B"), (1024, "1.00K"), (990_976, "967.75K"), (3 << 30, "3.00G")] {
-            assert_eq!(human(bytes), text);
-        }
     }
 
     #[test]

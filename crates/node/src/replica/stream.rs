@@ -24,7 +24,7 @@ use smallvec::SmallVec;
 use super::Applier;
 use crate::cluster::route;
 use crate::control::{Control, Pause, PauseReason};
-use crate::import::{self, Event, Refused, Decoder, Resolved, Source};
+use crate::import::{self, Event, Refused, Renamed, Resolved, Source};
 use crate::replication::gate;
 use crate::run::Executor;
 use crate::run::busy::Nobody;
@@ -81,7 +81,7 @@ impl Applier<'_> {
     /// Locks the first operation of the batch.
     fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Resolved<'b>, LinkError> {
         let commands = batch.operations().take(1).flat_map(|operation| operation.commands());
-        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Decoder::default(), commands);
+        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
         if let Some(why) = obstacle(self.executor.present(), &resolved, &self.server.journal) {
             add(&self.executor.counters.unexpected_errors, 1);
             return Err(LinkError::Refused(why));
@@ -168,7 +168,8 @@ fn obstacle(control: &Control, resolved: &Resolved<'_>, journal: &Journal) -> Op
     if control.config.replication.propagation_error_behavior != Behavior::Stop {
         return None;
     }
-    let record = resolved.bad_record().map(|bad| log_text::replica::stops_before_record(&bad.to_string(), journal.end().0));
+    let record =
+        resolved.bad_record().map(|bad| log_text::replica::stops_before_record(&bad.to_string(), journal.end().0));
     record.or_else(|| Some(log_text::replica::stops_before(&resolved.unknown()?.at(0).escape_ascii().to_string())))
 }
 

@@ -106,8 +106,9 @@ impl Executor<'_> {
                     match Layer::of(db, databases) {
                         Layer::Keys => {}
                         Layer::Shadows(db) if logs_keys => {
-                            let log =
-                                |view: View<'_>| scratch.log(db, &journal::Record::command(&shadow::Note::removal(view.key())), false);
+                            let log = |view: View<'_>| {
+                                scratch.log(db, &journal::Record::command(&shadow::Note::removal(view.key())), false)
+                            };
                             return keys.views().for_each(log);
                         }
                         Layer::Shadows(_) | Layer::Indexes => return,
@@ -259,7 +260,7 @@ impl Executor<'_> {
         }
         // First, so that a snapshot which fails for want of these keys is known to be given up, and is begun anew.
         self.server.persistence.restart_save();
-        let taken = node.aside.take_back(is_mine);
+        let taken = node.aside.take_slots(is_mine);
         let mut noted = None;
         for (slot, db, keys) in taken {
             if logs && noted.replace(slot) != Some(slot) {

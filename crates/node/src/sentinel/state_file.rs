@@ -13,10 +13,11 @@
 //! is: lines that an administrator has deleted stay deleted, the last ones too.
 
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use platform::disk::{Disk, Result};
+use statefile::{DAMAGED, SENTINEL_SAVED};
 
 /// How long one of the two writes may take, on a busy disk.
 const ONE_BREATH: Duration = Duration::from_secs(2);
@@ -33,13 +34,13 @@ pub struct Found {
 /// Reads the file, if there is one. A damaged one is put right first.
 pub fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Found>> {
     let Some(text) = disk.read(path)? else { return Ok(None) };
-    let saved = beside(path, "saved");
+    let saved = SENTINEL_SAVED.beside(path);
     let is_edited = disk.written_after(path, &saved) > ONE_BREATH && !text.contains(&0);
     let copy = match disk.read(&saved) {
         Ok(Some(copy)) if !is_edited && sentinel::is_cut(&text, &copy) => copy,
         _ => return Ok(Some(Found { text, warning: None })),
     };
-    let damaged = beside(path, "damaged");
+    let damaged = DAMAGED.beside(path);
     // It is kept for whoever wants to look at it; the start does not depend on it.
     let _ = disk.replace_copy(&damaged, path, &text);
     disk.replace(path, &copy)?;
@@ -57,17 +58,10 @@ pub fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Found>> {
 pub fn save(disk: &dyn Disk, path: &Path, new: &dyn Fn(&[u8]) -> Vec<u8>) -> Result<()> {
     let old = read(disk, path)?.map_or(Vec::new(), |found| found.text);
     let text = sentinel::seal(&new(&old));
-    match disk.replace_copy(&beside(path, "saved"), path, &text) {
+    match disk.replace_copy(&SENTINEL_SAVED.beside(path), path, &text) {
         // In a folder where nothing can be made there is no copy; the file itself is what counts.
         Err(e) if !matches!(e.kind, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => return Err(e),
         _ => {}
     }
     disk.replace(path, &text)
-}
-
-fn beside(path: &Path, extension: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".");
-    name.push(extension);
-    name.into()
 }

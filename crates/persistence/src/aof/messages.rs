@@ -25,8 +25,9 @@ const COPIED: usize = 16 * 1024;
 
 const MESSAGES: [&[u8]; 2] = [b"*3\r\n$7\r\npublish\r\n", b"*3\r\n$8\r\nspublish\r\n"];
 /// What precedes a message under `rename-command` (`journal::renames`).
-static RENAMED: LazyLock<[Vec<u8>; 2]> =
-    LazyLock::new(|| [&b"publish"[..], b"spublish"].map(|name| RecordKind::RenamedCommand.encode(name).to_ascii_lowercase()));
+static RENAMED: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
+    [&b"publish"[..], b"spublish"].map(|name| RecordKind::RenamedCommand.encode(name).to_ascii_lowercase())
+});
 
 /// What the AOF stores of a part of the stream.
 pub(super) struct Stored {

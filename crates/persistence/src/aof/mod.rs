@@ -334,7 +334,7 @@ impl Aof {
         let result = self.sync_one(|state| Some(&mut state.log));
         if let Some(state) = &mut *self.lock() {
             if result.is_err() {
-                state.log.take_back();
+                state.log.roll_back();
             }
             self.tell_durable(&state.log);
             self.set_fault(result.clone().err());

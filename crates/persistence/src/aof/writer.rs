@@ -446,7 +446,7 @@ impl Writer {
 
     /// A sync has failed before anything of what it was about was acknowledged (`appendfsync always`), and the server ends. What
     /// the disk may not have goes, because the next life would write behind it and never know.
-    pub(super) fn take_back(&mut self) {
+    pub(super) fn roll_back(&mut self) {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
         if self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);

@@ -17,8 +17,8 @@ pub enum SnapshotError {
     Databases { offset: u64, configured: usize },
     /// They have a key that exists already.
     Duplicate { offset: u64, key: Vec<u8> },
-    /// They have active-active metadata that this site cannot decode.
-    SiteMetadata { offset: u64 },
+    /// They have active-active metadata that cannot be decoded.
+    Record { offset: u64, record: journal::BadRecord },
     /// A function library cannot be loaded.
     Function(resp::error::Error),
 }
@@ -79,7 +79,7 @@ impl fmt::Display for SnapshotError {
             SnapshotError::Duplicate { offset, key } => {
                 text::damaged(*offset, &text::duplicate(&key.escape_ascii().to_string()))
             }
-            SnapshotError::SiteMetadata { offset } => text::damaged(*offset, "unknown or damaged site metadata"),
+            SnapshotError::Record { offset, record } => text::damaged(*offset, &record.to_string()),
             SnapshotError::Function(error) => text::function(&String::from_utf8_lossy(error.text())),
         })
     }

@@ -184,11 +184,11 @@ impl Loader {
                     self.db = DbIndex(db as u16);
                     space.select(self.db);
                 }
-                Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::parse(value), &self.shadows) {
-                    (Some(Note::State(state)), _) => self.summary.site_state = Some(state.to_vec()),
-                    (Some(note), Some(limits)) => space.apply_note(&note, limits),
-                    (None, Some(_)) => return Err(SnapshotError::SiteMetadata { offset: self.decoder.offset() }),
-                    (_, None) => {}
+                Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::of_field(value), &self.shadows) {
+                    (Ok(Some(Note::State(state))), _) => self.summary.site_state = Some(state.to_vec()),
+                    (Ok(Some(note)), Some(limits)) => space.apply_note(&note, limits),
+                    (Ok(_), _) => {}
+                    (Err(record), _) => return Err(SnapshotError::Record { offset: self.decoder.offset(), record }),
                 },
                 Event::Aux { name, value } => note(persistence, &mut self.summary, name, value),
                 Event::Key(mut record) => {

@@ -106,7 +106,9 @@ fn combine(router: &Router, pages: &[String]) -> String {
             "connected_clients" => Some(router.shared.totals.get(Stat::Clients).to_string()),
             "maxclients" => Some(router.shared.settings.max_clients.to_string()),
             _ if name.starts_with("tls_") => certificate_field(router, name),
-            _ => sum(name).map(|n| n.to_string()).or_else(|| name.strip_suffix("_human").and_then(sum).map(human)),
+            _ => sum(name)
+                .map(|n| n.to_string())
+                .or_else(|| name.strip_suffix("_human").and_then(sum).map(structures::number::human_bytes)),
         };
         let _ = match value {
             Some(value) => write!(out, "{name}:{value}\r\n"),
@@ -141,15 +143,6 @@ fn keyspace(pages: &[Fields], out: &mut String) {
     }
     for (db, [keys, expires, ttl_sum]) in databases {
         let _ = write!(out, "db{db}:keys={keys},expires={expires},avg_ttl={}\r\n", ttl_sum / expires.max(1));
-    }
-}
-
-fn human(bytes: u64) -> String {
-    match bytes.checked_ilog(1024).unwrap_or(0).min(5) {
-        0 => format!("{bytes}B"),
-        power => {
-            format!("{:.2}{}", bytes as f64 / 1024f64.powi(power as i32), ["K", "M", "G", "T", "P"][power as usize - 1])
-        }
     }
 }
 

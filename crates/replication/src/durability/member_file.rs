@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use config::Config;
-use platform::{Platform, disk};
+use platform::{Platform, disk, state_file};
 use roster::Stored;
 
 /// How soon a write that has failed is tried again.
@@ -25,7 +25,7 @@ fn path_of(config: &Config) -> PathBuf {
 }
 
 fn path_for(config: &Config, port: u16) -> PathBuf {
-    let name = format!("durability-{port}.state");
+    let name = statefile::DURABILITY.of_port(port);
     match disk::path(&config.general.dir) {
         dir if dir.is_absolute() => dir.join(name),
         _ => name.into(),
@@ -36,15 +36,9 @@ impl MemberFile {
     /// The file of a server with this configuration, and what it holds.
     pub fn open(platform: &Platform, config: &Config) -> (MemberFile, Option<Stored>) {
         let file = MemberFile { path: path_of(config), failed_at: None, is_outdated: false };
-        let why = match platform.disk.read(&file.path).map(|bytes| bytes.map(|bytes| Stored::from_file(&bytes))) {
-            Ok(None) => return (file, None),
-            Ok(Some(Ok(stored))) => return (file, Some(stored)),
-            Ok(Some(Err(_))) => "it is damaged".to_owned(),
-            Err(error) => error.text,
-        };
-        let name = file.path.display();
-        platform.warning(format!("Durability: cannot use {name}: {why}. This server is no member until it has synced"));
-        (file, None)
+        let decode = |bytes: &[u8]| Stored::from_file(bytes).ok();
+        let stored = state_file::read(&*platform.disk, &*platform.host, &statefile::DURABILITY, &file.path, decode);
+        (file, stored)
     }
 
     /// Renames the file of a former port, unless there is one for the current port.

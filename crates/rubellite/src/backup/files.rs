@@ -20,8 +20,6 @@ use super::replay::{Replayer, failed};
 use crate::server::offline;
 
 const DUMP: &str = "dump.rdb";
-/// Says what a partial restore lacks. Nothing reads it.
-const LABEL: &str = "PARTIAL-RESTORE.txt";
 const INCOMPLETE: &str = ".incomplete-restore-";
 /// The default distance between a node's port and that of its cluster bus.
 const BUS_OFFSET: u16 = 10_000;
@@ -111,7 +109,10 @@ fn write_shard(
     }
     let omissions = job.omissions();
     if !omissions.is_empty() {
-        write(&directory.join(LABEL), &format!("Partial restore to {}:\n{}\n", job.point(), omissions.join("\n")))?;
+        write(
+            &directory.join(statefile::PARTIAL_RESTORE.name),
+            &format!("Partial restore to {}:\n{}\n", job.point(), omissions.join("\n")),
+        )?;
     }
     sync_directory(directory).map_err(failed(directory))
 }

@@ -40,7 +40,7 @@ pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) ->
     let ticket = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?;
     let position = peek::snapshot_position(&*server.disk, config);
     let files = Files {
-        ticket: ticket.map(|bytes| Ticket::parse(&bytes)).unwrap_or_default(),
+        ticket: ticket.and_then(|bytes| Ticket::parse(&bytes)).unwrap_or_default(),
         has_snapshot: server.disk.len(dump).is_some(),
         position: position.map(|(id, offset)| Fork { id: id.to_string(), offset: offset.0 }),
     };

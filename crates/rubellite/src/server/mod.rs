@@ -16,7 +16,7 @@ mod archive_restore;
 mod bus;
 mod console;
 mod control;
-mod disk;
+pub mod disk;
 mod host;
 mod migrator;
 mod offline;

@@ -13,7 +13,7 @@ use config::directives::{
 };
 use config::reason::{CANNOT_BIND, CANNOT_LISTEN, NO_SUCH_COMMAND, TARGET_COMMAND_EXISTS};
 use config::{Config, Directive, Effect, Line, LineError, Reason};
-use runtime::accept::{Acceptor, Door};
+use runtime::accept::{Acceptor, Transport};
 use runtime::daemon::{self, Supervisor};
 use runtime::listen::{self, TcpOptions};
 use runtime::{crash, errno, log, rlimit, title};
@@ -196,10 +196,10 @@ impl Port {
         }
     }
 
-    fn door(self) -> Door {
+    fn transport(self) -> Transport {
         match self {
-            Port::Plain => Door::Plain,
-            Port::Tls => Door::Tls(keys().clients.clone()),
+            Port::Plain => Transport::Plain,
+            Port::Tls => Transport::Tls(keys().clients.clone()),
         }
     }
 }
@@ -225,6 +225,7 @@ pub fn enter(path: &[u8]) -> Result<Vec<u8>, Reason> {
     let failed = |e: io::Error| Reason::new(errno::text(&e));
     std::env::set_current_dir(OsStr::from_bytes(path)).map_err(failed)?;
     let dir = std::env::current_dir().map_err(failed)?;
+    crate::identity::in_use::WORKING.take(Path::new("."));
     Ok(dir.as_os_str().as_bytes().to_vec())
 }
 
@@ -256,7 +257,7 @@ pub fn listen_tcp(config: &Config, port: Port, acceptor: &Acceptor) -> bool {
         log::warning(log_text::start::no_listener(number, port.name()));
         return false;
     }
-    match acceptor.open_as(port.name(), listeners, &port.door()) {
+    match acceptor.open_as(port.name(), listeners, &port.transport()) {
         Ok(()) => true,
         Err(e) => {
             log::warning(errno::text(&e));
@@ -270,11 +271,15 @@ pub fn listen_bus(config: &Config, acceptor: &Acceptor) -> bool {
     let port = node::cluster::settings(config).listening_bus_port();
     let bind: Vec<String> = config.network.bind.iter().map(|a| String::from_utf8_lossy(a).into_owned()).collect();
     let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    let door = Door::Either(keys().nodes.clone());
+    let transport = Transport::Either(keys().nodes.clone());
     let opened = match listen::tcp(&bind, port, &options) {
         Ok((listeners, warnings)) => {
             warnings.iter().for_each(log::warning);
-            if listeners.is_empty() { Err(()) } else { acceptor.open_as("cluster", listeners, &door).map_err(|_| ()) }
+            if listeners.is_empty() {
+                Err(())
+            } else {
+                acceptor.open_as("cluster", listeners, &transport).map_err(|_| ())
+            }
         }
         Err(refused) => {
             refused.warnings.iter().for_each(log::warning);

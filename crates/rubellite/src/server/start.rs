@@ -29,6 +29,7 @@ use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
 use super::settings::{self, Outside, Title};
 use super::{console, control, page, replica, sentinel, site, thread, traces};
+use crate::identity::in_use;
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -170,6 +171,9 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         log::warning(why);
         return Ok(1);
     }
+    if let Some(directory) = file.as_deref().and_then(Path::parent).filter(|_| machine.is_some()) {
+        in_use::SENTINEL.take(directory);
+    }
     match config.process.hash_seed.as_deref() {
         None | Some(b"") => structures::hash::seed(entropy::seed(), entropy::seed()),
         Some(text) => structures::hash::seed_by(text),
@@ -300,6 +304,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     if let Some(node) = &server.cluster {
         node.file.release();
     }
+    in_use::WORKING.release();
     log::finish();
     drop(connections);
     if let Some(delay) = node::shutdown::again(server) {

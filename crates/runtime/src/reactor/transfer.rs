@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd;
 
-use super::loan::{self, Lender};
+use super::zero_copy::{self, ZeroCopySender};
 use super::{Conn, MAX_SLICES, READ_SIZE, Stream};
 use crate::stream::{part, send_first};
 
@@ -67,17 +67,17 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
 }
 
 /// Writes until all has left or the socket is full, and answers how much that was.
-pub(super) fn send(conn: &mut Conn, lender: &mut Lender, slices: &[IoSlice<'_>]) -> usize {
+pub(super) fn send(conn: &mut Conn, sender: &mut ZeroCopySender, slices: &[IoSlice<'_>]) -> usize {
     let slices = &slices[..slices.len().min(MAX_SLICES)];
     let total: usize = slices.iter().map(|slice| slice.len()).sum();
-    let may_lend = total >= loan::LEAST && !matches!(conn.stream, Stream::Tls(_));
+    let may_skip_copy = total >= zero_copy::LEAST && !matches!(conn.stream, Stream::Tls(_));
     let mut sent = 0;
     while sent < total && conn.has_room() {
         let len = (total - sent).min(SEND_STEP);
-        let loan = may_lend.then(|| first_long(slices, sent, len)).flatten().and_then(|(before, long)| {
-            lender.pages(long, long.len().min(len - before)).map(|pages| (before + pages.edge, pages))
+        let mapped = may_skip_copy.then(|| first_long(slices, sent, len)).flatten().and_then(|(before, long)| {
+            sender.pages(long, long.len().min(len - before)).map(|pages| (before + pages.edge, pages))
         });
-        let Some((before, pages)) = loan else {
+        let Some((before, pages)) = mapped else {
             let result =
                 if len == total { conn.stream.send(slices) } else { conn.stream.send(&part(slices, sent, len)) };
             sent += conn.note_sent(result, len);
@@ -88,7 +88,7 @@ pub(super) fn send(conn: &mut Conn, lender: &mut Lender, slices: &[IoSlice<'_>])
             sent += conn.note_sent(send_first(socket, &part(slices, sent, before)), before);
         }
         if conn.has_room() {
-            let (n, result) = lender.send(socket, &pages, total - sent);
+            let (n, result) = sender.send(socket, &pages, total - sent);
             sent += n;
             conn.note_sent(result.map(|()| n), n);
         }
@@ -96,12 +96,12 @@ pub(super) fn send(conn: &mut Conn, lender: &mut Lender, slices: &[IoSlice<'_>])
     sent
 }
 
-/// The first slice that begins in the `len` bytes behind the first `skip` and may be worth a loan, and how many of them stand before it.
+/// The first slice that begins in the `len` bytes behind the first `skip` and may be worth a zero-copy send, and how many of them stand before it.
 fn first_long<'a>(slices: &'a [IoSlice<'_>], mut skip: usize, len: usize) -> Option<(usize, &'a [u8])> {
     let mut before = 0;
     for slice in slices {
         let rest = slice.get(skip..).unwrap_or_default();
-        if rest.len() >= loan::LEAST {
+        if rest.len() >= zero_copy::LEAST {
             return (before < len).then_some((before, rest));
         }
         (before, skip) = (before + rest.len(), skip.saturating_sub(slice.len()));

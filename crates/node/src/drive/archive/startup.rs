@@ -6,7 +6,7 @@ use ::archive::Loaded;
 use ::archive::format::{Fork, TICKET_FILE, Ticket};
 use journal::{ReplId, ReplOffset};
 use persistence::load::peek;
-use platform::{disk, replication_id};
+use platform::{disk, replication_id, state_file};
 
 use crate::server::Server;
 
@@ -30,7 +30,13 @@ pub(crate) fn loaded(server: &Server, is_aof: bool) {
         journal.wake(replication_id(&*server.host));
     }
     // A restored snapshot that stayed would pass for the server's own after a crash, although the archive is newer.
-    let ticket = server.disk.read(Path::new(TICKET_FILE)).ok().flatten().map(|bytes| Ticket::parse(&bytes));
+    let ticket = state_file::read(
+        &*server.disk,
+        &*server.host,
+        &statefile::ARCHIVE_TICKET,
+        Path::new(TICKET_FILE),
+        Ticket::parse,
+    );
     if let Some(ticket) = ticket.filter(|ticket| ticket.is_transient) {
         if ticket.position == peek::snapshot_position(&*server.disk, &control.config).map(fork) {
             server.disk.remove(disk::path(&control.config.snapshot.dbfilename));

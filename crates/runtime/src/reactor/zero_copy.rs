@@ -39,7 +39,7 @@ static CAN_DISOWN: LazyLock<bool> = LazyLock::new(|| {
 
 /// One thread's means to lend.
 #[derive(Debug, Default)]
-pub(super) struct Lender {
+pub(super) struct ZeroCopySender {
     pipe: Option<(PipeReader, PipeWriter)>,
     is_refused: bool,
 }
@@ -51,7 +51,7 @@ pub(super) struct Pages<'a> {
     bytes: &'a [u8],
 }
 
-impl Lender {
+impl ZeroCopySender {
     /// What may be lent of a slice. If nothing, the caller is going to copy `instead` bytes of it.
     pub(super) fn pages<'a>(&mut self, slice: &'a [u8], instead: usize) -> Option<Pages<'a>> {
         let whole = whole_pages(slice);
@@ -161,22 +161,22 @@ mod tests {
 
     const LEN: usize = *sealed::LENGTHS.start();
 
-    /// A lender that has been asked for this string until it lends.
-    fn lender(string: &[u8]) -> Lender {
+    /// A sender that has been asked for this string until it lends.
+    fn sender(string: &[u8]) -> ZeroCopySender {
         let (_out, into) = io::pipe().unwrap();
         assert!(system::pipe_pages(into.as_raw_fd(), b"a").is_ok() && *CAN_DISOWN, "this system forbids vmsplice");
-        let mut lender = Lender::default();
-        assert!((0..10).any(|_| lender.pages(string, string.len()).is_some()));
-        lender
+        let mut sender = ZeroCopySender::default();
+        assert!((0..10).any(|_| sender.pages(string, string.len()).is_some()));
+        sender
     }
 
     /// Lends to a new socket: how that has ended, how much it has taken, and its other end.
-    fn lend(lender: &mut Lender, string: &[u8]) -> (io::Result<()>, usize, UnixStream) {
+    fn lend(sender: &mut ZeroCopySender, string: &[u8]) -> (io::Result<()>, usize, UnixStream) {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_nonblocking(true).unwrap();
         socket2::SockRef::from(&ours).set_send_buffer_size(64 * 1024).unwrap();
-        let pages = lender.pages(string, 0).unwrap();
-        let (n, result) = lender.send(ours.as_raw_fd(), &pages, pages.bytes.len());
+        let pages = sender.pages(string, 0).unwrap();
+        let (n, result) = sender.send(ours.as_raw_fd(), &pages, pages.bytes.len());
         (result, n, theirs)
     }
 
@@ -190,8 +190,8 @@ mod tests {
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_was_lent_stays_as_it_was_when_its_addresses_are_used_again() {
         let string = sealed::share(vec![1; LEN]);
-        let mut lender = lender(&string);
-        let (result, n, reader) = lend(&mut lender, &string);
+        let mut sender = sender(&string);
+        let (result, n, reader) = lend(&mut sender, &string);
         assert!(n >= LEAST, "{result:?}");
         drop(string);
         let _later = std::hint::black_box(vec![vec![2u8; LEN]; 16]);
@@ -202,12 +202,12 @@ mod tests {
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn what_a_full_socket_has_not_taken_reaches_no_other() {
         let (long, short) = (sealed::share(vec![1; 2 << 20]), sealed::share(vec![2; LEN]));
-        let (_, mut lender) = (lender(&long), lender(&short));
-        let (result, n, reader) = lend(&mut lender, &long);
+        let (_, mut sender) = (sender(&long), sender(&short));
+        let (result, n, reader) = lend(&mut sender, &long);
         assert!(heard(reader) == vec![1; n]);
         // A pipe that could not be widened is emptied at once.
         assert!(n <= 64 * 1024 || result.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock));
-        let (result, n, reader) = lend(&mut lender, &short);
+        let (result, n, reader) = lend(&mut sender, &short);
         assert!(n >= LEAST && heard(reader) == vec![2; n], "{result:?}");
     }
 
@@ -215,11 +215,11 @@ mod tests {
     #[ignore = "slow tier: needs vmsplice, which some sandboxes forbid"]
     fn after_a_refusal_everything_is_copied() {
         let string = sealed::share(vec![1; LEN]);
-        let mut lender = lender(&string);
-        let pages = lender.pages(&string, 0).unwrap();
+        let mut sender = sender(&string);
+        let pages = sender.pages(&string, 0).unwrap();
         // Nothing can be spliced to a file that is appended to.
         let file = tempfile::Builder::new().append(true).tempfile().unwrap();
-        let (n, result) = lender.send(file.as_raw_fd(), &pages, string.len());
-        assert!(n == 0 && result.is_ok() && lender.pages(&string, 0).is_none());
+        let (n, result) = sender.send(file.as_raw_fd(), &pages, string.len());
+        assert!(n == 0 && result.is_ok() && sender.pages(&string, 0).is_none());
     }
 }

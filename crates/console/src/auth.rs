@@ -28,8 +28,8 @@ const ASKS: &str = "x-console";
 
 pub const PAGE: &str = "text/html; charset=utf-8";
 
-pub struct Door {
-    /// The first part of all paths behind the door.
+pub struct Auth {
+    /// The secret prefix of all its paths.
     room: String,
     secret: String,
     ticket: Mutex<String>,
@@ -45,17 +45,17 @@ pub enum Entry<'a> {
     Opened(Response),
 }
 
-impl Door {
-    pub fn new() -> Door {
-        Door { room: secret(), secret: secret(), ticket: Mutex::new(secret()) }
+impl Auth {
+    pub fn new() -> Auth {
+        Auth { room: secret(), secret: secret(), ticket: Mutex::new(secret()) }
     }
 
-    /// The path that opens the door once.
+    /// The path that grants access once.
     pub fn ticket(&self) -> String {
         format!("/open/{}", self.ticket.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Whether a path is behind this door.
+    /// Whether a path is below its secret prefix.
     pub fn leads_to(&self, path: &str) -> bool {
         self.inside(path).is_some()
     }
@@ -160,35 +160,35 @@ mod tests {
         Request::parse(&format!("{line} HTTP/1.1\r\n{headers}")).unwrap()
     }
 
-    fn is_refused(door: &Door, line: &str, headers: &str) -> bool {
-        matches!(door.enter(&request(line, headers)), Entry::Outside(Response { status: 403, .. }))
+    fn is_refused(auth: &Auth, line: &str, headers: &str) -> bool {
+        matches!(auth.enter(&request(line, headers)), Entry::Outside(Response { status: 403, .. }))
     }
 
     #[test]
     fn a_ticket_opens_once() {
-        let door = Door::new();
-        let line = format!("GET {}", door.ticket());
-        assert!(is_refused(&door, &line, "Host: evil.example:1"));
-        assert!(is_refused(&door, "GET /open/", "Host: localhost:1"));
-        assert!(is_refused(&door, &line.replace("GET", "HEAD"), "Host: localhost:1"));
-        let Entry::Opened(response) = door.enter(&request(&line, "Host: 127.0.0.1:1")) else { panic!("not opened") };
+        let auth = Auth::new();
+        let line = format!("GET {}", auth.ticket());
+        assert!(is_refused(&auth, &line, "Host: evil.example:1"));
+        assert!(is_refused(&auth, "GET /open/", "Host: localhost:1"));
+        assert!(is_refused(&auth, &line.replace("GET", "HEAD"), "Host: localhost:1"));
+        let Entry::Opened(response) = auth.enter(&request(&line, "Host: 127.0.0.1:1")) else { panic!("not opened") };
         let cookie = response.cookie.unwrap();
-        assert!(cookie.ends_with("; HttpOnly; SameSite=Strict") && cookie.contains(&format!("Path=/{}/", door.room)));
-        assert!(is_refused(&door, &line, "Host: 127.0.0.1:1"));
+        assert!(cookie.ends_with("; HttpOnly; SameSite=Strict") && cookie.contains(&format!("Path=/{}/", auth.room)));
+        assert!(is_refused(&auth, &line, "Host: 127.0.0.1:1"));
     }
 
     #[test]
     fn inside_are_those_with_the_cookie_and_questions_of_our_own_page() {
-        let door = Door::new();
-        let (page, ask) = (format!("GET /{}/", door.room), format!("GET /{}/api/state", door.room));
-        let cookie = format!("Host: [::1]:80\r\nCookie: a=b; console={}", door.secret);
-        assert_eq!(door.enter(&request(&page, &cookie)), Entry::Inside("/"));
-        assert!(is_refused(&door, &page, "Host: localhost"));
-        assert!(is_refused(&door, &page, "Host: localhost\r\nCookie: console=0000"));
-        assert!(is_refused(&door, "GET /", &cookie));
-        assert!(is_refused(&door, &ask, &cookie));
-        assert_eq!(door.enter(&request(&ask, &format!("{cookie}\r\nX-Console: 1"))), Entry::Inside("/api/state"));
-        assert!(is_refused(&door, &ask, &format!("{cookie}\r\nX-Console: 1\r\nSec-Fetch-Site: same-site")));
-        assert!(is_refused(&door, &page.replace("GET", "POST"), &cookie));
+        let auth = Auth::new();
+        let (page, ask) = (format!("GET /{}/", auth.room), format!("GET /{}/api/state", auth.room));
+        let cookie = format!("Host: [::1]:80\r\nCookie: a=b; console={}", auth.secret);
+        assert_eq!(auth.enter(&request(&page, &cookie)), Entry::Inside("/"));
+        assert!(is_refused(&auth, &page, "Host: localhost"));
+        assert!(is_refused(&auth, &page, "Host: localhost\r\nCookie: console=0000"));
+        assert!(is_refused(&auth, "GET /", &cookie));
+        assert!(is_refused(&auth, &ask, &cookie));
+        assert_eq!(auth.enter(&request(&ask, &format!("{cookie}\r\nX-Console: 1"))), Entry::Inside("/api/state"));
+        assert!(is_refused(&auth, &ask, &format!("{cookie}\r\nX-Console: 1\r\nSec-Fetch-Site: same-site")));
+        assert!(is_refused(&auth, &page.replace("GET", "POST"), &cookie));
     }
 }

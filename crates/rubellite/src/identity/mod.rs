@@ -1,0 +1,129 @@
+//! `rubellite reset-identity`: makes a copied or restored directory that of a new server with the same data.
+//!
+//! The registry of state files says which of them hold an identity. They are renamed, not deleted, and data files are not touched.
+//! After an interruption the command can be run again.
+
+mod find;
+pub mod in_use;
+
+use std::ffi::OsString;
+use std::fmt;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use platform::disk::{Disk, DiskError};
+use statefile::{FORMER, Identity, SENTINEL, StateFile};
+
+use crate::server::disk::SystemDisk;
+
+const USAGE: &str = "\
+Usage: rubellite reset-identity <directory> [options]
+
+Gives the copied or restored directory of a stopped server or Sentinel a new identity. It keeps its data and configuration, and
+gives up its node ID, its place in a durability roster, its Sentinels, its AOF's replication offset and its claim on an archive.
+The files that held them get the suffix .former.
+
+  --keep-node-id            Keep nodes.conf and a Sentinel's ID, for a restore in place.
+  --dry-run                 Only print what would change.
+  --help                    Show this help.
+";
+
+#[derive(Debug)]
+enum Error {
+    Usage,
+    InUse(PathBuf),
+    File(PathBuf, String),
+}
+
+impl Error {
+    fn of(path: &Path) -> impl Fn(io::Error) -> Error {
+        move |error| Error::File(path.to_owned(), runtime::errno::text(&error))
+    }
+}
+
+impl From<DiskError> for Error {
+    fn from(error: DiskError) -> Error {
+        Error::File(error.path, error.text)
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::Usage => {
+                f.write_str("expected one directory, and optionally --keep-node-id or --dry-run; see --help")
+            }
+            Error::InUse(path) => {
+                write!(f, "a running server uses {}; stop it first. Nothing was changed", path.display())
+            }
+            Error::File(path, why) => write!(f, "{}: {why}", path.display()),
+        }
+    }
+}
+
+/// Returns the exit code.
+pub fn main(args: &[OsString]) -> i32 {
+    let Err(error) = run(&args[1..]) else { return 0 };
+    let _ = writeln!(io::stderr(), "rubellite reset-identity: {error}");
+    1
+}
+
+fn run(args: &[OsString]) -> Result<(), Error> {
+    let (mut directory, mut keeps_node, mut is_dry_run) = (None, false, false);
+    for word in args {
+        match word.as_encoded_bytes() {
+            b"-h" | b"--help" => {
+                say(USAGE.trim_end());
+                return Ok(());
+            }
+            b"--keep-node-id" => keeps_node = true,
+            b"--dry-run" => is_dry_run = true,
+            name if directory.is_none() && !name.starts_with(b"-") => directory = Some(Path::new(word)),
+            _ => return Err(Error::Usage),
+        }
+    }
+    let directory = directory.ok_or(Error::Usage)?;
+    let _lock = in_use::exclude_servers(directory)?;
+    let mut files = find::state_files(directory)?;
+    in_use::check_cluster_locks(&files)?;
+    files.retain(|(_, file)| file.identity == Identity::Directory || file.identity == Identity::Node && !keeps_node);
+    // A Sentinel's copy goes first, or a start could restore the former ID from it.
+    files.sort_by_key(|(_, file)| **file == SENTINEL);
+    for (path, file) in &files {
+        if !is_dry_run {
+            reset(path, file)?;
+        }
+        let action = match (**file == SENTINEL, is_dry_run) {
+            (true, false) => "Removed the Sentinel ID from",
+            (true, true) => "Would remove the Sentinel ID from",
+            (false, false) => "Renamed",
+            (false, true) => "Would rename",
+        };
+        say(format_args!("{action} {} ({}). {}", path.display(), file.feature, file.contents));
+    }
+    match (files.is_empty(), is_dry_run) {
+        (true, _) => {
+            say(format_args!("{} has no file that holds an identity. Nothing was changed.", directory.display()))
+        }
+        (false, true) => say("Nothing was changed."),
+        (false, false) => say("The data are unchanged. The former files have the suffix .former, and can be deleted."),
+    }
+    Ok(())
+}
+
+fn reset(path: &Path, file: &StateFile) -> Result<(), Error> {
+    let former = FORMER.beside(path);
+    if *file == SENTINEL {
+        let text = std::fs::read(path).map_err(Error::of(path))?;
+        let lines: Vec<&[u8]> = find::lines(&text).filter(|line| !find::is_sentinel_id(line)).collect();
+        SystemDisk.replace_copy(&former, path, &text)?;
+        return Ok(SystemDisk.replace(path, &lines.concat())?);
+    }
+    std::fs::rename(path, &former).map_err(Error::of(path))?;
+    Ok(SystemDisk.sync_folder(path.parent().unwrap_or(path))?)
+}
+
+/// Prints a line, which may have no reader.
+fn say(line: impl fmt::Display) {
+    let _ = writeln!(io::stdout(), "{line}");
+}

@@ -1,0 +1,153 @@
+//! The registry: one row for each state file.
+
+use crate::{Envelope, Format, Identity, OnDamage, StateFile};
+
+macro_rules! registry {
+    ($($constant:ident { $($fields:tt)* })*) => {
+        $(
+            /// A row of [`ALL`].
+            pub const $constant: StateFile = StateFile { $($fields)* };
+        )*
+
+        /// Every state file.
+        pub const ALL: &[&StateFile] = &[$(&$constant),*];
+    };
+}
+
+registry! {
+    NODES {
+        name: "<cluster-config-file>",
+        feature: "Cluster",
+        contents: "The node's ID, its epochs and votes, the other nodes and the slots",
+        format: Format::Checksummed,
+        on_damage: OnDamage::Restore(&NODES_PREVIOUS),
+        if_lost: "The server starts as a new node, and claims the slots of its keys",
+        identity: Identity::Node,
+    }
+    NODES_PREVIOUS {
+        name: "<cluster-config-file>.previous",
+        feature: "Cluster",
+        contents: "The last version that was fsynced before the current one",
+        format: Format::Checksummed,
+        on_damage: OnDamage::Tolerate,
+        if_lost: "A damaged current version stops the start",
+        identity: Identity::Node,
+    }
+    NODES_LOCK {
+        name: "<cluster-config-file>.lock",
+        feature: "Cluster",
+        contents: "Nothing. Its lock excludes a second process",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "It is created again",
+        identity: Identity::None,
+    }
+    SET_ASIDE {
+        name: "<cluster-config-file>.aside",
+        feature: "Cluster",
+        contents: "The keys of slots that were lost through gossip, as an RDB file",
+        format: Format::Checksummed,
+        on_damage: OnDamage::Warn,
+        if_lost: "Those keys cannot be put back",
+        identity: Identity::None,
+    }
+    SENTINEL {
+        name: "<sentinel.conf>",
+        feature: "Sentinel",
+        contents: "The configuration, the Sentinel's ID, its votes and the servers that it knows",
+        format: Format::Plain,
+        on_damage: OnDamage::Restore(&SENTINEL_SAVED),
+        if_lost: "The Sentinel does not start",
+        identity: Identity::Node,
+    }
+    SENTINEL_SAVED {
+        name: "<sentinel.conf>.saved",
+        feature: "Sentinel",
+        contents: "A copy that is written first",
+        format: Format::Plain,
+        on_damage: OnDamage::Tolerate,
+        if_lost: "A truncated configuration is not repaired",
+        identity: Identity::Node,
+    }
+    SENTINELS {
+        name: "sentinels-<port>.conf",
+        feature: "Sentinel",
+        contents: "The Sentinels that monitor this server",
+        format: Format::Plain,
+        on_damage: OnDamage::Tolerate,
+        if_lost: "A restarted primary accepts writes before its Sentinels have confirmed its role",
+        identity: Identity::Directory,
+    }
+    DURABILITY {
+        name: "durability-<port>.state",
+        feature: "Durability",
+        contents: "The server's copy ID, the newest roster, and the proof that it survives a restart",
+        format: Format::Sealed(Envelope { name: "rubellite-durability", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "This server is no member until it has synced",
+        identity: Identity::Directory,
+    }
+    WITNESS {
+        name: "<sentinel.conf or cluster-config-file>.witness",
+        feature: "Durability",
+        contents: "A witness's promises about the rosters of its groups",
+        format: Format::Sealed(Envelope { name: "rubellite-witness", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "This witness has no vote until each primary has added it again",
+        identity: Identity::Directory,
+    }
+    POSITION {
+        name: "<appendfilename>.position",
+        feature: "Replication",
+        contents: "The replication IDs and offset of the AOF. It is in `appenddirname`",
+        format: Format::Checksummed,
+        on_damage: OnDamage::Tolerate,
+        if_lost: "A restart needs a full sync",
+        identity: Identity::Directory,
+    }
+    ARCHIVE_ID {
+        name: "archive.id",
+        feature: "Archive",
+        contents: "The deployment whose archive this server may write",
+        format: Format::Plain,
+        on_damage: OnDamage::Tolerate,
+        if_lost: "The server joins only an archive that has its data's history",
+        identity: Identity::Directory,
+    }
+    ARCHIVE_TICKET {
+        name: "archive.ticket",
+        feature: "Archive",
+        contents: "The claims on the archive that were made from this directory",
+        format: Format::Sealed(Envelope { name: "rubellite-ticket", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "This server may need ARCHIVE TAKEOVER to continue the archive",
+        identity: Identity::Directory,
+    }
+    PARTIAL_RESTORE {
+        name: "PARTIAL-RESTORE.txt",
+        feature: "Archive",
+        contents: "What a partial restore has left out",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "Nothing changes",
+        identity: Identity::None,
+    }
+    DAMAGED {
+        name: "<file>.damaged",
+        feature: "Recovery",
+        contents: "A file as it was before it was restored from its copy",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "Nothing changes",
+        identity: Identity::None,
+    }
+    FORMER {
+        name: "<file>.former",
+        feature: "Recovery",
+        contents: "A file as it was before `rubellite reset-identity`",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "Nothing changes",
+        identity: Identity::None,
+    }
+}
