@@ -194,7 +194,7 @@ impl Check<'_, '_> {
         let diff = size.saturating_sub(good);
         if let (0, Mode::Until(seconds)) = (diff, self.mode) {
             self.console.line(format_args!("Truncate nothing in AOF {name} to timestamp {seconds}"));
-            return Ok(Outcome::Good);
+            return self.unless_refused(name, size, Outcome::Good);
         }
         self.console.line(format_args!(
             "AOF analyzed: filename={name}, size={size}, ok_up_to={good}, ok_up_to_line={}, diff={diff}",
@@ -350,12 +350,11 @@ impl Check<'_, '_> {
 /// The files by which a server with `durability replicated` vouches for an AOF. They are in the directory above the AOF's own.
 fn durability_states(aof: &Path) -> Vec<PathBuf> {
     let entries = aof.canonicalize().ok().and_then(|aof| aof.parent()?.parent()?.read_dir().ok());
-    let is_state = |name: &[u8]| name.starts_with(b"durability-") && name.ends_with(b".state");
     entries
         .into_iter()
         .flatten()
         .flatten()
-        .filter(|it| is_state(it.file_name().as_bytes()))
+        .filter(|it| statefile::DURABILITY.matches(it.file_name().as_bytes()))
         .map(|it| it.path())
         .collect()
 }

@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use client::os_text;
+use keyspace::shadow;
 use rdb::decode::{Doing, Options};
 use rdb::{Acceptance, Content, Damage, Decoder, Event, Header, Remedy, Summed};
 
@@ -190,6 +191,12 @@ impl<'c, 't> Check<'c, 't> {
                 }
                 continue;
             };
+            if let Event::Aux { name: shadow::AUX_FIELD, value } = event
+                && let Err(record) = shadow::Note::of_field(value)
+            {
+                self.damage(decoder, decoder.offset(), &record.to_string());
+                return false;
+            }
             // What an event says is told with the offset behind it.
             if let Some(text) = self.event(event) {
                 self.info(decoder.offset(), format_args!("{text}"));
@@ -207,7 +214,7 @@ impl<'c, 't> Check<'c, 't> {
                 return Some(format!("Foreign RDB version {} detected", header.version.0));
             }
             // An active-active site writes one for each key.
-            Event::Aux { name: b"site", .. } => {}
+            Event::Aux { name: shadow::AUX_FIELD, .. } => {}
             Event::Aux { name, value } => {
                 self.counts.scripts += u64::from(name.eq_ignore_ascii_case(b"lua"));
                 return Some(format!("AUX FIELD {} = '{}'", shown(name), shown(value)));

@@ -1,12 +1,13 @@
 //! Setup that the unit tests of several modules share.
 
+use structures::random::Random;
+
 use crate::action::Outbox;
 use crate::cluster::{Cluster, Saved};
 use crate::codec::Flags;
 use crate::config::Config;
 use crate::id::NodeId;
 use crate::node::Node;
-use crate::random::Random;
 
 /// A new node that knows one other primary, and the ID of that primary.
 pub(crate) fn with_another_primary() -> (Cluster, NodeId) {

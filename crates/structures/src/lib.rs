@@ -17,6 +17,7 @@
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`murmur`]: the fixed hashes of HyperLogLogs, filters and sketches.
 //! - [`pace`]: yielding while a huge value is freed.
+//! - [`random`]: the seeded random generator.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
@@ -51,6 +52,7 @@ pub mod number;
 pub mod pace;
 pub mod packed;
 pub mod quicklist;
+pub mod random;
 pub mod ranked;
 pub mod runs;
 pub mod sealed;

@@ -6,7 +6,7 @@ use command::registry::Registry;
 use resp::args::Args;
 use session::{Client, ClientInfo};
 
-use super::resolve::{Step, resolve};
+use super::resolve::resolve;
 use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::handlers::Commands;
 use crate::handlers::bind;
@@ -63,8 +63,5 @@ impl Replay {
 
 /// Whether a server could load this command of an AOF. The error is the one that it would log.
 pub fn knows(registry: &Registry, commands: &Commands, renamed: &mut Renamed, args: &Args<'_>) -> Result<(), Vec<u8>> {
-    match resolve(registry, |id| bind(registry.row(id), commands), Source::File, renamed, args) {
-        Step::Unknown(error) => Err(error.text().to_vec()),
-        _ => Ok(()),
-    }
+    resolve(registry, |id| bind(registry.row(id), commands), Source::File, renamed, args).error().map_or(Ok(()), Err)
 }

@@ -3,6 +3,7 @@
 use command::registry::{Lookup, Registry, RowId};
 use command::row::Flags;
 use command::traits::Traits;
+use journal::{BadRecord, Record, RecordKind, Scope};
 use keyspace::shadow;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -29,6 +30,50 @@ pub(super) enum Step {
     Skip,
     /// Its changes would be missing.
     Unknown(Error),
+    /// A record that is damaged, or mandatory and unknown.
+    BadRecord(BadRecord),
+}
+
+impl Step {
+    /// Why it cannot be applied.
+    pub(super) fn error(&self) -> Option<Vec<u8>> {
+        match self {
+            Step::Unknown(error) => Some(error.text().to_vec()),
+            Step::BadRecord(bad) => Some(error::persistence::bad_record(&bad.to_string()).text().to_vec()),
+            _ => None,
+        }
+    }
+}
+
+/// Passes a record to its owner's decoder. `id` is the row of `PING`. `None` if the importer has nothing to apply.
+pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, BadRecord> {
+    use RecordKind as Kind;
+    let step = match record.kind {
+        Kind::RenamedCommand | Kind::SiteFlush => Some(None),
+        Kind::Roster => {
+            let text = str::from_utf8(record.payload).ok();
+            text.and_then(|text| text.parse::<roster::Announcement>().ok()).map(|_| None)
+        }
+        Kind::SiteState => site::is_valid_state(record.payload).then_some(Some(Step::Shadow(id))),
+        Kind::SiteUpdate | Kind::SiteRemove => shadow::Note::of_record(record).map(|_| Some(Step::Shadow(id))),
+        Kind::SetAside
+        | Kind::PutBack
+        | Kind::ImportComplete
+        | Kind::ImportAborted
+        | Kind::ExportGranted
+        | Kind::ExportRevoked => Note::of_record(record).map(|note| Some(Step::Note(id, note))),
+    };
+    step.ok_or_else(|| record.damaged())
+}
+
+/// The step for a command that carries a record which must be applied or refused.
+fn record_step(id: RowId, source: Source, renamed: &mut Renamed, args: &Args<'_>) -> Result<Option<Step>, BadRecord> {
+    let Some(record) = Record::of_command(args)? else { return Ok(None) };
+    if record.kind == RecordKind::RenamedCommand {
+        renamed.0 = Some(record.payload.to_vec());
+    }
+    // The source's slots and state are not the target's.
+    Ok(decode(id, &record)?.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_))))
 }
 
 pub(super) fn resolve(
@@ -38,13 +83,12 @@ pub(super) fn resolve(
     renamed: &mut Renamed,
     args: &Args<'_>,
 ) -> Step {
-    let original = std::mem::replace(&mut renamed.0, journal::renames::original_name(args).map(<[u8]>::to_vec));
+    let original = renamed.0.take();
     let lookup = registry.lookup_logged(args, original.as_deref());
-    if let (Lookup::Found(id), Some(note), false) = (&lookup, Note::of(args), source == Source::Migration) {
-        return Step::Note(*id, note);
-    }
-    if let (Lookup::Found(id), Some(_)) = (&lookup, shadow::Note::of_command(args)) {
-        return Step::Shadow(*id);
+    if let Lookup::Found(id) = &lookup
+        && let Some(step) = record_step(*id, source, renamed, args).unwrap_or_else(|bad| Some(Step::BadRecord(bad)))
+    {
+        return step;
     }
     if source != Source::Primary {
         let is = |name: &[u8]| original.as_deref().unwrap_or(args.at(0)).eq_ignore_ascii_case(name);
