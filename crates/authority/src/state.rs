@@ -307,7 +307,8 @@ mod tests {
         let mut authority = Authority::new(false).after(0, Evidence::Roster(Standing::TakingOver));
         let cluster = ClusterState { is_down: true, has_unverified_data: true, is_replaceable: true };
         let mut situation = Situation { is_replica: false, is_loading: true, cluster };
-        let steps: [(Verdict, fn(&mut Situation)); 5] = [
+        type Change = fn(&mut Situation);
+        let steps: [(Verdict, Change); 5] = [
             (Refuse(Reason::Loading), |it| it.is_loading = false),
             (Refuse(Reason::ClusterRecovering), |it| it.cluster.has_unverified_data = false),
             (Refuse(Reason::ClusterDown), |it| it.cluster.is_down = false),

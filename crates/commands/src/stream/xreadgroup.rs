@@ -56,6 +56,10 @@ pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
     for (index, wanted) in wanted.into_iter().enumerate() {
         let key = ctx.key(reading.key_at(index));
         let is_new = greet(ctx, &key, group, consumer)?;
+        // Valkey's order: with NOACK the consumer comes first.
+        if is_new && reading.no_ack {
+            journal_consumer(ctx, &key, group, consumer)?;
+        }
         if !budget.is_spent() {
             let mark = answer.begin(ctx.reply, key.bytes);
             let mut reader = Reader { key, group, consumer, reading: &reading, budget: &mut budget };
@@ -67,7 +71,7 @@ pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
                 answer.take_back(ctx.reply, mark);
             }
         }
-        if is_new {
+        if is_new && !reading.no_ack {
             let key = ctx.key(reading.key_at(index));
             journal_consumer(ctx, &key, group, consumer)?;
         }
@@ -75,7 +79,7 @@ pub(super) fn xreadgroup(ctx: &mut Context<'_, '_>) -> Done {
     if answer.end(ctx.reply) { Ok(()) } else { reading.wait(ctx, Vec::new(), due) }
 }
 
-/// Updates a consumer's seen time. Returns true if it had to be created, which needs [`journal_consumer`] after the deliveries.
+/// Updates a consumer's seen time. Returns true if it had to be created, which needs [`journal_consumer`].
 pub(super) fn greet(ctx: &mut Context<'_, '_>, key: &Key<'_>, group: &[u8], name: &[u8]) -> Result<bool, Error> {
     let now = ctx.now().0;
     let Some(found) = ctx.space.edit::<Stream>(key)?.and_then(|stream| stream.groups.get_mut(group)) else {

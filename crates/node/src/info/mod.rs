@@ -168,7 +168,6 @@ pub fn everything(server: &Server) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::testing::{Node, START_MS};
 
     fn value(text: &str, name: &str) -> String {

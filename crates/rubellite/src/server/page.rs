@@ -89,11 +89,8 @@ impl Service for Monitoring {
     }
 
     fn answer(&self, request: &Request) -> Response {
-        while request.path == "/readyz" {
-            match readyz(self.0) {
-                Some(response) => return response,
-                None => std::thread::sleep(Duration::from_millis(20)),
-            }
+        if request.path == "/readyz" {
+            return decided_readyz(self.0);
         }
         let open = request.accepts("application/openmetrics-text");
         Response::new(200, if open { OPENMETRICS } else { PROMETHEUS }, metrics::page(self.0, open))
@@ -106,5 +103,15 @@ fn readyz(server: &Server) -> Option<Response> {
         Readiness::Ready => Some(Response::text(200, "ok\n")),
         Readiness::Unready(why) => Some(Response::text(503, format!("{why}\n"))),
         Readiness::Undecided => None,
+    }
+}
+
+/// Waits until the server can tell.
+fn decided_readyz(server: &Server) -> Response {
+    loop {
+        match readyz(server) {
+            Some(response) => return response,
+            None => std::thread::sleep(Duration::from_millis(20)),
+        }
     }
 }

@@ -18,16 +18,14 @@ struct Expected {
     texts: &'static [&'static str],
 }
 
-const EXPECTED: &[Expected] = &[
-    Expected {
-        fault: "a site that has not received its data yet serves clients and is ready",
-        topologies: ANY,
-        features: &[Sites],
-        steps: &["rebuild-site"],
-        checks: &[Check::Status],
-        texts: &["Remote", "is ready, but answers (nil)"],
-    },
-];
+const EXPECTED: &[Expected] = &[Expected {
+    fault: "a site that has not received its data yet serves clients and is ready",
+    topologies: ANY,
+    features: &[Sites],
+    steps: &["rebuild-site"],
+    checks: &[Check::Status],
+    texts: &["Remote", "is ready, but answers (nil)"],
+}];
 
 /// The known fault that explains a finding in the last of `steps`.
 pub fn fault(setup: &Setup, steps: &[&str], finding: &Finding) -> Option<&'static str> {
