@@ -45,7 +45,8 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         if is_here(server) {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
-            findings.push(way_back(server, &modules(server, &request.access)));
+            let link = Link::open(&request.access, &server.address);
+            findings.push(way_back(server, &link.map(|mut link| modules(&mut link)).unwrap_or_default()));
         }
         findings.extend(owner(server));
     }
@@ -155,10 +156,8 @@ fn unix_socket(server: &Server, is_accepted: bool) -> Option<Finding> {
 }
 
 /// The names of a server's modules; none if it does not say.
-fn modules(server: &Server, access: &Access) -> Vec<String> {
-    let Ok(list) = Link::open(access, &server.address).and_then(|mut link| link.ask(&["MODULE", "LIST"])) else {
-        return Vec::new();
-    };
+pub fn modules(link: &mut Link) -> Vec<String> {
+    let Ok(list) = link.ask(&["MODULE", "LIST"]) else { return Vec::new() };
     list.as_array().unwrap_or_default().iter().map(|module| Fields::of_reply(module).text("name").to_owned()).collect()
 }
 

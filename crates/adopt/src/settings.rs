@@ -10,6 +10,7 @@ use std::path::Path;
 
 use acl::{Declared, Misdeclared, RuleError, Users, Vocabulary};
 use client::{Address, Value};
+use command::family::Family;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::{self, OBSOLETE};
 use config::{Config, Directive, Effect, Generated, Mode};
@@ -124,8 +125,15 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
 
 /// The settings of an old server, for the Rubellite server that replaces it.
 pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
-    let told = ask(&mut work.connect(old)?, true)?;
+    let mut link = work.connect(old)?;
+    let told = ask(&mut link, true)?;
     let mut settings = translate(&told);
+    // After the switchover the old server is a replica, and Redis does not declare its modules.
+    let modules = crate::checks::modules(&mut link);
+    let shared: Vec<String> = modules.into_iter().filter(|name| Family::named(name.as_bytes()).is_some()).collect();
+    if !shared.is_empty() && link.info()?.get("valkey_version").is_none() {
+        settings.text.push_str(&format!("redis-replica-modules {}\n", quoted(shared.join(" ").as_bytes())));
+    }
     if let Some(auth) = login(work, &told) {
         settings.text.push_str(&auth);
     }

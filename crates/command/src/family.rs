@@ -60,6 +60,11 @@ impl Family {
         self.rows.iter().flat_map(|list| list.iter())
     }
 
+    /// The family with this module name, in any case.
+    pub fn named(module: &[u8]) -> Option<&'static Family> {
+        all().find(|family| module.eq_ignore_ascii_case(family.module.as_bytes()))
+    }
+
     /// The family that a `loadmodule` line with this path asks for.
     pub fn of_library(path: &[u8]) -> Option<&'static Family> {
         let file = path.rsplit(|byte| *byte == b'/').next()?;

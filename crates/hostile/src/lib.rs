@@ -67,6 +67,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "regex", run: data::regex },
     Target { name: "reply", run: wire::reply },
     Target { name: "reply_frames", run: wire::reply_frames },
+    Target { name: "screen", run: wire::screen },
     Target { name: "script_text", run: wire::script_text },
     Target { name: "request", run: wire::request },
     Target { name: "restore", run: files::restore },

@@ -147,6 +147,17 @@ pub fn primary(bytes: &[u8]) {
     assert_eq!(heard(&settings, stream, 1 + usize::from(choice >> 3)), heard(&settings, stream, stream.len().max(1)));
 }
 
+/// The stream to a replica without modules ends at the same byte, whole or in pieces. The first byte chooses them.
+pub fn screen(bytes: &[u8]) {
+    let Some((&choice, stream)) = bytes.split_first() else { return };
+    let end = |piece: usize| {
+        let mut screen = replication::Screen::new(keyspace::RdbFeatures::EXTENSIONS).expect("there are modules");
+        let mut pieces = stream.chunks(piece).enumerate();
+        pieces.find_map(|(number, bytes)| screen.read(bytes).map(|(len, of)| (number * piece + len, of.name)))
+    };
+    assert_eq!(end(1 + usize::from(choice)), end(stream.len().max(1)));
+}
+
 /// What a replica makes of a stream that comes in such pieces.
 #[derive(Debug, Default, PartialEq)]
 struct Heard {

@@ -13,7 +13,8 @@ use resp::encode;
 
 use crate::operation::{Kind, Operation};
 
-const MARKER: &[u8] = b"renamed-command:";
+/// What precedes the original name in the argument of the `PING`.
+pub const MARKER: &[u8] = b"renamed-command:";
 
 /// The original and the new names of the renamed commands.
 #[derive(Debug, Default)]

@@ -1,10 +1,10 @@
 //! A document as the value of a key. In RDB files and `DUMP` payloads it is one string field: its compact JSON text.
 
 use structures::defrag::Defrag;
-use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
+use value::extension::{DataType, Format, Invalid, Parts, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use crate::parse::parse;
-use crate::print;
+use crate::print::{PART_BYTES, Streamed};
 use crate::store::{Footprint, Node};
 
 pub static TYPE: ValueType = ValueType {
@@ -42,9 +42,12 @@ impl DataType for Document {
     }
 
     async fn save(&self, out: &mut Writer<'_>) {
-        // The field starts with its length, so the whole text must exist first.
-        let text = print::compact(self.0.get());
-        out.long_string(&[&text]).await;
+        let mut text = Streamed::new(self.0.get());
+        if let Some(whole) = text.next_part().filter(|first| first.len() < PART_BYTES) {
+            return out.string(whole);
+        }
+        text.rewind();
+        out.produced_string(&mut text).await;
     }
 
     async fn load(input: &mut Reader) -> Result<Self, Invalid> {

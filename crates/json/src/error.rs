@@ -4,6 +4,8 @@ use resp::error::Error;
 
 /// The most bytes of a path that an error repeats.
 const SHOWN: usize = 256;
+/// The most bytes on each side of a syntax error that it repeats.
+const AROUND: usize = 24;
 
 pub const NO_KEY: Error = Error::fixed("ERR could not perform this operation on a key that doesn't exist");
 pub const NOT_AT_ROOT: Error = Error::fixed("ERR new objects must be created at the root");
@@ -22,8 +24,19 @@ pub fn malformed_json(reason: serde_json::Error) -> Error {
 }
 
 pub fn malformed_path(path: &[u8], at: usize, expected: &str) -> Error {
-    let place = format!("' at position {at}: expected {expected}");
-    Error::composed(&[b"ERR invalid path '", shown(path), place.as_bytes()])
+    let (from, to) = (at.saturating_sub(AROUND), path.len().min(at + AROUND));
+    let cut = |is_cut| if is_cut { "..." } else { "" };
+    let excerpt = String::from_utf8_lossy(&path[from..to]);
+    let (before, after) = (cut(from > 0), cut(to < path.len()));
+    let text = format!("ERR invalid path '{before}{excerpt}{after}' at position {at}: expected {expected}");
+    Error::composed(&[text.as_bytes()])
+}
+
+pub fn malformed_regex(reason: &regex::Error) -> Error {
+    // The lines before the last repeat the pattern.
+    let reason = reason.to_string();
+    let reason = reason.lines().next_back().unwrap_or_default().trim_start_matches("error: ");
+    Error::composed(&[b"ERR invalid regular expression: ", reason.as_bytes()])
 }
 
 /// `detail` is empty, or continues the sentence.

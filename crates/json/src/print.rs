@@ -1,7 +1,12 @@
 //! From the stored form to JSON text, as Redis spells it.
 
+use value::extension::Parts;
+
 use crate::store::packed::Shape;
-use crate::store::{Number, Ref, View};
+use crate::store::{Entries, Number, Ref, View};
+
+/// The length of each part of a [`Streamed`] text but the last.
+pub const PART_BYTES: usize = 256 * 1024;
 
 /// The options of `JSON.GET`.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -76,16 +81,7 @@ impl<'a> Printer<'a> {
             if self.len > self.measured {
                 break;
             }
-            if !std::mem::take(&mut is_empty) {
-                self.put(b",");
-            }
-            self.line();
-            if shape == Shape::Object {
-                self.put(b"\"");
-                self.escaped(name);
-                self.put(b"\":");
-                self.put(self.layout.space);
-            }
+            self.entry(shape, name, std::mem::take(&mut is_empty));
             write(self, value);
         }
         self.depth -= 1;
@@ -93,6 +89,21 @@ impl<'a> Printer<'a> {
             self.line();
         }
         self.put(if shape == Shape::Array { b"]" } else { b"}" });
+    }
+
+    /// Writes what precedes a value in a container.
+    #[inline]
+    fn entry(&mut self, shape: Shape, name: &[u8], is_first: bool) {
+        if !is_first {
+            self.put(b",");
+        }
+        self.line();
+        if shape == Shape::Object {
+            self.put(b"\"");
+            self.escaped(name);
+            self.put(b"\":");
+            self.put(self.layout.space);
+        }
     }
 
     #[inline]
@@ -134,6 +145,94 @@ impl<'a> Printer<'a> {
         if !bytes.is_empty() && self.len <= self.kept {
             self.text.extend_from_slice(bytes);
         }
+    }
+}
+
+/// The text of [`compact`], in parts.
+pub struct Streamed<'a> {
+    root: Ref<'a>,
+    /// Its text starts with the part that was returned last.
+    printer: Printer<'a>,
+    /// The length of that part; `None` before the first.
+    returned: Option<usize>,
+    /// The large values that have been begun, the innermost last.
+    open: Vec<Open<'a>>,
+}
+
+enum Open<'a> {
+    Container { shape: Shape, rest: Entries<'a>, has_entry: bool },
+    String(std::vec::IntoIter<&'a [u8]>),
+}
+
+impl<'a> Streamed<'a> {
+    pub fn new(root: Ref<'a>) -> Self {
+        let bytes = root.memory().min(PART_BYTES);
+        let printer = Printer::new(Layout::default(), bytes + bytes / 4 + 16);
+        Streamed { root, printer, returned: None, open: Vec::new() }
+    }
+
+    /// Writes a small value, or the start of a large one.
+    fn begin(&mut self, value: Ref<'a>) {
+        let (start, open): (&[u8], _) = match (value, value.view()) {
+            (Ref::Linked(_), View::Array(all)) => {
+                (b"[", Open::Container { shape: Shape::Array, rest: all.entries(), has_entry: false })
+            }
+            (Ref::Linked(_), View::Object(all)) => {
+                (b"{", Open::Container { shape: Shape::Object, rest: all.entries(), has_entry: false })
+            }
+            (Ref::Linked(_), View::String(text)) => {
+                let mut slices = Vec::new();
+                text.for_each_chunk(|chunk| slices.extend(chunk.chunks(PART_BYTES / 8)));
+                (b"\"", Open::String(slices.into_iter()))
+            }
+            _ => return self.printer.value(value),
+        };
+        self.printer.put(start);
+        self.open.push(open);
+    }
+
+    /// Writes a little more. Returns false at the end.
+    fn advance(&mut self) -> bool {
+        let end: &[u8] = match self.open.last_mut() {
+            None => return false,
+            Some(Open::String(rest)) => match rest.next() {
+                None => b"\"",
+                Some(slice) => {
+                    self.printer.escaped(slice);
+                    return true;
+                }
+            },
+            Some(Open::Container { shape, rest, has_entry }) => match rest.next() {
+                None if *shape == Shape::Array => b"]",
+                None => b"}",
+                Some((name, value)) => {
+                    self.printer.entry(*shape, name, !std::mem::replace(has_entry, true));
+                    self.begin(value);
+                    return true;
+                }
+            },
+        };
+        self.printer.put(end);
+        self.open.pop();
+        true
+    }
+}
+
+impl Parts for Streamed<'_> {
+    fn next_part(&mut self) -> Option<&[u8]> {
+        match self.returned {
+            Some(len) => drop(self.printer.text.drain(..len)),
+            None => self.begin(self.root),
+        }
+        while self.printer.text.len() < PART_BYTES && self.advance() {}
+        let len = *self.returned.insert(self.printer.text.len().min(PART_BYTES));
+        (len > 0).then(|| &self.printer.text[..len])
+    }
+
+    fn rewind(&mut self) {
+        self.printer.text.clear();
+        self.open.clear();
+        self.returned = None;
     }
 }
 

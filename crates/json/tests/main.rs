@@ -156,3 +156,23 @@ fn inflated_replies_and_writes_are_refused_before_they_are_allocated() {
     assert!(keyspace.raw(&["JSON.GET", "d"]).len() > text.len());
     assert!(keyspace.run("JSON.GET d $[0,0,0,0,0,0,0,0]").contains("OOM"));
 }
+
+#[test]
+fn saving_a_large_document_holds_only_a_part_of_its_text() {
+    let mut keyspace = keyspace();
+    let text = format!(r#"[{},"{}",[],{{}}]"#, large_document(), r#"\u0001\"é"#.repeat(400_000));
+    assert_eq!(keyspace.call(&["JSON.SET", "k", "$", &text]), "OK");
+    let dump = keyspace.raw(&["DUMP", "k"]);
+    let payload = &dump[dump.iter().position(|byte| *byte == b'\n').unwrap() + 1..dump.len() - 2];
+    assert_eq!(keyspace.call(&[&b"RESTORE"[..], b"copy", b"0", payload]), "OK");
+    assert!(keyspace.raw(&["JSON.GET", "copy"]).ends_with(format!("\n{text}\r\n").as_bytes()));
+
+    let value = keyspace.look(|space| {
+        let key = space.key(b"k");
+        space.find_to_write(&key).and_then(|view| view.value().cloned())
+    });
+    let Some(value::Value::Extension(document)) = value else { panic!("no document") };
+    let before = ALLOCATED.get();
+    document.digest(&mut Default::default());
+    assert!(ALLOCATED.get() - before < text.len() / 4, "{} bytes", ALLOCATED.get() - before);
+}

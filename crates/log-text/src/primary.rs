@@ -57,6 +57,14 @@ pub fn without_type(replica: &str, values: &str) -> String {
     )
 }
 
+/// `replica` is its address and port.
+pub fn write_withheld(replica: &str, values: &str) -> String {
+    format!(
+        "Disconnecting replica {replica}: it does not announce support for {values} and would drop the next write. \
+             If it is Redis with that module, set redis-replica-modules"
+    )
+}
+
 pub fn without_field_times(replica: &str) -> String {
     format!(
         "Replica {replica} does not announce support for hash field expiration: it receives fields without their \

@@ -21,6 +21,7 @@ mod value_form;
 
 use structures::{crc64, lzf, number};
 use value::Item;
+use value::extension::Parts;
 
 use crate::{Header, Kind, Version, kind};
 
@@ -33,6 +34,23 @@ const MIN_COMPRESSED: usize = 21;
 
 /// Strings up to this length are written in one step.
 const WHOLE: usize = 8 * PIECE;
+
+/// The parts of a string that is in memory.
+struct Slices<'a> {
+    parts: Vec<&'a [u8]>,
+    at: usize,
+}
+
+impl Parts for Slices<'_> {
+    fn next_part(&mut self) -> Option<&[u8]> {
+        self.at += 1;
+        self.parts.get(self.at - 1).copied()
+    }
+
+    fn rewind(&mut self) {
+        self.at = 0;
+    }
+}
 
 /// How to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,34 +175,39 @@ impl Form {
         self.long_parts(out, &[bytes], pieces).await;
     }
 
-    /// Appends the concatenation of `parts` as one string. The compressed length comes first, so it is compressed twice: once to
-    /// measure it.
+    /// Appends the concatenation of `parts` as one string.
     async fn long_parts(self, out: &mut Vec<u8>, parts: &[&[u8]], pieces: &Pieces) {
-        let parts: Vec<&[u8]> = parts.iter().flat_map(|part| part.chunks(PIECE)).collect();
-        let len: usize = parts.iter().map(|part| part.len()).sum();
-        let (mut packed, mut scratch, mut visited) = (0, Vec::new(), 0);
+        let parts = parts.iter().flat_map(|part| part.chunks(PIECE)).collect();
+        self.produced(out, &mut Slices { parts, at: 0 }, pieces).await;
+    }
+
+    /// Appends a string of any length. Its lengths come first, so it is produced and compressed twice: once to measure it.
+    async fn produced(self, out: &mut Vec<u8>, parts: &mut dyn Parts, pieces: &Pieces) {
+        let (mut len, mut packed, mut scratch, mut visited) = (0, 0, Vec::new(), 0);
         let mut ends_step = |part: &[u8]| {
             let before = visited / PIECE;
             visited += part.len();
             visited / PIECE > before
         };
-        if self.compress {
-            for part in &parts {
+        while let Some(part) = parts.next_part() {
+            len += part.len();
+            if self.compress {
                 scratch.clear();
                 lzf::compress_part(&mut scratch, part);
                 packed += scratch.len();
-                if ends_step(part) {
-                    pieces.end_step(out).await;
-                }
+            }
+            if ends_step(part) {
+                pieces.end_step(out).await;
             }
         }
-        let compresses = self.compress && packed < len - 4;
+        let compresses = self.compress && packed + 4 < len;
         if compresses {
             out.push(0xC3);
             length(out, packed as u64);
         }
         length(out, len as u64);
-        for part in &parts {
+        parts.rewind();
+        while let Some(part) = parts.next_part() {
             if compresses {
                 lzf::compress_part(out, part)
             } else {

@@ -1,5 +1,7 @@
 //! What a replica declares with `REPLCONF` before it sends `PSYNC`.
 
+use command::family::{self, Family};
+use config::Config;
 use keyspace::RdbFeatures;
 
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
@@ -46,7 +48,7 @@ pub struct Announced {
     pub is_channel: bool,
     /// This is the main connection of a dual-channel sync, whose RDB channel has this client ID.
     pub channel_id: Option<u64>,
-    /// The data types of Redis 8 that it supports. Only Rubellite declares them.
+    /// The data types of Redis 8 that it supports. Rubellite declares them, and `redis-replica-modules` adds those of Redis.
     pub knows: RdbFeatures,
 }
 
@@ -63,13 +65,31 @@ pub enum Wants {
 }
 
 impl Announced {
-    /// The name of a type among `features` that would crash this replica. Redis 8 either has the types or rejects the snapshot's
-    /// version. A client without a listening port is a backup tool, which stores what it gets.
+    /// The name of a type among `features` that would crash this replica in a snapshot. Redis 8 either has the types that belong to
+    /// no module, or rejects the snapshot's version. A client without a listening port is a backup tool, which stores what it gets.
     pub fn lacks(&self, features: RdbFeatures) -> Option<&'static str> {
         if self.rdb_channel || self.port == 0 {
-            return None;
+            return self.lacks_module(features);
         }
-        features.types().find(|known| !self.knows.has(RdbFeatures::of_type(known))).map(|known| known.plural)
+        features.without(self.knows).types().next().map(|of| of.plural)
+    }
+
+    /// The name of a type among `features` whose module it lacks.
+    pub(crate) fn lacks_module(&self, features: RdbFeatures) -> Option<&'static str> {
+        self.missing_modules().types().find(|of| features.has(RdbFeatures::of_type(of))).map(|of| of.plural)
+    }
+
+    /// The types of the modules that it lacks. Writes to them must not reach it.
+    pub(crate) fn missing_modules(&self) -> RdbFeatures {
+        types_of(family::all()).without(self.knows).when(self.port != 0)
+    }
+
+    /// Redis does not declare its modules, so the configuration does. Valkey declares a version, and Rubellite its types.
+    pub fn assume_modules(&mut self, config: &Config) {
+        if self.version.is_none() && self.knows == RdbFeatures::NONE {
+            let names = config.replication.redis_replica_modules.split(u8::is_ascii_whitespace);
+            self.knows = types_of(names.filter_map(Family::named));
+        }
     }
 
     /// Notes a `REPLCONF capa` that may declare data types.
@@ -87,4 +107,8 @@ impl Announced {
     pub fn takes_over(&self) -> bool {
         self.version.is_some_and(|version| version >= TAKES_OVER_SINCE)
     }
+}
+
+fn types_of(families: impl Iterator<Item = &'static Family>) -> RdbFeatures {
+    families.flat_map(|family| family.types).fold(RdbFeatures::NONE, |all, of| all | RdbFeatures::of_type(of))
 }

@@ -13,7 +13,7 @@
 //! end of what they have read.
 //!
 //! A replica that [is ending](Replica::is_ending) is still sent the rest of its stream, from disk or after the AOF has it. Then the
-//! feed closes the connection, without waiting for an acknowledgement.
+//! feed closes the connection, without waiting for an acknowledgement. It also does before a write that the replica cannot store.
 
 use std::sync::{Arc, OnceLock};
 
@@ -21,13 +21,14 @@ use bytes::Bytes;
 use config::Config;
 use engine::Clock;
 use journal::{Journal, Reached, ReplOffset};
+use keyspace::RdbFeatures;
 use persistence::Persistence;
 use persistence::export::Tail;
 use persistence::transfer::{FilePiece, Part, Transfer};
 use platform::{Host, LogLevel};
 use session::{Client, Flag, Mailbox, Message};
 
-use crate::{Replica, Replication};
+use crate::{Replica, Replication, Screen};
 
 /// The parts of a server from which its replicas are fed.
 pub struct Source<'a> {
@@ -72,6 +73,8 @@ struct Feed {
     at: At,
     /// `None` until its snapshot has started, or if it wants no stream.
     tail: Option<Tail>,
+    /// `None` if it has all modules.
+    screen: Option<Screen>,
     wakeup: Arc<dyn Reached>,
     /// The offset at which the AOF writer will wake the thread.
     awaits_written: ReplOffset,
@@ -85,6 +88,8 @@ enum At {
     Snapshot(Arc<Transfer>, u64),
     Acks,
     Stream,
+    /// The next write is of a type that it lacks.
+    Withheld,
 }
 
 /// Starts reading a piece, or returns it if it has been read. `wakeup` is called in between.
@@ -115,6 +120,7 @@ impl Feed {
             At::Announced(transfer) => transfer.may_begin(),
             At::Snapshot(transfer, at) => transfer.has_more(*at),
             At::Acks => source.replica(id, |it| it.has_acked() || it.is_ending()) == Some(true),
+            At::Withheld => false,
             At::Stream => {
                 self.tail.as_ref().is_none_or(|tail| tail.offset() < end)
                     || source.replica(id, Replica::is_ending) == Some(true)
@@ -177,7 +183,7 @@ impl Feed {
                 client.close_after_reply |= source.replica(id, Replica::is_ending)?;
                 return Some(false);
             }
-            At::Announced(_) => return Some(false),
+            At::Announced(_) | At::Withheld => return Some(false),
             At::Stream => return self.stream(source, client),
         }
         Some(true)
@@ -194,8 +200,21 @@ impl Feed {
             client.close_after_reply |= until != u64::MAX && tail.offset() >= last;
             return Some(false);
         };
-        source.replication.with(|state| state.stream_sent(client.id(), chunk.end.0));
-        chunk.pieces.into_iter().for_each(|piece| client.out.bytes.link(piece));
+        let mut sent = chunk.start;
+        for mut piece in chunk.pieces {
+            let lacked = self.screen.as_mut().and_then(|screen| screen.read(&piece));
+            piece.truncate(lacked.map_or(usize::MAX, |(len, _)| len));
+            sent.0 += piece.len() as u64;
+            client.out.bytes.link(piece);
+            if let Some((_, of)) = lacked {
+                let history = source.journal.history().id;
+                source.replication.with(|state| state.write_withheld(RdbFeatures::of_type(of), history, sent));
+                source.host.log(LogLevel::Warning, &log_text::primary::write_withheld(&self.replica.name(), of.plural));
+                (self.at, self.tail, client.close_after_reply) = (At::Withheld, None, true);
+                break;
+            }
+        }
+        source.replication.with(|state| state.stream_sent(client.id(), sent.0));
         Some(true)
     }
 
@@ -252,6 +271,7 @@ impl Feeds {
     pub fn add(&mut self, replica: Replica, tail: Option<Tail>, mailbox: Arc<Mailbox>) {
         let at = if tail.is_some() { At::Stream } else { At::Waits };
         self.list.push(Feed {
+            screen: Screen::new(replica.announced().missing_modules()),
             replica,
             at,
             tail,

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! - [`State`] is the state machine. It takes time and offsets as arguments. [`Replication`] shares it between threads.
-//! - [`feed`] sends each replica its snapshot and the stream.
+//! - [`feed`] sends each replica its snapshot and the stream. A [`Screen`] ends the stream before a write that the replica cannot store.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
 //! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
@@ -24,11 +24,13 @@ pub mod durability;
 pub mod feed;
 pub mod follower;
 pub mod link;
+mod screen;
 mod shared;
 mod state;
 pub mod stream;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
+pub use screen::Screen;
 pub use shared::Replication;
 pub use state::{
     Action, FailoverRequest, FailoverStep, LinkStage, LinkStatus, Replica, Role, Stage, State, Target, Tick,

@@ -21,6 +21,7 @@ mod lag;
 mod missed;
 mod replicas;
 mod upstream;
+mod withheld;
 
 use std::collections::HashMap;
 
@@ -31,6 +32,7 @@ use self::lag::Pacing;
 pub use self::replicas::{Action, Replica, Stage, Tick};
 use self::upstream::Upstream;
 pub use self::upstream::{LinkStage, LinkStatus};
+use self::withheld::Withheld;
 use crate::Announced;
 
 /// The role as commands see it.
@@ -72,6 +74,8 @@ pub struct State {
     announced: HashMap<u64, Announced>,
     replicas: Vec<Replica>,
     pacing: Pacing,
+    /// At most one for each data type.
+    withheld: Vec<Withheld>,
     /// When the last replica left, in Unix ms.
     alone_since: Option<i64>,
     /// The Unix second of the last tick.

@@ -27,6 +27,8 @@ pub mod bloom {
     pub const CANNOT_EXPAND: Error = Error::fixed("Nonscaling filters cannot expand");
     pub const BAD_ARGUMENT: Error = Error::fixed("Bad argument received");
     pub const FULL: Error = Error::fixed("ERR non scaling filter is full");
+    pub const MOST_EXPANSIONS: Error =
+        Error::fixed("ERR the filter cannot have more sub-filters: reserve a larger capacity or EXPANSION");
     pub const INFO_FIELD: Error = Error::fixed("Invalid information value");
 }
 

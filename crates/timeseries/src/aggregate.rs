@@ -1,7 +1,7 @@
 //! Aggregators, and their state while they take in the samples of one bucket.
 //!
-//! Range queries, `REDUCE` and compaction rules share this code. A state has the fields that Redis saves for a rule, so a rule continues
-//! after a load exactly as it would have without it. Samples may come in either order of time.
+//! Range queries, `REDUCE` and compaction rules share this code. A state has the fields that Redis saves for a rule, and the others are
+//! derived from the samples after a load. So a rule continues as it would have without the load. Samples may come in either order of time.
 
 use crate::sample::Sample;
 
@@ -83,11 +83,11 @@ pub enum State {
     Count(f64),
     First(f64),
     Last(f64),
-    /// Sums of the differences from `origin`.
+    /// Files hold `plain`, whose origin is 0. It loses its precision when values are large and close together, and then
+    /// `centered` is used, whose origin is the first value.
     Moments {
-        origin: f64,
-        sum: f64,
-        squares: f64,
+        plain: Sums,
+        centered: Sums,
         count: u64,
     },
     /// The area under the line from the time `since` to the sample `last`.
@@ -98,6 +98,30 @@ pub enum State {
         count: u64,
     },
 }
+
+/// The sums of the differences from an origin, and of their squares.
+#[derive(Clone, Copy, Debug)]
+pub struct Sums {
+    pub origin: f64,
+    pub sum: f64,
+    pub squares: f64,
+}
+
+impl Sums {
+    #[inline(always)]
+    fn add(&mut self, value: f64) {
+        self.sum += value - self.origin;
+        self.squares += (value - self.origin) * (value - self.origin);
+    }
+
+    /// The sum of the squared differences from the mean.
+    fn deviations(self, count: u64) -> f64 {
+        if self.squares.is_infinite() { self.squares } else { self.squares - self.sum * (self.sum / count as f64) }
+    }
+}
+
+/// [`Sums::deviations`] has lost too many digits if it is a smaller part of the squares than this.
+const CANCELLATION: f64 = 1e-4;
 
 impl State {
     /// The state after one sample, which follows `previous`.
@@ -112,7 +136,8 @@ impl State {
             A::First => State::First(value),
             A::Last => State::Last(value),
             A::StdP | A::StdS | A::VarP | A::VarS => {
-                State::Moments { origin: 0.0, sum: value, squares: value * value, count: 1 }
+                let plain = Sums { origin: 0.0, sum: value, squares: value * value };
+                State::Moments { plain, centered: Sums { origin: value, sum: 0.0, squares: 0.0 }, count: 1 }
             }
             A::Twa => {
                 let edge = previous.map_or(first, |previous| interpolate(previous.sample, first, previous.edge));
@@ -121,10 +146,10 @@ impl State {
         }
     }
 
-    /// Makes a new state keep its precision when values are large and close together. Files have no place for the origin, so rules cannot use it.
+    /// Makes a new state that is never saved use only its more precise sums.
     pub fn centered(self) -> Self {
         match self {
-            State::Moments { sum, count: 1, .. } => State::Moments { origin: sum, sum: 0.0, squares: 0.0, count: 1 },
+            State::Moments { centered, count, .. } => State::Moments { plain: centered, centered, count },
             other => other,
         }
     }
@@ -148,9 +173,9 @@ impl State {
             State::Count(count) => *count += 1.0,
             State::First(_) => {}
             State::Last(last) => *last = value,
-            State::Moments { origin, sum, squares, count } => {
-                *sum += value - *origin;
-                *squares += (value - *origin) * (value - *origin);
+            State::Moments { plain, centered, count } => {
+                plain.add(value);
+                centered.add(value);
                 *count = count.saturating_add(1);
             }
             State::Area { area: total, last, count, .. } => {
@@ -185,8 +210,9 @@ impl State {
             State::Avg { total, is_mean: true, .. } => total,
             State::Avg { total, count, .. } => total / count,
             State::Moments { count: 0 | 1, .. } => 0.0,
-            State::Moments { sum, squares, count, .. } => {
-                let deviations = squares - sum * (sum / count as f64);
+            State::Moments { plain, centered, count } => {
+                let is_precise = plain.deviations(count) > plain.squares * CANCELLATION;
+                let deviations = if is_precise { plain } else { centered }.deviations(count);
                 let degrees = if matches!(aggregator, A::StdS | A::VarS) { count - 1 } else { count };
                 let variance = if deviations < 0.0 { 0.0 } else { deviations / degrees as f64 };
                 if matches!(aggregator, A::StdP | A::StdS) { variance.sqrt() } else { variance }

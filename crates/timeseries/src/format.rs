@@ -20,7 +20,7 @@
 
 use value::extension::{Invalid, Reader, Writer};
 
-use crate::aggregate::{Aggregator, State};
+use crate::aggregate::{Aggregator, State, Sums};
 use crate::bucket::Grid;
 use crate::chunk::{self, Chunk, Encoding};
 use crate::gorilla::Position;
@@ -119,9 +119,9 @@ fn save_rule(rule: &Rule, out: &mut Writer<'_>) {
             out.double(if is_open { count } else { 0.0 });
             out.unsigned(is_mean.into());
         }
-        State::Moments { sum, squares, count, .. } => {
-            out.double(sum);
-            out.double(squares);
+        State::Moments { plain, count, .. } => {
+            out.double(plain.sum);
+            out.double(plain.squares);
             out.unsigned(counted(count));
         }
         State::Area { area, since, last, count } => {
@@ -168,6 +168,7 @@ pub async fn load(input: &mut Reader) -> Result<Series, Invalid> {
             None => {}
         }
     }
+    rules.iter_mut().for_each(|rule| rule.loaded(&samples));
     let mut series = Series::new(settings, labels.into_iter().collect(), samples);
     series.source = source;
     series.edit_rules(|own| *own = rules);
@@ -229,7 +230,8 @@ async fn load_rule(input: &mut Reader) -> Result<Rule, Invalid> {
         }
         A::StdP | A::StdS | A::VarP | A::VarS => {
             let (squares, count) = (input.double().await?, input.unsigned().await?);
-            (count > 0).then_some(State::Moments { origin: 0.0, sum: value, squares, count })
+            let plain = Sums { origin: 0.0, sum: value, squares };
+            (count > 0).then_some(State::Moments { plain, centered: plain, count })
         }
         A::Twa => {
             let last = Sample { time: input.unsigned().await?, value: input.double().await? };

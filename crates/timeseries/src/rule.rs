@@ -14,6 +14,7 @@ use std::sync::Arc;
 use crate::aggregate::{Aggregator, Neighbour, State};
 use crate::bucket::{Bucket, Grid};
 use crate::sample::Sample;
+use crate::samples::Samples;
 use crate::scan::Direction;
 use crate::view::View;
 
@@ -40,6 +41,22 @@ impl Rule {
     /// The value of the open bucket so far.
     pub fn latest(&self) -> Option<Sample> {
         self.open.map(|(bucket, state)| Sample { time: bucket.start(), value: state.result(self.aggregator, None) })
+    }
+
+    /// Derives the centered sums of a variance, which files do not hold. The open bucket has counted the source's last samples. If
+    /// some of those are gone, it keeps the precision of the file.
+    pub fn loaded(&mut self, source: &Samples) {
+        let Some((bucket, State::Moments { plain, centered, count })) = &mut self.open else { return };
+        let scan = || source.scan(bucket.times(), Direction::Forward);
+        let Some(uncounted) = (scan().count() as u64).checked_sub(*count) else { return };
+        let mut counted = scan().skip(uncounted as usize);
+        let Some(mut state) = counted.next().map(|first| State::new(self.aggregator, first, None)) else { return };
+        counted.for_each(|sample| state.add(sample));
+        if let State::Moments { plain: derived, centered: precise, .. } = state
+            && derived.sum == plain.sum
+        {
+            *centered = precise;
+        }
     }
 
     /// The source has a new last sample, after `previous`.

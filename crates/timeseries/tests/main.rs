@@ -329,3 +329,20 @@ fn a_label_query_needs_access_to_every_match() {
         assert!(keyspace.run(line).contains("cluster"), "{line}");
     }
 }
+
+#[test]
+fn a_variance_rule_is_precise_for_large_close_values() {
+    for (aggregator, expected) in [("var.p", 2.0 / 3.0), ("std.s", 1.0)] {
+        for (origin, retention) in [(1_000_000_000i64, 0), (-4_000_000_000_000_000, 1)] {
+            let mut keyspace = keyspace();
+            keyspace.run(&format!("TS.CREATE s RETENTION {retention}"));
+            keyspace.run("TS.CREATE d");
+            keyspace.run(&format!("TS.CREATERULE s d AGGREGATION {aggregator} 10"));
+            (1..=3).for_each(|time| drop(keyspace.run(&format!("TS.ADD s {time} {}", origin + time))));
+            assert_close(&samples(&mut keyspace, "TS.RANGE d - + LATEST"), &[(0, expected)], "open");
+            keyspace.run("TS.MADD s 11 1e308 s 12 1");
+            assert_close(&samples(&mut keyspace, "TS.RANGE d - +"), &[(0, expected)], "closed");
+            assert_eq!(samples(&mut keyspace, "TS.RANGE d 10 + LATEST"), [(10, f64::INFINITY)]);
+        }
+    }
+}

@@ -61,8 +61,19 @@ impl Digest {
 
     /// [`Digest::mix`] of the concatenation of `parts`.
     pub(crate) fn mix_parts(&mut self, parts: &[&[u8]]) {
-        let hash = parts.iter().fold(Sha1::new(), |hash, part| hash.chain_update(part)).finalize();
-        self.0.iter_mut().zip(hash).for_each(|(a, b)| *a ^= b);
+        self.mix_hash(parts.iter().fold(Sha1::new(), |hash, part| hash.chain_update(part)));
+    }
+
+    pub(crate) fn mix_produced(&mut self, parts: &mut dyn crate::extension::Parts) {
+        let mut hash = Sha1::new();
+        while let Some(part) = parts.next_part() {
+            hash.update(part);
+        }
+        self.mix_hash(hash);
+    }
+
+    fn mix_hash(&mut self, hash: Sha1) {
+        self.0.iter_mut().zip(hash.finalize()).for_each(|(a, b)| *a ^= b);
         self.0 = Sha1::digest(self.0).into();
     }
 

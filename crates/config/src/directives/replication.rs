@@ -1,7 +1,10 @@
 //! Primary and replica.
 
+use command::family::{self, Family};
+
 use super::{GB, INT_MAX, LONG_MAX, MB, SIZE_MAX};
-use crate::kind::{Endpoint, YES_NO, anything, choice, int, memory, optional_text, primary};
+use crate::kind::{Endpoint, YES_NO, anything, choice, int, memory, optional_text, primary, text};
+use crate::reason::Reason;
 
 choice! {
     /// What a replica does with its own data while it receives a full copy without a file.
@@ -87,6 +90,9 @@ section! {
     /// Maximum replication stream that a replica buffers during a dual-channel sync; 0 uses the hard limit of
     /// `client-output-buffer-limit replica`.
     replica_full_sync_buffer_limit: u64 = 0 => "replica-full-sync-buffer-limit", memory(0, SIZE_MAX);
+    /// The modules that every Redis replica has, as one argument with the names of `MODULE LIST`: `"ReJSON bf timeseries"`. A Redis
+    /// replica is sent no data of other modules. It applies from a replica's next connection.
+    redis_replica_modules: Vec<u8> = Vec::new() => "redis-replica-modules", text(module_names);
     /// Priority for promotion by Sentinel: the lowest value wins; 0 is never promoted.
     replica_priority: u32 = 100 => "replica-priority" | "slave-priority", int(0, INT_MAX);
     /// Let Sentinel report this replica to clients.
@@ -121,4 +127,12 @@ section! {
     sentinel_guard_ms: u64 = 0 => "sentinel-guard-ms", int(0, LONG_MAX), takes Guard;
     /// Suspend expiration and eviction while a tool imports data (see `CLIENT IMPORT-SOURCE`).
     import_mode: bool = false => "import-mode", YES_NO;
+}
+
+fn module_names(names: &[u8]) -> Result<(), Reason> {
+    if names.split(u8::is_ascii_whitespace).all(|name| name.is_empty() || Family::named(name).is_some()) {
+        return Ok(());
+    }
+    let known: Vec<&str> = family::all().map(|family| family.module).collect();
+    Err(Reason::new(format!("argument(s) must be among the built-in modules: {}", known.join(", "))))
 }

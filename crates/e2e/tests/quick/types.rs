@@ -1,5 +1,7 @@
 //! What every data type with a descriptor must pass. The commands come from its `Sample`, so a new type needs no line here.
 
+use std::io::Read;
+
 use command::family;
 use e2e::{Connection, Output, Program, Reply, Server, dataset, wait, words};
 use value::ValueType;
@@ -220,6 +222,113 @@ fn a_replica_without_the_type_gets_no_full_sync() {
     }
 }
 
+const VALKEY: &str = "version 9.1.0";
+const REDIS_8: &str = "capa rdb-channel-repl";
+
+fn module_types() -> impl Iterator<Item = &'static ValueType> {
+    family::all().flat_map(|family| family.types).copied()
+}
+
+/// The end of the stream, as arguments of `PSYNC`.
+fn position(server: &Server) -> [String; 2] {
+    [server.info("master_replid"), (number(server, "master_repl_offset") + 1).to_string()]
+}
+
+/// Asks for the stream as another program would. `None` if it is refused a full sync.
+fn resume(server: &Server, program: &str, [id, offset]: &[String; 2]) -> Option<(Connection, String)> {
+    let mut replica = server.connect();
+    replica.expect(&format!("REPLCONF listening-port 1 capa eof {program}"), "OK");
+    let reply = replica.call(&["PSYNC", id, offset]).ok()?;
+    Some((replica, reply.text()))
+}
+
+/// A primary with a backlog, and its replica.
+fn pair(arguments: &[&str]) -> [Server; 2] {
+    let primary = start(arguments);
+    let replica = start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    [primary, replica]
+}
+
+/// Checks that the stream ends inside a command after `SET before`, and that it has nothing of `SET after`.
+#[track_caller]
+fn assert_cut_off(mut replica: Connection) {
+    let mut bytes = Vec::new();
+    replica.reader().read_to_end(&mut bytes).expect("the primary closes the connection");
+    let text = String::from_utf8_lossy(&bytes);
+    assert!(text.contains("before") && !text.contains("after") && !text.ends_with("\r\n"), "{text:?}");
+}
+
+#[test]
+fn the_stream_of_a_replica_without_the_module_ends_before_the_write() {
+    let Some(_) = types() else { return };
+    let ([primary, relay], donor) = (pair(&[]), start(&[]));
+    create(&donor);
+    for (number, of) in module_types().enumerate() {
+        let (key, program) = (key(of), [VALKEY, REDIS_8][number % 2]);
+        let payload = donor.run(&format!("DUMP {key}")).bytes().unwrap().to_vec();
+        let restore = vec![vec![b"RESTORE".to_vec(), key.clone().into_bytes(), b"0".to_vec(), payload]];
+        for (round, writes) in [commands(of.sample.create, &key), restore].into_iter().enumerate() {
+            let starts = [&primary, &relay].map(|server| (server, position(server)));
+            let replicas = starts.each_ref().map(|(server, start)| resume(server, program, start).unwrap().0);
+            let around = |line| commands(&[line], "");
+            succeed(&mut primary.connect(), &[around("SET before 1"), writes, around("SET after 1")].concat());
+            replicas.into_iter().for_each(assert_cut_off);
+            dataset::wait_until_equal(&primary, &relay);
+            for (server, start) in &starts {
+                let line = format!("Disconnecting replica 127.0.0.1:1: it does not announce support for {}", of.plural);
+                server.wait_for_log_count(&line, round + 1);
+                assert!(resume(server, program, start).is_none(), "{}", of.name);
+            }
+            primary.run("FLUSHALL");
+            dataset::wait_until_equal(&primary, &relay);
+            assert!(resume(&primary, program, &starts[0].1).unwrap().1.starts_with("FULLRESYNC"), "{}", of.name);
+        }
+    }
+}
+
+#[test]
+fn a_renamed_write_is_withheld_from_the_backlog() {
+    let Some(_) = types() else { return };
+    let of = module_types().next().unwrap();
+    let mut write = commands(of.sample.create, "k").remove(0);
+    let name = String::from_utf8(std::mem::replace(&mut write[0], b"put".to_vec())).unwrap();
+    let [primary, _replica] = pair(&["--rename-command", &name, "put", "--rename-command", "restore", "revive"]);
+    let mut client = primary.connect();
+    for _ in 0..2 {
+        let start = position(&primary);
+        client.expect("SET before 1", "OK");
+        succeed(&mut client, &[write]);
+        client.expect("SET after 1", "OK");
+        assert_cut_off(resume(&primary, VALKEY, &start).unwrap().0);
+        let payload = client.run("DUMP k").bytes().unwrap().to_vec();
+        write = vec![b"revive".to_vec(), b"copy".to_vec(), b"0".to_vec(), payload];
+    }
+}
+
+#[test]
+fn only_a_replica_with_the_modules_is_synced_or_promoted() {
+    let Some(_) = types() else { return };
+    let [primary, _replica] = pair(&[]);
+    let (mut client, start) = (primary.connect(), position(&primary));
+    create(&primary);
+    let no_history = ["?", "-1"].map(str::to_owned);
+    assert!(resume(&primary, REDIS_8, &no_history).is_none());
+    let connected = resume(&primary, REDIS_8, &position(&primary));
+    let refusal = client.run("FAILOVER TO 127.0.0.1 1 FORCE TIMEOUT 1").to_string();
+    assert!(refusal.contains("target replica 127.0.0.1:1 does not announce support for"), "{refusal}");
+    drop(connected);
+
+    assert!(client.run("CONFIG SET redis-replica-modules other").is_error());
+    let modules = Vec::from_iter(family::all().map(|family| family.module)).join(" ");
+    client.expect(&format!("CONFIG SET redis-replica-modules '{modules}'"), "OK");
+    assert!(resume(&primary, VALKEY, &no_history).is_none());
+    assert!(resume(&primary, REDIS_8, &no_history).is_some());
+    let (mut redis, _) = resume(&primary, REDIS_8, &start).unwrap();
+    client.expect("SET after 1", "OK");
+    while !redis.receive().expect("the stream continues").to_string().contains("after") {}
+}
+
 #[test]
 fn script_rollback() {
     let Some(types) = types() else { return };
@@ -336,6 +445,36 @@ fn both_slot_migrations_and_the_proxy() {
     migration::migrate(&other, &one, one.run("CLUSTER KEYSLOT {t}").integer() as u16, || {});
     change(&proxy);
     assert_eq!((read(&proxy), dataset::digest(&one)), state_after(2));
+}
+
+#[test]
+fn a_value_above_the_request_limits_migrates() {
+    let Some(_) = types() else { return };
+    let limits = ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "1mb", "--rdbcompression", "no"];
+    let [one, other] = [(); 2].map(|()| migration::node(&Program::ours(), &limits));
+    migration::join(&one, &other);
+    let mut client = one.connect();
+    client.expect("JSON.SET k $ []", "OK");
+    for _ in 0..6 {
+        assert!(!client.call(&["JSON.ARRAPPEND", "k", "$", &format!("{:?}", "x".repeat(600_000))]).unwrap().is_error());
+    }
+    let digest = dataset::digest(&one);
+    migration::begin(&one, &other);
+    assert_eq!((migration::outcome(&one), migration::outcome(&other)), (Ok(()), Ok(())));
+    assert_eq!(dataset::digest(&other), digest);
+}
+
+#[test]
+fn a_variance_rule_keeps_its_precision_across_a_load() {
+    let Some(_) = types() else { return };
+    let server = start(&[]);
+    let mut client = server.connect();
+    let lines = ["TS.CREATE s", "TS.CREATE d", "TS.ADD s 0 7", "TS.CREATERULE s d AGGREGATION var.s 10"];
+    succeed(&mut client, &commands(&lines, ""));
+    client.run("TS.MADD s 1 1000000001 s 2 1000000002");
+    dataset::reload(&mut client, "RELOAD");
+    client.run("TS.MADD s 3 1000000003 s 11 1");
+    assert_eq!(client.run("TS.GET d").items()[1].text(), "1");
 }
 
 #[test]

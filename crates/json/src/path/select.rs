@@ -36,6 +36,8 @@ pub struct Match<'a> {
 pub struct Budget {
     steps: usize,
     matches: usize,
+    /// Whether an invalid regular expression in the path is an error. Otherwise it matches nothing.
+    is_strict: bool,
 }
 
 impl Budget {
@@ -43,12 +45,16 @@ impl Budget {
     pub fn new(root: Ref<'_>, path_bytes: usize) -> Self {
         // Every value takes at least a byte.
         let values = root.memory();
-        Budget { steps: BASE_STEPS + values * (16 + path_bytes.min(240)), matches: BASE_MATCHES + values }
+        Budget {
+            steps: BASE_STEPS + values * (16 + path_bytes.min(240)),
+            matches: BASE_MATCHES + values,
+            is_strict: true,
+        }
     }
 
     /// For a command that has succeeded before, on the primary or before a restart.
     pub fn unlimited() -> Self {
-        Budget { steps: usize::MAX, matches: usize::MAX }
+        Budget { steps: usize::MAX, matches: usize::MAX, is_strict: false }
     }
 }
 
@@ -90,6 +96,7 @@ fn locate<'a>(segments: &'a [Segment<'a>], root: Ref<'a>, budget: &mut Budget) -
 enum Halt {
     Enough,
     TooCostly,
+    Regex(Box<regex::Error>),
 }
 
 type Found<'f, 'a> = dyn FnMut(&mut Walk<'a, '_>, Ref<'a>) -> Result<(), Halt> + 'f;
@@ -107,8 +114,7 @@ struct Walk<'a, 'b> {
     budget: &'b mut Budget,
     location: Location,
     nesting: usize,
-    /// `None` for an invalid pattern.
-    regexes: BTreeMap<Vec<u8>, Option<Regex>>,
+    regexes: BTreeMap<Vec<u8>, Result<Regex, regex::Error>>,
 }
 
 impl<'a> Walk<'a, '_> {
@@ -119,7 +125,11 @@ impl<'a> Walk<'a, '_> {
         found: &mut Found<'_, 'a>,
     ) -> Result<(), Error> {
         let mut walk = Walk { root, budget, location: Location::new(), nesting: 0, regexes: BTreeMap::new() };
-        if let Err(Halt::TooCostly) = walk.follow(segments, root, found) { Err(error::TOO_COSTLY) } else { Ok(()) }
+        match walk.follow(segments, root, found) {
+            Ok(()) | Err(Halt::Enough) => Ok(()),
+            Err(Halt::TooCostly) => Err(error::TOO_COSTLY),
+            Err(Halt::Regex(reason)) => Err(error::malformed_regex(&reason)),
+        }
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), Halt> {
@@ -198,8 +208,13 @@ impl<'a> Walk<'a, '_> {
             Test::Not(inner) => Ok(!walk.holds(inner, current)?),
             Test::Exists(query) => Ok(!matches!(walk.query(query, current)?, Term::Nothing)),
             Test::Compare(left, operator, right) => {
-                let (left, right) = (walk.term(left, current)?, walk.term(right, current)?);
-                walk.compare(left, *operator, right)
+                let is_literal = matches!(right, Operand::Literal(_));
+                match (walk.term(left, current)?, walk.term(right, current)?) {
+                    (Term::One(text), Term::One(pattern)) if *operator == Operator::Matches => {
+                        walk.is_match(text, pattern, is_literal)
+                    }
+                    (left, right) => walk.compare(left, *operator, right),
+                }
             }
         })
     }
@@ -237,9 +252,6 @@ impl<'a> Walk<'a, '_> {
 
     fn compare(&mut self, left: Term<'a>, operator: Operator, right: Term<'a>) -> Result<bool, Halt> {
         let order = match (left, right) {
-            (Term::One(text), Term::One(pattern)) if operator == Operator::Matches => {
-                return self.is_match(text, pattern);
-            }
             (Term::One(left), Term::One(right)) => {
                 self.spend(left.memory().min(right.memory()) / 8)?;
                 match (left.view(), right.view()) {
@@ -265,7 +277,8 @@ impl<'a> Walk<'a, '_> {
         })
     }
 
-    fn is_match(&mut self, text: Ref<'a>, pattern: Ref<'a>) -> Result<bool, Halt> {
+    /// An invalid pattern that is not a literal of the path is data, and matches nothing.
+    fn is_match(&mut self, text: Ref<'a>, pattern: Ref<'a>, is_literal: bool) -> Result<bool, Halt> {
         self.spend(text.length() + pattern.length() / 8)?;
         let (View::String(text), View::String(pattern)) = (text.view(), pattern.view()) else { return Ok(false) };
         let pattern = pattern.bytes();
@@ -275,14 +288,13 @@ impl<'a> Walk<'a, '_> {
                 self.regexes.pop_last();
             }
             let regex = RegexBuilder::new(&String::from_utf8_lossy(&pattern)).size_limit(REGEX_BYTES).build();
-            if let Err(regex::Error::CompiledTooBig(_)) = regex {
-                return Err(Halt::TooCostly);
-            }
-            self.regexes.insert(pattern.to_vec(), regex.ok());
+            self.regexes.insert(pattern.to_vec(), regex);
         }
-        Ok(self.regexes[&*pattern]
-            .as_ref()
-            .is_some_and(|regex| regex.is_match(&String::from_utf8_lossy(&text.bytes()))))
+        match &self.regexes[&*pattern] {
+            Ok(regex) => Ok(regex.is_match(&String::from_utf8_lossy(&text.bytes()))),
+            Err(regex::Error::Syntax(_)) if !is_literal || !self.budget.is_strict => Ok(false),
+            Err(reason) => Err(Halt::Regex(Box::new(reason.clone()))),
+        }
     }
 }
 

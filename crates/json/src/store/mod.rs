@@ -33,7 +33,7 @@ pub use self::node::{Large, Link, Node, Ref};
 pub use self::number::Number;
 pub use self::page::{Cursor, Page};
 pub use self::tree::Footprint;
-pub use self::view::{Container, Kind, Numbers, View};
+pub use self::view::{Container, Entries, Kind, Numbers, View};
 
 /// The most arrays and objects that may enclose each other. It bounds every recursion over a document.
 pub const MAX_DEPTH: usize = 128;

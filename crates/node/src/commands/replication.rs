@@ -277,6 +277,11 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
+    let (config, history) = (call.executor.control().config.clone(), server.journal.history().id);
+    let wish = server.replication.with(|state| {
+        state.announce(client.id()).assume_modules(&config);
+        wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
+    });
     let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
     let (resumes_at, mailbox) =
         (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.info.thread].clone());

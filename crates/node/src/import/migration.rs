@@ -7,7 +7,8 @@ use command::binding::Class;
 use command::row::Flags;
 use engine::lease::Taken;
 use resp::args::Args;
-use session::{Client, Waiting};
+use resp::error::Error;
+use session::{Client, Flag, Waiting};
 
 use super::resolve::Step;
 use super::{Event, Refused, Renamed, Resolved, Source};
@@ -57,6 +58,14 @@ pub(crate) fn execute<'a>(
         }
     }
     batch.resolved.steps.len()
+}
+
+/// A client is closed for a malformed request. If it is an import, that is the reason of its failure.
+pub(crate) fn protocol_error(server: &Server, client: &Client, error: &Error) {
+    if client.info.is(Flag::SlotImport) {
+        let reason = format!("Failed to read a command during slot migration: {}", error.text().escape_ascii());
+        server.report_migration(Report::ImportFailed { client: client.id(), reason: &reason });
+    }
 }
 
 /// Consecutive commands of one slot, or any single request.

@@ -47,6 +47,7 @@ pub(crate) fn begin(executor: &mut Executor<'_>, args: &Args<'_>) -> Result<(), 
     let (server, mut request) = (executor.server, parse(args)?);
     let member = if executor.control().gate == Gate::Off { None } else { choose_member(server, request)? };
     request.target = member.as_ref().map(|(host, port)| (host.as_bytes(), i64::from(*port))).or(request.target);
+    request.features = executor.dataset().features();
     let text = server.replication.with(|state| state.begin_failover(request, server.engine.now().0))?;
     server.host.log(LogLevel::Notice, &text);
     if next_step(server) == FailoverStep::Wait {

@@ -184,7 +184,8 @@ fn exceeds(control: &Control, client: &mut Client, used: u64, now: UnixMillis) -
 pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut Client) {
     let queued = client.multi.as_ref().map_or(0, |multi| multi.bytes);
     let used = (client.input.len() + queued) as u64;
-    if used <= control.config.clients.client_query_buffer_limit
+    // A slot migration sends a value of a module as one command, whatever its size.
+    if (used <= control.config.clients.client_query_buffer_limit || client.info.is(Flag::SlotImport))
         && (client.authenticated || used <= UNAUTHENTICATED_INPUT)
     {
         return;

@@ -169,7 +169,7 @@ impl<'s> Worker<'s> {
             let limits = RequestLimits {
                 max_bulk_len: control.config.clients.proto_max_bulk_len,
                 unauthenticated: !client.authenticated,
-                replicated: false,
+                replicated: client.info.is(Flag::SlotImport),
             };
             let most = self.executor.look_ahead(&control, client);
             let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most);
@@ -229,6 +229,7 @@ impl<'s> Worker<'s> {
                 }
                 Stop::Error(e) => {
                     self.executor.tell_protocol_error(client, &e, &input[at..]);
+                    migration::protocol_error(self.executor.server, client, &e);
                     self.executor.note_error(e.code());
                     client.out.error(&e);
                     client.close_after_reply = true;

@@ -1,7 +1,7 @@
 //! Writes the value of a module type; `module.rs` has the layout.
 
 use value::Extension;
-use value::extension::{Pending, Sink, Subject, Writer};
+use value::extension::{Parts, Pending, Sink, Subject, Writer};
 
 use super::{Form, PIECE, Pieces, WHOLE, length};
 use crate::module;
@@ -57,6 +57,11 @@ impl Sink for Fields<'_> {
             }
             self.pieces.offer(self.out).await;
         })
+    }
+
+    fn produced_string<'a>(&'a mut self, parts: &'a mut dyn Parts) -> Pending<'a> {
+        length(self.out, module::STRING);
+        Box::pin(self.form.produced(self.out, parts, self.pieces))
     }
 
     fn pause(&mut self) -> Option<Pending<'_>> {

@@ -10,6 +10,7 @@
 //! Meanwhile `PING` and `GETACK` stay out of the stream, no replica can sync, and `REPLICAOF` is refused. The driver carries out each
 //! step under the global lock, so no write comes between the last acknowledgement and the role change.
 
+use keyspace::RdbFeatures;
 use resp::error::{self, Error};
 
 use super::State;
@@ -23,6 +24,8 @@ pub struct FailoverRequest<'a> {
     pub timeout_ms: Option<i64>,
     /// `FORCE`.
     pub force: bool,
+    /// What the dataset holds, and so the target must be able to store.
+    pub features: RdbFeatures,
 }
 
 /// What a failover needs next.
@@ -76,6 +79,13 @@ impl State {
             }
             target = Some((replica.ip(), replica.announced().port));
             text = log_text::failover::requested(&replica.name());
+        }
+        let candidates =
+            self.replicas.iter().filter(|it| target.as_ref().is_none_or(|to| *to == (it.ip(), it.announced().port)));
+        let lacking: Option<Vec<_>> =
+            candidates.map(|it| Some((it, it.announced().lacks_module(request.features)?))).collect();
+        if let Some([(replica, values), ..]) = lacking.as_deref() {
+            return Err(error::replication::failover_without_type(&replica.name(), values));
         }
         let deadline = request.timeout_ms.map(|timeout| now.saturating_add(timeout));
         self.failover = Some(Failover { target, deadline, force: request.force, is_handing_over: false });

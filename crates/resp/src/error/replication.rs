@@ -69,6 +69,9 @@ pub const FAILOVER_FORCE: Error =
     Error::fixed("ERR FAILOVER with force option requires both a timeout and target HOST and IP.");
 pub const FAILOVER_TARGET: Error = Error::fixed("ERR FAILOVER target HOST and PORT is not a replica.");
 pub const FAILOVER_OFFLINE: Error = Error::fixed("ERR FAILOVER target replica is not online.");
+pub fn failover_without_type(replica: &str, values: &str) -> Error {
+    formatted(format_args!("ERR FAILOVER target replica {replica} does not announce support for {values}."))
+}
 pub const FAILOVER_IN_CLUSTER: Error =
     Error::fixed("ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.");
 

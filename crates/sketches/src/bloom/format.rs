@@ -13,6 +13,7 @@ use structures::packed::size_class;
 use value::extension::{Format, Invalid, Reader, Sample, SitePolicy, SizeCommand, ValueType, Writer, loader};
 
 use super::chain::{Chain, Hashes, Layer};
+use crate::error::bloom;
 use crate::filter::{Array, Filter, Insertion, Shape, save_array, take};
 
 /// The Bloom filter type.
@@ -94,7 +95,11 @@ impl Shape for Chain {
     }
 
     fn grown(&self, _obey: bool) -> Result<Option<Self>, Error> {
-        Ok(self.extended().filter(|chain| chain.layers.len() as u64 <= MOST_LAYERS))
+        let is_last = |layer: &Layer| layer.error_rate / 2.0 == 0.0 || self.layers.len() as u64 == MOST_LAYERS;
+        if self.scales && self.layers.last().is_some_and(is_last) {
+            return Err(bloom::MOST_EXPANSIONS);
+        }
+        Ok(self.extended())
     }
 
     fn contains(&self, arrays: &[Array], item: &[u8]) -> bool {

@@ -77,3 +77,13 @@ fn a_t_digest_refuses_more_observations_than_it_can_count() {
     let payload = dump(&mut s, "k");
     assert_eq!(restore(&mut s, "k", &payload), "OK");
 }
+
+#[test]
+fn a_bloom_filter_stops_growing_at_the_smallest_error_rate() {
+    let mut s = keyspace();
+    s.run("BF.RESERVE k 1e-320 1 EXPANSION 1");
+    let refused = (0..20).map(|item| s.run(&format!("BF.ADD k {item}"))).find(|reply| reply.starts_with('-'));
+    assert!(refused.as_ref().is_some_and(|reply| reply.contains("cannot have more sub-filters")), "{refused:?}");
+    let payload = dump(&mut s, "k");
+    assert_eq!(restore(&mut s, "k", &payload), "OK");
+}

@@ -34,12 +34,22 @@ impl<'a> Subject<'a> {
     }
 }
 
+/// A string that is produced part by part, and never exists as a whole. Its length is stored first, so it is produced twice.
+pub trait Parts: Send {
+    /// The next part, of at most about a megabyte.
+    fn next_part(&mut self) -> Option<&[u8]>;
+
+    /// Starts again with the first part.
+    fn rewind(&mut self);
+}
+
 /// Where a [`Writer`] puts the fields. Its methods are those of the writer.
 pub trait Sink: Send {
     fn unsigned(&mut self, number: u64);
     fn double(&mut self, number: f64);
     fn string(&mut self, bytes: &[u8], compress: bool);
     fn long_string<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a>;
+    fn produced_string<'a>(&'a mut self, parts: &'a mut dyn Parts) -> Pending<'a>;
     /// The end of the step, if enough has been written.
     fn pause(&mut self) -> Option<Pending<'_>>;
 }
@@ -80,6 +90,11 @@ impl<'a> Writer<'a> {
     /// Writes one string of any length, the concatenation of `parts`, in steps.
     pub async fn long_string(&mut self, parts: &[&[u8]]) {
         self.sink.long_string(parts).await;
+    }
+
+    /// Writes one string of any length, in steps, with only one part of it in memory.
+    pub async fn produced_string(&mut self, parts: &mut dyn Parts) {
+        self.sink.produced_string(parts).await;
     }
 
     /// Ends the step if enough has been written. Call it in every loop over elements; it is cheap.

@@ -14,5 +14,5 @@ mod fields;
 mod object;
 
 pub use self::descriptor::{Format, Sample, SitePolicy, SizeCommand, ValueType, register, types};
-pub use self::fields::{Field, Inbox, Invalid, Loading, Pending, Reader, Sink, Subject, Writer, loader};
+pub use self::fields::{Field, Inbox, Invalid, Loading, Parts, Pending, Reader, Sink, Subject, Writer, loader};
 pub use self::object::{DataType, Extension};

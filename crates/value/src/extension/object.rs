@@ -8,7 +8,7 @@ use structures::defrag::Defrag;
 use structures::packed::size_class;
 use structures::undo::Record;
 
-use super::{Invalid, Pending, Reader, Sink, Subject, ValueType, Writer};
+use super::{Invalid, Parts, Pending, Reader, Sink, Subject, ValueType, Writer};
 use crate::digest::Digest;
 
 /// A value of a type that has a descriptor.
@@ -95,6 +95,11 @@ impl Sink for Digest {
 
     fn long_string<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a> {
         self.mix_parts(parts);
+        Box::pin(async {})
+    }
+
+    fn produced_string<'a>(&'a mut self, parts: &'a mut dyn Parts) -> Pending<'a> {
+        self.mix_produced(parts);
         Box::pin(async {})
     }
 
