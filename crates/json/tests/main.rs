@@ -167,11 +167,13 @@ fn saving_a_large_document_holds_only_a_part_of_its_text() {
     assert_eq!(keyspace.call(&[&b"RESTORE"[..], b"copy", b"0", payload]), "OK");
     assert!(keyspace.raw(&["JSON.GET", "copy"]).ends_with(format!("\n{text}\r\n").as_bytes()));
 
-    let value = keyspace.look(|space| {
+    let document = keyspace.look(|space| {
         let key = space.key(b"k");
-        space.find_to_write(&key).and_then(|view| view.value().cloned())
+        match space.find_to_write(&key).map(|view| view.payload()) {
+            Some(structures::entry::Payload::Value(value::Value::Extension(document))) => document.clone(),
+            _ => panic!("no document"),
+        }
     });
-    let Some(value::Value::Extension(document)) = value else { panic!("no document") };
     let before = ALLOCATED.get();
     document.digest(&mut Default::default());
     assert!(ALLOCATED.get() - before < text.len() / 4, "{} bytes", ALLOCATED.get() - before);

@@ -26,6 +26,8 @@ use crate::turn::Turn;
 const CLAIM_MS: i64 = 2000;
 /// The argument of `CLUSTER SYNCSLOTS CAPA` that a Rubellite target answers and Valkey ignores.
 pub const CAPABILITY: &str = "rubellite";
+/// A further argument, which asks the target to append the capabilities of its data types to that answer. Earlier releases ignore it.
+pub const TYPES_CAPABILITY: &str = "data-types";
 
 const CONNECTION_LOST: &str =
     "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information.";
@@ -36,6 +38,8 @@ pub(super) struct Export {
     pub target: NodeId,
     link: Option<Link>,
     to_valkey: bool,
+    /// The capabilities of the data types that the target has declared.
+    types: Vec<String>,
     throttle: Throttle,
     pause: Pause,
     /// When the pause times out.
@@ -63,7 +67,17 @@ struct Doubt {
 impl Export {
     pub fn new(target: NodeId, link: Option<Link>) -> Export {
         let (throttle, pause) = (Throttle::new(), Pause::Draining);
-        Export { target, link, to_valkey: true, throttle, pause, deadline: 0, is_overdue: false, doubt: None }
+        Export {
+            target,
+            link,
+            to_valkey: true,
+            types: Vec::new(),
+            throttle,
+            pause,
+            deadline: 0,
+            is_overdue: false,
+            doubt: None,
+        }
     }
 
     /// An export that an earlier primary of this shard, or this node before a restart, has granted.
@@ -179,7 +193,7 @@ impl Cluster {
         let Some(link) = &export.link else { return };
         let import =
             OpenImport { name: job.name, source: Some(self.my_id()), ranges: job.ranges.clone(), is_complete: false };
-        link.send(t, job::encode(&["CLUSTER", "SYNCSLOTS", "CAPA", CAPABILITY]));
+        link.send(t, job::encode(&["CLUSTER", "SYNCSLOTS", "CAPA", CAPABILITY, TYPES_CAPABILITY]));
         link.send(t, job::encode(&Record::Establish(import).command()));
         job.enter(t, JobState::ReadingEstablishResponse);
     }
@@ -194,6 +208,7 @@ impl Cluster {
     ) -> Result<(), String> {
         let error = reply.as_error().map(String::from_utf8_lossy);
         let word = reply.as_array().and_then(|words| words.get(2)?.as_str()).map(str::to_ascii_uppercase);
+        let mut status = reply.as_str().unwrap_or_default().split(' ');
         match (job.state, error, word.as_deref()) {
             (JobState::ReadingAuthResponse, Some(error), _) => {
                 return Err(format!("Failed to AUTH to target node: -{error}"));
@@ -202,8 +217,8 @@ impl Cluster {
             (JobState::ReadingEstablishResponse, Some(error), _) => {
                 return Err(format!("Received error during handshake to target: -{error}"));
             }
-            (JobState::ReadingEstablishResponse, None, _) if reply.as_str() == Some(CAPABILITY) => {
-                export.to_valkey = false;
+            (JobState::ReadingEstablishResponse, None, _) if status.next() == Some(CAPABILITY) => {
+                (export.to_valkey, export.types) = (false, status.map(str::to_owned).collect());
             }
             (JobState::ReadingEstablishResponse, None, _) if reply.is_ok() => {
                 job.last_ack = t.now;
@@ -214,6 +229,7 @@ impl Cluster {
                         link: link.id,
                         slots: job.ranges.slots().clone(),
                         to_valkey: export.to_valkey,
+                        types: export.types.clone(),
                     });
                 }
                 job.enter(t, JobState::Snapshotting);

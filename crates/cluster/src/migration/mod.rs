@@ -40,7 +40,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use newtypes::{SlotSet, UnixMillis};
 
-pub use self::export::CAPABILITY;
+pub use self::export::{CAPABILITY, TYPES_CAPABILITY};
 pub use self::handover::Handover;
 pub(crate) use self::handover::Handovers;
 use self::job::{Job, Side};
@@ -85,7 +85,7 @@ pub enum Task {
     /// Close the connection and end its export. No report follows.
     Close { link: LinkId },
     /// Send the keys of these slots, report [`Report::SnapshotQueued`], and keep sending their changes.
-    Export { link: LinkId, slots: SlotSet, to_valkey: bool },
+    Export { link: LinkId, slots: SlotSet, to_valkey: bool, types: Vec<String> },
     /// Writes to the exported slots are paused: send the remaining changes and no later ones, then report [`Report::Drained`].
     Drain { link: LinkId },
     /// Report [`Report::Replicated`] once every replica that could be promoted has the journal up to its present end. With

@@ -120,7 +120,7 @@ impl Net {
                 self.connections[id].queues[1].push_back(Some(bytes.to_vec()));
             }
             Task::Close { link } => self.close_end(find(self, link), 0),
-            Task::Export { link, slots, to_valkey } => {
+            Task::Export { link, slots, to_valkey, .. } => {
                 assert!(!to_valkey);
                 let id = find(self, link);
                 for (slot, value) in &self.nodes[at].server.keys {
@@ -235,7 +235,7 @@ impl Net {
                 jobs.iter()
                     .for_each(|job| reply.raw(&command(&["name", job.name.as_str(), "state", job.state.name()])));
             }
-            (_, [_, _, b"CAPA", _]) => reply.status(CAPABILITY),
+            (_, [_, _, b"CAPA", ..]) => reply.status(CAPABILITY),
             (_, [_, _, b"ESTABLISH", rest @ ..]) => {
                 match self.ask(at, |cluster, now, out| cluster.establish_import(now, client, rest, out)) {
                     Ok(()) => reply.ok(),

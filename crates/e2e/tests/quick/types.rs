@@ -448,6 +448,15 @@ fn both_slot_migrations_and_the_proxy() {
 }
 
 #[test]
+fn a_migration_target_declares_its_types_only_if_asked() {
+    let Some(types) = types() else { return };
+    let node = migration::node(&Program::ours(), &[]);
+    assert_eq!(node.run("CLUSTER SYNCSLOTS CAPA rubellite").text(), "rubellite");
+    let answer = node.run("CLUSTER SYNCSLOTS CAPA rubellite data-types").text();
+    assert!(types.iter().all(|of| answer.split(' ').any(|word| word == of.capability)), "{answer}");
+}
+
+#[test]
 fn a_value_above_the_request_limits_migrates() {
     let Some(_) = types() else { return };
     let limits = ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "1mb", "--rdbcompression", "no"];

@@ -77,10 +77,14 @@ impl Outgoing {
         link: LinkId,
         slots: SlotSet,
         to_valkey: bool,
+        types: &[String],
         info: ClientInfo,
     ) -> Result<Outgoing, String> {
         let server = executor.server;
         let mut filter = SlotFilter::new(slots.clone());
+        for of in command::family::all().flat_map(|family| family.types) {
+            filter.refused_types |= RdbFeatures::of_type(of).when(!types.iter().any(|known| known == of.capability));
+        }
         if to_valkey {
             filter.refused_types = RdbFeatures::EXTENSIONS;
             filter.accepts = Arc::new(valkey_accepts);

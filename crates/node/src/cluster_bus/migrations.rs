@@ -20,6 +20,7 @@ pub(super) struct Requested {
     pub link: LinkId,
     pub slots: SlotSet,
     pub to_valkey: bool,
+    pub types: Vec<String>,
     pub info: ClientInfo,
 }
 
@@ -36,8 +37,8 @@ pub(super) struct Migrations {
 impl Migrations {
     /// The executor holds the global lock.
     pub fn begin_exports(&mut self, executor: &mut Executor<'_>) {
-        for Requested { link, slots, to_valkey, info } in self.requested.drain(..) {
-            match Outgoing::begin(executor, link, slots, to_valkey, info) {
+        for Requested { link, slots, to_valkey, types, info } in self.requested.drain(..) {
+            match Outgoing::begin(executor, link, slots, to_valkey, &types, info) {
                 Ok(export) => drop(self.exports.insert(link, export)),
                 Err(reason) => executor.server.report_migration(Report::ExportFailed { link, reason: &reason }),
             }

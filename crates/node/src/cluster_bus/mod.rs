@@ -192,11 +192,11 @@ impl Bus {
                 self.migrations.end_export(server, link);
                 self.close(link, wire);
             }
-            Task::Export { link, slots, to_valkey } => {
+            Task::Export { link, slots, to_valkey, types } => {
                 let id = server.clients.next_id();
                 let mut info = ClientInfo::new(id, 0, -1, server.engine.now().0);
                 info.addr = self.tokens.get(&link).and_then(|token| self.links.get(token)).map(|link| link.peer);
-                self.migrations.requested.push(Requested { link, slots, to_valkey, info });
+                self.migrations.requested.push(Requested { link, slots, to_valkey, types, info });
             }
             Task::Drain { link } => {
                 self.migrations.exports.get_mut(&link).into_iter().for_each(export::Outgoing::drain)

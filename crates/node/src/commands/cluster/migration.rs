@@ -1,6 +1,6 @@
 //! The commands of atomic slot migration. The protocol is in `cluster::migration`.
 
-use ::cluster::{CAPABILITY, JobInfo, Record, Report, Slot, SlotSet};
+use ::cluster::{CAPABILITY, JobInfo, Record, Report, Slot, SlotSet, TYPES_CAPABILITY};
 use resp::error;
 use resp::reply::Reply;
 use session::Flag;
@@ -73,6 +73,12 @@ pub(super) fn syncslots(call: &mut Call<'_, '_>) -> Done {
             call.client.out.ok();
         }
         // Valkey does not reply, which is how a source tells the two apart.
+        "CAPA" if words.contains(&TYPES_CAPABILITY.as_bytes()) => {
+            let mut answer = vec![CAPABILITY];
+            answer.extend(value::extension::types().iter().map(|of| of.capability));
+            answer.dedup();
+            call.client.out.status(&answer.join(" "))
+        }
         "CAPA" if words.contains(&CAPABILITY.as_bytes()) || call.executor.in_exec() => {
             call.client.out.status(CAPABILITY)
         }
