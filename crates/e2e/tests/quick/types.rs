@@ -314,6 +314,7 @@ fn only_a_replica_with_the_modules_is_synced_or_promoted() {
     create(&primary);
     let no_history = ["?", "-1"].map(str::to_owned);
     assert!(resume(&primary, REDIS_8, &no_history).is_none());
+    primary.wait_for_info("connected_slaves", "1");
     let connected = resume(&primary, REDIS_8, &position(&primary));
     let refusal = client.run("FAILOVER TO 127.0.0.1 1 FORCE TIMEOUT 1").to_string();
     assert!(refusal.contains("target replica 127.0.0.1:1 does not announce support for"), "{refusal}");
