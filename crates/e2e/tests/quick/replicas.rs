@@ -9,8 +9,8 @@ use e2e::{Program, Proxy, Server, wait};
 
 const ID: &str = "0123456789012345678901234567890123456789";
 
-/// A key `points` of a module's type, as Redis 8 writes a document.
-const FOREIGN: &[u8] = b"\x07\x06points\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03";
+/// A key `points` of a module type that Rubellite does not have.
+const FOREIGN: &[u8] = b"\x07\x06points\x81\x82\xb6\xa9\x85\xd6\x9d\x68\x03";
 
 /// A primary that says what the test wants: its copy holds `keys`, and `stream` comes behind it. It tells what it is asked.
 struct Pretender {

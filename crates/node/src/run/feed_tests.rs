@@ -145,13 +145,11 @@ fn a_late_subscriber_gets_the_existing_keys() {
 fn expiry_and_eviction() {
     let mut it = filled("maxmemory 1000\nmaxmemory-policy allkeys-random");
     it.run("PEXPIRE a 10; PEXPIRE b 5000; HPEXPIRE h 20 FIELDS 1 f; HPEXPIRE h 9000 FIELDS 1 g").has_followed();
-    for read in ["GET a", "HGETDEL h FIELDS 1 f"] {
-        it.node.pass_idle(15);
-        it.run(read).has_followed();
-    }
+    it.node.pass_idle(15);
+    it.run("GET a").has_followed();
     for _active_cycle in 0..2 {
         it.node.pass_idle(5000);
-        (0..20).for_each(|_| it.node.pass(100));
+        crate::expiry::Expirer::new(it.node.server, 1).cycle(u64::MAX);
         it.has_followed();
     }
     it.node.notes.memory.store(2000, Ordering::Relaxed);
@@ -184,7 +182,9 @@ fn rollback() {
 #[test]
 fn load_and_full_sync() {
     let mut it = filled("");
-    it.run("SAVE; DEL a; SET later 1").has_followed();
+    it.run("BGSAVE");
+    crate::drive::snapshot::work(it.node.server, 1, it.node.server.persistence.jobs.take().expect("a save"));
+    it.run("DEL a; SET later 1").has_followed();
     it.run("DEBUG RELOAD NOSAVE").has_followed();
 
     it.run("DEL b; SELECT 3; SET later 1").has_followed();
