@@ -16,7 +16,8 @@ pub const PROTECTED_MODE: Error = Error::fixed(
      file, and setting the protected mode option to 'no', and then restarting the server. 3) If you started the \
      server manually just for testing, restart it with the '--protected-mode no' option. 4) Set up an authentication \
      password for the default user. NOTE: You only need to do one of the above things in order for the server to \
-     start accepting connections from the outside.",
+     start accepting connections from the outside. In a container, add '--requirepass <password>' or \
+     '--protected-mode no' to the container's arguments.",
 );
 
 // --- HELLO
