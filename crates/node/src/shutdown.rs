@@ -102,11 +102,6 @@ pub fn again(server: &Server) -> Option<Duration> {
     server.life.shutdown.progress()?.wish.again
 }
 
-/// Whether a shutdown has been requested and has neither failed nor been aborted.
-pub fn is_under_way(server: &Server) -> bool {
-    server.life.shutdown.progress().is_some_and(|it| !matches!(it.stage, Stage::Failed | Stage::Aborted))
-}
-
 /// How long an end under way will wait for replicas yet, in ms.
 pub fn left(server: &Server) -> Option<i64> {
     match server.life.shutdown.progress()?.stage {

@@ -128,6 +128,10 @@ pub struct Link {
     /// The scripts that were loaded through it, since this many `SCRIPT FLUSH` commands.
     pub scripts: BTreeSet<Sha>,
     pub script_flushes: u64,
+    /// How many of those loads are unanswered.
+    pub script_loads: u32,
+    /// The error with which the server has refused a load for now, such as `LOADING`.
+    pub script_refusal: Option<Vec<u8>>,
     /// Of a list waiter: its clients, in order of arrival.
     pub sleepers: VecDeque<Key>,
     /// Of a stalled link: its replacement, and when that was opened.
@@ -166,6 +170,8 @@ impl Link {
             subscriptions: Subscriptions::default(),
             scripts: BTreeSet::new(),
             script_flushes: 0,
+            script_loads: 0,
+            script_refusal: None,
             sleepers: VecDeque::new(),
             spare: None,
             active_at: now,

@@ -14,7 +14,7 @@
 
 use command::family::{self, Family};
 use command::row::{Flags, Row};
-use journal::record::RecordKind;
+use journal::RecordKind;
 use keyspace::RdbFeatures;
 use value::ValueType;
 

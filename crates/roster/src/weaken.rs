@@ -25,12 +25,14 @@ pub enum Rule {
     Unique,
     /// Rule 11: a leader replaces lost witnesses without asking the members.
     Reseat,
+    /// The read lease that the witnesses give never expires.
+    WitnessLease,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 10] = [
+    pub const NUMBERED: [(u8, Rule); 11] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -41,6 +43,7 @@ impl Rule {
         (9, Rule::Compare),
         (10, Rule::Unique),
         (11, Rule::Reseat),
+        (12, Rule::WitnessLease),
     ];
 }
 

@@ -133,6 +133,10 @@ impl Sentinel {
         }
         if wrong_password {
             self.auth_failed(id, text, out);
+            // Only a new connection logs in again, and the server's password may have changed since.
+            if self.link(id).age(ConnKind::Commands, now).is_some_and(|age| age >= self.periods.ping) {
+                self.reopen(id, out);
+            }
         } else if serves {
             self.auth_succeeded(id, out);
             if now - sent > SLOW_PONG && self.instance(id).is_primary() && self.instance(id).info_asked.is_none() {

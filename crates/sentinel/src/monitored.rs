@@ -17,7 +17,7 @@
 //!
 //! Redis accepts writes at once, and loses them when a Sentinel turns it into a replica about ten seconds later.
 //!
-//! Times are Unix ms.
+//! Times are milliseconds on the monotonic clock.
 
 mod memory;
 mod trust;
@@ -83,8 +83,6 @@ pub enum Contact {
 pub struct Monitored {
     memory: Memory,
     trust: Trust,
-    /// When the latest hello arrived. After the clock was set back, that is not the latest time that `memory` has.
-    last_hello: Option<i64>,
     origin: Origin,
     /// When this process began to serve as a primary that no command has confirmed.
     started: Option<i64>,
@@ -167,7 +165,7 @@ impl Monitored {
 
     /// A Sentinel has published a hello over this route.
     pub fn sentinel_seen(&mut self, now: i64, hello: &Hello<'_>, route: Option<(IpAddr, SocketAddr)>) {
-        let last = self.last_hello.replace(now).unwrap_or(now);
+        let last = self.memory.last_heard().unwrap_or(now);
         self.trust.note_hello(now - last);
         self.memory.note_watcher(hello.runid, Watcher { heard: now, route });
     }
@@ -222,9 +220,9 @@ impl Monitored {
         }
     }
 
-    /// The process has not run since `last`. Returns true if that starts a wait for the Sentinels.
-    pub fn stalled(&mut self, now: i64, last: i64) -> bool {
-        self.memory.wait_after_stall(now, last)
+    /// The process has stalled. All reports of one stall have the same `stall`. Returns true if that starts a wait for the Sentinels.
+    pub fn stalled(&mut self, now: i64, stall: i64) -> bool {
+        self.memory.wait_after_stall(now, stall)
     }
 
     /// Whether a stall of the process would make writes wait.

@@ -33,6 +33,19 @@ fn a_wrong_password_is_reported_and_never_a_death() {
 }
 
 #[test]
+fn a_refused_password_is_tried_again() {
+    let mut it = settled(1);
+    let begin = it.now;
+    (1..=3).for_each(|number| it.server(number).password = Some(b"other".to_vec()));
+    assert!(it.sentinel(0, "set mymaster auth-pass secret").is_ok());
+    it.run(5_000);
+    assert!(it.heard(0, "+auth-error", begin).is_some(), "{}", it.story());
+    (1..=3).for_each(|number| it.server(number).password = Some(b"secret".to_vec()));
+    it.run(5_000);
+    assert_eq!(it.field(0, "mymaster", "flags").as_deref(), Some("master"));
+}
+
+#[test]
 fn while_passwords_rotate_both_open() {
     let file = format!("{FILE}sentinel auth-pass mymaster old\n");
     let mut it = Universe::new(1, &file.replace("6379 2", "6379 1"), 2).with_servers(1);

@@ -239,6 +239,12 @@ impl Cluster<'_> {
             Ok(reply) => reply.as_bytes().unwrap_or_default().to_vec(),
             // A server that does not know functions has none.
             Err(refusal) if refusal.text().starts_with("ERR unknown command") => return Ok(()),
+            // The node is loading or cannot serve. It may have functions, which the new one would lack.
+            Err(refusal) if !refusal.text().starts_with("ERR") && !refusal.text().starts_with("NOPERM") => {
+                let (source, why) = (self.address(from), refusal.text());
+                return manager
+                    .fail(&format!("[ERR] The node was not added. {source} cannot send its functions: {why}\n"));
+            }
             Err(refusal) => {
                 return manager.info(&format!(
                     ">>> Failed retrieving Functions from the cluster, skip this step as {} version do not support function \

@@ -146,6 +146,16 @@ fn too_few_copies_leave_committed_data_readable() {
 }
 
 #[test]
+fn too_few_copies_leave_the_keys_countable() {
+    let (primary, replica) = pair(HASTY);
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    wait::until("a commit", || primary.connect().call(&["SET", "committed", "1"]).is_ok_and(|reply| !reply.is_error()));
+    replica.signal("STOP");
+    primary.wait_for_info("serving_reason", "too-few-copies");
+    primary.connect().expect("DBSIZE", "(integer) 1");
+}
+
+#[test]
 fn without_witnesses_nothing_is_acknowledged_until_forced() {
     let primary = Server::start(&[MODE, HASTY].concat());
     primary.wait_for_info("durability_reason", "too-few-witnesses");

@@ -100,7 +100,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
-                let counts = server.replication.with(|state| state.replica(client).is_some_and(|it| !it.is_ending()));
+                let is_stopping = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
+                let counts = server.replication.with(|state| {
+                    state.set_stopping(client, is_stopping);
+                    state.replica(client).is_some_and(|it| !it.is_ending())
+                });
                 if let (true, Some(offset)) = (counts, number) {
                     if args.at(args.len() - 2).eq_ignore_ascii_case(b"durability")
                         && let Ok(ack) = super::durability::parse(args.at(args.len() - 1))
@@ -376,7 +380,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
             change_role(call.executor, Role::Primary);
             server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
         } else if !control.is_replica() {
-            server.watched.with(|monitored| monitored.role_confirmed(server.engine.now().0));
+            server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
             server.watched.stop_heartbeat();
             call.executor.observe(authority::Evidence::RoleConfirmed);
         }
@@ -396,7 +400,7 @@ fn replicaof(call: &mut Call<'_, '_>) -> Done {
         let is_up = matches!(&control.role, Role::Replica { online: true, .. });
         server.replication.with(|state| state.set_retry_now(!is_up));
         if !is_up {
-            server.watched.with(|monitored| monitored.order_repeated(server.engine.now().0));
+            server.watched.with(|monitored| monitored.order_repeated(server.sentinel_time()));
             watched::note_order(server, &call.client.info);
         }
         call.client.out.status("OK Already connected to specified master");

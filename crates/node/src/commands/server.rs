@@ -36,8 +36,9 @@ fn dbsize(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     call.executor.lease.publish_counts();
     call.client.out.length(server.engine.keys(call.client.db));
-    // What it tells has to be as durable as what a read tells.
-    call.executor.hold(server.journal.end().0);
+    // The count must be as durable as the reply to any read.
+    let last_write = call.executor.last_write();
+    call.executor.hold(last_write);
     Ok(())
 }
 

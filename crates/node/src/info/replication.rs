@@ -9,7 +9,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let is_outside =
         server.durability.with(|it, _| it.member.roster().is_some() && !it.member.is_member()) == Some(true);
     let (verdict, lease_ms) = (server.verdict(&control), server.lease_left_ms(&control));
-    let is_stopping = crate::shutdown::is_under_way(server);
+    let is_stopping = server.life.shutdown.is_under_way();
     let put = &mut |name: &str, value: String| match name {
         "slave_priority" if is_outside || is_stopping => page.field(name, 0u64),
         _ => page.field(name, value),

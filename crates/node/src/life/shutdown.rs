@@ -90,6 +90,11 @@ impl Shutdown {
         is_new
     }
 
+    /// Whether a shutdown has been requested and has neither failed nor been aborted.
+    pub fn is_under_way(&self) -> bool {
+        self.progress().is_some_and(|it| !matches!(it.stage, Stage::Failed | Stage::Aborted))
+    }
+
     pub(crate) fn progress(&self) -> Option<Progress> {
         self.0.lock().as_ref().map(|(progress, _)| *progress)
     }

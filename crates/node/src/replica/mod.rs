@@ -181,6 +181,10 @@ impl Local for Applier<'_> {
         self.server.is_over()
     }
 
+    fn is_stopping(&self) -> bool {
+        self.server.life.shutdown.is_under_way()
+    }
+
     fn is_empty(&self) -> bool {
         self.server.engine.counts().is_empty()
     }

@@ -74,7 +74,7 @@ impl Check {
 
     /// Judges the replies to the probes. A reply is `None` if the primary refused the command.
     pub fn probed(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let now = server.engine.now().0;
+        let now = server.sentinel_time();
         match (&*self, replies.first()) {
             (Check::None, _) => Ok(()),
             (Check::Sentinel, Some(Some(info))) => {
@@ -94,7 +94,7 @@ impl Check {
             Check::None => Ok(()),
             Check::Cluster => sync_checks::verify_full_sync(server, offset.0).map_err(untrusted),
             Check::Sentinel => {
-                let (now, own) = (server.engine.now().0, own(server));
+                let (now, own) = (server.sentinel_time(), own(server));
                 server.watched.with(|monitored| monitored.judge_position(now, own, id, offset)).map_err(refused)
             }
         }
@@ -102,13 +102,14 @@ impl Check {
 }
 
 fn own(server: &Server) -> Own {
+    let fresh_until = server.replication.with(|state| state.link().fresh_until);
     Own {
         history: server.journal.history(),
         end: server.journal.end().0,
         // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
         ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
         keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
-        fresh_until: server.replication.with(|state| state.link().fresh_until),
+        age_ms: (fresh_until != 0).then(|| server.engine.now().0 - fresh_until),
         is_electable: server.control.load().config.replication.replica_priority != 0,
     }
 }

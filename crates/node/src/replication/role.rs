@@ -28,8 +28,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         super::gate::abandon_replies(server);
     }
     server.host.role_changed(!promoted);
-    let now = server.engine.now().0;
-    server.watched.with(|monitored| monitored.role_changed(now));
+    server.watched.with(|monitored| monitored.role_changed(server.sentinel_time()));
     server.watched.stop_heartbeat();
     if role == Role::Primary {
         let old = server.journal.history().id;

@@ -19,14 +19,14 @@ const HEARTBEAT_MS: i64 = 200;
 
 /// A replica reports that it has data which this primary lacks.
 pub(crate) fn claim(server: &Server) {
-    if server.watched.with(|monitored| monitored.claim(server.engine.now().0)) {
+    if server.watched.with(|monitored| monitored.claim(server.sentinel_time())) {
         server.host.log(LogLevel::Warning, log_text::start::STALE);
     }
 }
 
 /// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself.
 pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)>) -> bool {
-    let (now, history) = (server.engine.now().0, server.journal.history());
+    let (now, history) = (server.sentinel_time(), server.journal.history());
     let admission = server.watched.with(|it| it.admits_sync(now, history, position, || server.has_sentinel_client()));
     if admission == Admission::Claim {
         claim(server);
@@ -55,7 +55,7 @@ fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
     let server = executor.server;
     if now - last >= STALL_MS {
         // Every thread comes here until writes are held. The first one starts the wait.
-        if server.watched.with(|monitored| monitored.stalled(now, last)) {
+        if server.watched.with(|monitored| monitored.stalled(server.sentinel_time(), last)) {
             server.host.log(LogLevel::Warning, &log_text::start::stalled(now - last));
         }
         if !executor.present().authority.awaits_confirmation() {
@@ -70,9 +70,9 @@ fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
 }
 
 /// Ten times a second: informs the authority, and keeps the file up to date.
-pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
-    check_stall(executor, now);
-    let (server, control, now) = (executor.server, executor.control(), now.0);
+pub(crate) fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
+    check_stall(executor, wall_time);
+    let (server, control, now) = (executor.server, executor.control(), executor.server.sentinel_time());
     if control.loading {
         return;
     }
@@ -80,7 +80,7 @@ pub(crate) fn tick(executor: &mut Executor<'_>, now: UnixMillis) {
     let decided = server.watched.with(|monitored| {
         let verdict = monitored.tick(now, control.is_replica(), control.authority.awaits_confirmation())?;
         match monitored.watches_for_stalls(now) {
-            true => server.watched.beat(0, now),
+            true => server.watched.beat(0, wall_time.0),
             false => server.watched.stop_heartbeat(),
         }
         Some((verdict, (verdict == Verdict::Open).then(|| monitored.unwritten(now, file_name(&control))).flatten()))

@@ -261,13 +261,18 @@ pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
             client.watch.is_some() || multi.queue.iter().any(|queued| reveals_data(server.registry.row(queued.row)))
         }
         Some(_) => false,
-        // `add-node` gives a node its functions before it joins, and so before it can have witnesses.
-        None if row.fullname.starts_with("function|")
-            && server.cluster.as_ref().is_some_and(|it| it.view().nodes().len() == 1) =>
-        {
-            false
-        }
+        None if row.fullname.starts_with("function|") && is_copying_functions(server, row) => false,
         None => reveals_data(row),
+    }
+}
+
+/// `add-node` copies the functions to a node before it joins, and so before it can have witnesses. It reads them from a cluster that
+/// may be too small to have had any.
+fn is_copying_functions(server: &Server, row: &Row) -> bool {
+    match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
+        Some(1) => true,
+        Some(2) if !row.has(Flags::WRITE) => server.durability.with(|it, _| it.member.roster().is_none()) == Some(true),
+        _ => false,
     }
 }
 

@@ -56,6 +56,11 @@ impl Executor<'_> {
         self.flush_up_to(offset);
     }
 
+    /// The offset of the last write to the locked shards. Unlike the end of the journal, heartbeats do not move it.
+    pub(crate) fn last_write(&mut self) -> u64 {
+        self.lease.all_shards().map(|shard| shard.last_offset).max().unwrap_or(0)
+    }
+
     /// The AOF is flushed up to `offset` at the end of this event loop iteration.
     #[inline]
     pub fn flush_up_to(&mut self, offset: u64) {

@@ -363,7 +363,9 @@ impl<'s> Executor<'s> {
             }
             self.settle(client, committed);
         } else if self.seen.latest().authority.awaits_commits() && admission::reveals_data(row) {
-            self.hold(self.server.journal.end().0);
+            let reads_only_keys = row.has(command::row::Flags::READONLY) && self.lease.holds_all();
+            let offset = if reads_only_keys { self.last_write() } else { self.server.journal.end().0 };
+            self.hold(offset);
         }
     }
 

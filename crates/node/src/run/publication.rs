@@ -64,7 +64,7 @@ impl Publication<'_> {
     fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
         if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
             let (server, control) = (executor.server, executor.control());
-            server.watched.hear(&*server.host, &control, server.engine.now().0, &from.info, self.message);
+            server.watched.hear(&*server.host, &control, server.sentinel_time(), &from.info, self.message);
         }
         self.tell_cluster(executor, from);
     }

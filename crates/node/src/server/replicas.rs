@@ -101,6 +101,6 @@ impl Server {
         }
         let name = watched::file_name(control);
         let file = self.disk.read(disk::path(&name)).ok().flatten().map(|text| (name, text));
-        self.watched.with(|monitored| monitored.start(self.engine.now().0, !control.is_replica(), file))
+        self.watched.with(|monitored| monitored.start(self.sentinel_time(), !control.is_replica(), file))
     }
 }

@@ -24,6 +24,11 @@ impl Server {
         self.engine.clock().nanos() / 1_000_000
     }
 
+    /// The same time, as [`sentinel::monitored`] counts it.
+    pub(crate) fn sentinel_time(&self) -> i64 {
+        self.monotonic_ms() as i64
+    }
+
     /// The lease that writes to keys need, if any.
     #[inline]
     fn write_lease(&self, control: &Control) -> Option<&Lease> {
@@ -70,7 +75,7 @@ impl Server {
             Role::Replica { .. } => Ready,
             Role::Primary if control.authority.awaits_commits() => Ready,
             Role::Primary => {
-                match self.watched.with(|it| it.contact(self.engine.now().0, || self.has_sentinel_client())) {
+                match self.watched.with(|it| it.contact(self.sentinel_time(), || self.has_sentinel_client())) {
                     Contact::Settled => Ready,
                     Contact::Possible => Undecided,
                     Contact::Unconfirmed => Unready(Reason::AwaitingSentinels.text()),

@@ -140,7 +140,7 @@ fn tell_successor(executor: &mut Executor<'_>, wanted: u64, attempt: &mut Option
 fn candidates(server: &Server) -> Vec<Replica> {
     let may_lead = |id| server.durability.with(|it, _| it.member.roster().is_none() || it.member_copy(id).is_some());
     let mut replicas = server.replication.replicas();
-    replicas.retain(|it| it.is_online() && may_lead(it.id()) != Some(false));
+    replicas.retain(|it| it.is_online() && !it.is_stopping() && may_lead(it.id()) != Some(false));
     replicas
 }
 
@@ -203,6 +203,19 @@ mod tests {
         pass(&mut node, 3);
         assert!(node.streamed(fast).contains("REPLICAID"));
         assert!(!node.notes.log.lock().iter().any(|line| line == log_text::shutdown::SAVING));
+    }
+
+    #[test]
+    fn a_cluster_primary_does_not_hand_over_to_a_replica_that_is_stopping() {
+        let mut node = primary("save 3600 1\ncluster-enabled yes");
+        let a = node.connect();
+        let name = node.say(a, "CLUSTER MYID").lines().nth(1).expect("a name").to_owned();
+        let replica = attach(&mut node, &format!("version 9.0.0 set-cluster-node-id {name}"));
+        node.say(replica, &format!("REPLCONF ACK {} STOPPING 1", node.server.journal.end()));
+        assert_eq!(node.say(a, "SHUTDOWN FAILOVER"), "");
+        pass(&mut node, 6);
+        assert!(!node.streamed(replica).contains("REPLICAID"));
+        assert!(node.notes.log.lock().iter().any(|line| line == log_text::shutdown::NO_HEIR));
     }
 
     #[test]

@@ -211,7 +211,7 @@ impl Router {
         client.update(index, State::Waiting, explain);
     }
 
-    /// The server has answered the empty transaction that precedes the first real one on a link.
+    /// The server has answered the empty transaction that precedes the first real one on a link, or follows the load of a script.
     pub fn checked_transactions(&mut self, client: &mut Client, index: usize, error: Option<&[u8]>) {
         match error.map(|error| errors::execabort_cause(error).unwrap_or(error)) {
             Some(error) if Refusal::parse(error).is_none() => {

@@ -1,7 +1,8 @@
 //! Loads a script on a link before its first call there.
 //!
 //! Libraries send a script once per connection, and a client's connection outlives the servers. Waiting for `NOSCRIPT`
-//! would be too late inside a transaction, or before a later write.
+//! would be too late inside a transaction, or before a later write. A transaction also waits for the reply to the load: a server
+//! that is finishing its start could refuse the load and then run the transaction without the script.
 
 use std::sync::atomic::Ordering;
 
@@ -27,6 +28,7 @@ impl Router {
                 && let Some(body) = self.shared.scripts.lock().get(&sha)
             {
                 link.scripts.insert(sha);
+                link.script_loads += 1;
                 link.put(&link::request(&[&b"SCRIPT"[..], b"LOAD", &body]));
                 link.expect(Recipient::ScriptLoad, 0, 0, 0, self.now);
             }

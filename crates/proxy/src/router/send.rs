@@ -74,8 +74,12 @@ impl Router {
         let link = self.links.get_mut(key).expect("just chosen");
         let number = client.first + index as u64;
         let part = &client.queue[index];
-        if matches!(part.form, Form::Transaction(_) | Form::Watch) && !link.accepts_transactions {
-            // If the user may not run `MULTI`, the commands after it would run one by one.
+        // If the user may not run `MULTI`, the commands after it would run one by one.
+        let is_unchecked = matches!(part.form, Form::Transaction(_) | Form::Watch) && !link.accepts_transactions;
+        // After `WATCH` the server is known to serve, and an empty transaction would end the watch.
+        let awaits_scripts =
+            link.script_loads > 0 && part.calls_scripts && matches!(part.form, Form::Transaction(_)) && !part.is_once;
+        if is_unchecked || awaits_scripts {
             link.put(EMPTY_TRANSACTION);
             link.expect(Recipient::TransactionCheck { client: client.key, number }, 0, 1, 0, self.now);
             client.is_exclusive = true;

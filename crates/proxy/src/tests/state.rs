@@ -22,6 +22,20 @@ fn a_script_is_loaded_once_before_a_transaction_on_a_new_primary() {
 }
 
 #[test]
+fn a_transaction_waits_until_its_script_is_loaded() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["EVAL x 1 a"]);
+    rig.serve(3, &["EVAL x 1 a"], ":1");
+    let (transaction, load) = (["MULTI", CALL, "EXEC"], ["SCRIPT LOAD x", "MULTI", "EXEC"]);
+    rig.send(client, &transaction);
+    rig.serve(1, &load, "-LOADING Redis is loading the dataset in memory|+OK|*0");
+    rig.serve(1, &load, "+sha|+OK|*0");
+    rig.serve(1, &transaction, "+OK|+QUEUED|*1|:2");
+    assert_eq!(rig.replies(client), ":1|+OK|+QUEUED|*1|:2");
+}
+
+#[test]
 fn a_scan_starts_again_on_another_server_whichever_connection_continues_it() {
     for (server, restarts) in [(4, 0), (1, 1)] {
         let mut rig = Rig::cluster(&[]);

@@ -116,6 +116,8 @@ impl Worker {
             Recipient::TransactionCheck { client, number } => {
                 let error = queue_error.as_deref().or(frame::error(frame));
                 link.accepts_transactions = error.is_none();
+                let script_refusal = link.script_refusal.take();
+                let error = error.or(script_refusal.as_deref());
                 let Some(connection) = self.connections.get_mut(client) else { return Ok(()) };
                 let index = (number - connection.client.first) as usize;
                 self.router.checked_transactions(&mut connection.client, index, error);
@@ -129,7 +131,11 @@ impl Worker {
             }
             Recipient::ListWaiter => link.sleepers.pop_front().into_iter().for_each(|client| self.wake_task(client, 0)),
             Recipient::ScriptLoad => {
-                if frame::error(frame).is_some_and(|error| matches!(rejection(frame, error), End::Failed(_))) {
+                let refusal = frame::error(frame).filter(|error| matches!(rejection(frame, error), End::Failed(_)));
+                link.script_loads -= 1;
+                // Other errors, such as `BUSY`, would fail a transaction instead of delaying it.
+                link.script_refusal = refusal.filter(|error| Refusal::parse(error).is_some()).map(<[u8]>::to_vec);
+                if refusal.is_some() {
                     self.router.forget_loaded(key);
                 }
             }

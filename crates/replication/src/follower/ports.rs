@@ -125,6 +125,8 @@ pub trait Local {
     fn is_loading(&self) -> bool;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
+    /// Whether a shutdown has been requested, so that the primary must not hand over to this server.
+    fn is_stopping(&self) -> bool;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;
     /// The offset up to which the AOF is synced, if there is one.

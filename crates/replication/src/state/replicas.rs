@@ -44,6 +44,8 @@ pub struct Replica {
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
     has_acked: bool,
+    /// Its last acknowledgement said that it is shutting down.
+    is_stopping: bool,
     /// It has been sent all of its snapshot.
     pub(super) has_snapshot: bool,
     /// It has been sent all of its snapshot that exists so far.
@@ -147,6 +149,11 @@ impl Replica {
     /// Whether it has acknowledged since it got its snapshot.
     pub fn has_acked(&self) -> bool {
         self.has_acked
+    }
+
+    /// Whether it has announced its shutdown.
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping
     }
 
     /// The offset at which its stream ends; `u64::MAX` unless it is being disconnected.
@@ -256,6 +263,7 @@ impl State {
             fsynced: 0,
             heard_at: now,
             has_acked: false,
+            is_stopping: false,
             has_snapshot: false,
             is_starved: false,
             lag: Lag::default(),
@@ -323,6 +331,11 @@ impl State {
                 replica.stage = Stage::Online;
             }
         });
+    }
+
+    /// An acknowledgement says whether the replica is shutting down.
+    pub fn set_stopping(&mut self, client: u64, is_stopping: bool) {
+        self.change(client, |replica| replica.is_stopping = is_stopping);
     }
 
     /// The replica has been sent the stream up to `offset`.

@@ -3,6 +3,7 @@
 use super::{Member, State};
 use crate::id::CopyId;
 use crate::roster::{Roster, Seat};
+use crate::weaken::{Rule, is_weak};
 
 /// After so many timeouts without a commit, new commands are refused.
 const STALL_TIMEOUTS: u64 = 3;
@@ -133,7 +134,8 @@ impl Member {
         let terms = self.terms()?;
         let (roster, next) = (terms.roster, terms.proposal.unwrap_or(terms.roster));
         let is_minimal = roster.members.len().max(next.members.len()) <= terms.min_copies && next.is_active;
-        let timeout_ms = roster.timeout_ms.min(next.timeout_ms).into();
+        let timeout_ms =
+            if is_weak(Rule::WitnessLease) { u32::MAX } else { roster.timeout_ms.min(next.timeout_ms) }.into();
         is_minimal.then_some(MinimalReign { roster, since: leader.since, timeout_ms })
     }
 

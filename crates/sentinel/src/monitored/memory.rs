@@ -103,11 +103,13 @@ struct Back {
     agreed: Option<i64>,
     /// When another server was last said to lead.
     replaced: Option<i64>,
+    /// The stall that began the wait.
+    stall: Option<i64>,
 }
 
 impl Back {
     fn new(since: i64) -> Back {
-        Back { since, listens_from: i64::MIN, named: BTreeMap::new(), agreed: None, replaced: None }
+        Back { since, listens_from: i64::MIN, named: BTreeMap::new(), agreed: None, replaced: None, stall: None }
     }
 }
 
@@ -141,7 +143,7 @@ pub(super) struct Memory {
     has_written_groups: bool,
     /// When writing the file last failed.
     failed: Option<i64>,
-    /// The first and the last check for silent Sentinels since the clock last jumped ahead.
+    /// The first and the last check for silent Sentinels since the process last stalled.
     checks: Option<(i64, i64)>,
 }
 
@@ -183,13 +185,13 @@ impl Memory {
         self.back.is_some()
     }
 
-    /// The process has not run since `last`, so earlier confirmations count no longer. False if that is known already.
-    pub fn wait_after_stall(&mut self, now: i64, last: i64) -> bool {
-        if self.back.as_ref().is_some_and(|back| back.since > last) {
+    /// The process has stalled, so earlier confirmations count no longer. False if this `stall` is known already.
+    pub fn wait_after_stall(&mut self, now: i64, stall: i64) -> bool {
+        if self.back.as_ref().is_some_and(|back| back.stall == Some(stall)) {
             return false;
         }
         let replaced = self.back.as_ref().and_then(|back| back.replaced).map(|_| now);
-        self.back = Some(Back { listens_from: now + BACKLOG_MS, replaced, ..Back::new(now) });
+        self.back = Some(Back { listens_from: now + BACKLOG_MS, replaced, stall: Some(stall), ..Back::new(now) });
         true
     }
 
@@ -340,8 +342,8 @@ impl Memory {
     /// The file and what is to be in it, if it is out of date.
     pub fn unwritten(&mut self, now: i64, file: Name) -> Option<(Name, Vec<u8>)> {
         let newest = self.last_heard().unwrap_or(now);
-        // A jump is no silence. A server that forgot its Sentinels over it could be taken for another group's.
-        let since = self.checks.filter(|(_, last)| now - last < LEFT_MS).map_or(now, |(first, _)| first.min(now));
+        // A stall is no silence. A server that forgot its Sentinels over it could be taken for another group's.
+        let since = self.checks.filter(|(_, last)| now - last < LEFT_MS).map_or(now, |(first, _)| first);
         self.checks = Some((since, now));
         let is_there = |heard: i64| now - heard.max(since) < GONE_MS && newest - heard < LEFT_MS;
         self.watchers.retain(|_, watcher| is_there(watcher.heard));
@@ -443,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn sentinels_are_forgotten_after_silence_but_not_after_a_jump_of_the_clock() {
+    fn sentinels_are_forgotten_after_silence_but_not_after_a_stall() {
         let mut it = Memory::default();
         it.note_watcher(b"sentinel", Watcher { heard: 0, route: None });
         for now in [0].into_iter().chain((GONE_MS..=2 * GONE_MS).step_by(1000)) {

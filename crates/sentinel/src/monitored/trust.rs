@@ -27,7 +27,7 @@ use crate::dataset::{Dataset, Origin};
 const RECENT_MS: i64 = 30_000;
 /// How often a primary that forbids INFO is asked for a sync that may be refused again. Each attempt may cost it a snapshot.
 const RETRY_MS: i64 = 5_000;
-/// The most that one hello adds to the waiting time, so that a jump of the clock does not end it.
+/// The most that one hello adds to the waiting time, so that a stall or a partition does not end it.
 const HELLO_GAP_MS: i64 = 5_000;
 
 /// Why a full sync is refused.
@@ -50,8 +50,8 @@ pub struct Own {
     pub ignored_bytes: u64,
     /// Its number of keys.
     pub keys: u64,
-    /// When its last link received data; 0 if it has had none.
-    pub fresh_until: i64,
+    /// How long ago its last link received data, if it has had one.
+    pub age_ms: Option<i64>,
     /// Its `replica-priority` is not 0.
     pub is_electable: bool,
 }
@@ -82,7 +82,7 @@ impl Trust {
     /// A hello has arrived `gap_ms` after the previous one.
     pub fn note_hello(&mut self, gap_ms: i64) {
         if self.refused.is_some() {
-            self.waited_ms += gap_ms.clamp(0, HELLO_GAP_MS);
+            self.waited_ms += gap_ms.min(HELLO_GAP_MS);
         }
     }
 }
@@ -136,7 +136,7 @@ impl Monitored {
         // Offsets continue through failovers, of which a server remembers only the last.
         let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
         // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
-        let predates = own.fresh_until != 0 && primary.is_older_than(now - own.fresh_until);
+        let predates = own.age_ms.is_some_and(|age| primary.is_older_than(age));
         let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
         let (why, is_restart) = match primary.lacks(&dataset) {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
@@ -154,7 +154,7 @@ impl Monitored {
 
     /// Whether a primary that forbids INFO may be asked for a sync now.
     pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
-        let is_due = self.trust.refused.is_none_or(|last| !(0..RETRY_MS).contains(&(now - last)));
+        let is_due = self.trust.refused.is_none_or(|last| now - last >= RETRY_MS);
         if is_due { Ok(()) } else { Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false }) }
     }
 
@@ -208,7 +208,7 @@ mod tests {
                 end: 900,
                 ignored_bytes: 0,
                 keys: 1,
-                fresh_until: 0,
+                age_ms: None,
                 is_electable: true,
             },
         )
@@ -225,7 +225,7 @@ mod tests {
         assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
         assert!(replica.distrusts_primary() && replica.verifies_primary(|| false));
         hello(&mut replica, 10 * FAILOVER_MS);
-        assert!(replica.verifies_primary(|| false), "the clock has jumped");
+        assert!(replica.verifies_primary(|| false), "no hello has arrived meanwhile");
         (0..FAILOVER_MS).step_by(2_000).for_each(|at| hello(&mut replica, 10 * FAILOVER_MS + at));
         assert!(!replica.verifies_primary(|| true));
     }
@@ -241,15 +241,15 @@ mod tests {
 
     #[test]
     fn a_stranger_is_refused_without_being_told_that_it_is_stale() {
-        let claims = |fresh_until, primary: &Dataset| {
+        let claims = |age_ms, primary: &Dataset| {
             let (mut replica, own) = replica();
-            replica.judge(RECENT_MS, Own { fresh_until, ..own }, primary).expect_err("it lacks the data").claims
+            replica.judge(RECENT_MS, Own { age_ms, ..own }, primary).expect_err("it lacks the data").claims
         };
         let watchers = vec![Watcher { id: b"theirs".to_vec(), route: None }];
-        assert!(!claims(0, &Dataset { watchers, ..empty_primary("x") }), "other Sentinels monitor it");
+        assert!(!claims(None, &Dataset { watchers, ..empty_primary("x") }), "other Sentinels monitor it");
         let older = Dataset { uptime_ms: Some(5_000), ..empty_primary("x") };
-        assert!(!claims(RECENT_MS, &older), "it ran beside the primary");
-        assert!(claims(RECENT_MS, &empty_primary("x")));
+        assert!(!claims(Some(0), &older), "it ran beside the primary");
+        assert!(claims(Some(0), &empty_primary("x")));
     }
 
     #[test]

@@ -57,11 +57,20 @@ impl Checker {
         checker
     }
 
+    /// The keys that it writes.
+    pub fn keys() -> impl Iterator<Item = String> {
+        (0..KEYS).map(key)
+    }
+
     /// Reads everything once more, and tells.
     pub fn stop(self) -> Checked {
         self.over.store(true, Ordering::Relaxed);
         self.thread.join().expect("nothing that was replicated is lost")
     }
+}
+
+fn key(number: usize) -> String {
+    format!("checked:{}", number % KEYS)
 }
 
 fn check(mut client: Client, replicated: bool, over: &AtomicBool, writes: &AtomicUsize) -> Checked {
@@ -70,7 +79,7 @@ fn check(mut client: Client, replicated: bool, over: &AtomicBool, writes: &Atomi
     let mut number = 0;
     while !over.load(Ordering::Relaxed) {
         number += 1;
-        let key = format!("checked:{}", number % KEYS);
+        let key = key(number);
         let state = known.entry(key.clone()).or_default();
         state.verify(&key, &mut client, &mut checked);
         let begin = Instant::now();

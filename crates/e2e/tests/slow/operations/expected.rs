@@ -1,7 +1,7 @@
 //! Known faults of the product. A finding that matches one is printed, but does not fail the run. Delete an entry with its fault.
 
 use super::features::Feature::{self, *};
-use super::features::Topology::{self, *};
+use super::features::Topology;
 use super::features::{ANY, Setup};
 use super::finding::{Check, Finding};
 use super::steps::Step;

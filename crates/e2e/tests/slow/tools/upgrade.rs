@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use e2e::cluster::Client;
 use e2e::{Connection, Output, Program, Server, absent, ports, sentinels, wait};
 use tempfile::TempDir;
 
@@ -160,8 +161,17 @@ fn a_primary_and_its_replica_change_places_and_back() {
 
 #[test]
 fn sentinels_and_their_servers_are_upgraded_under_load() {
+    upgrade_sentinel_group(&["--replicas", "1"]);
+}
+
+#[test]
+fn a_durable_sentinel_group_is_upgraded_under_load() {
+    upgrade_sentinel_group(&["--replicas", "1", "--durable"]);
+}
+
+fn upgrade_sentinel_group(options: &[&str]) {
     let Some(programs) = Programs::find() else { return };
-    let port = programs.up("sentinel", 5, &["--replicas", "1"]);
+    let port = programs.up("sentinel", 5, options);
     // Any of the Sentinels tells, since each is away for a moment.
     let tell = || (2..5).find_map(|n| sentinels::primary(SocketAddr::from(([127, 0, 0, 1], port + n))));
     write_during(tell, || drop(programs.upgrade(&[])));
@@ -171,7 +181,40 @@ fn sentinels_and_their_servers_are_upgraded_under_load() {
 #[test]
 fn a_cluster_is_upgraded_under_load() {
     let Some(programs) = Programs::find() else { return };
-    let port = programs.up("cluster", 6, &[]);
+    upgrade_cluster(&programs, programs.up("cluster", 6, &[]));
+}
+
+#[test]
+fn a_durable_cluster_is_upgraded_under_load() {
+    let Some(programs) = Programs::find() else { return };
+    upgrade_cluster(&programs, programs.up("cluster", 6, &["--durable"]));
+}
+
+#[test]
+fn two_durable_sites_are_upgraded_under_load() {
+    const NODES: u16 = 12;
+    let Some(programs) = Programs::find() else { return };
+    let port = programs.up("active-active", NODES, &["--sites", "2", "--primaries", "3", "--replicas", "1"]);
+    let node = |n: u16| Connection::open(port + n).expect("it runs");
+    for line in ["CONFIG SET durability replicated", "CONFIG REWRITE"] {
+        (0..NODES).for_each(|n| node(n).expect(line, "OK"));
+    }
+    let is_member = |n| node(n).run("INFO durability").text().contains("durability_member:1");
+    wait::until("all nodes to be in sync", || (0..NODES).all(is_member));
+    upgrade_cluster(&programs, port);
+
+    assert!((0..NODES).all(|n| node(n).run("CONFIG GET durability").to_string().contains("replicated")));
+    let mut sites = [0, NODES / 2].map(|n| Client::knowing(vec![SocketAddr::from(([127, 0, 0, 1], port + n))]));
+    for key in Checker::keys() {
+        wait::until("the other site to have the last write", || {
+            let [here, there] = sites.each_mut().map(|site| site.call(&key, &["GET", &key], Duration::from_secs(30)));
+            here.is_some() && here == there
+        });
+    }
+}
+
+/// Upgrades the group while a checker writes to the cluster at `port`.
+fn upgrade_cluster(programs: &Programs, port: u16) {
     let checker = Checker::start(port, false);
     programs.upgrade(&[]);
     let checked = checker.stop();

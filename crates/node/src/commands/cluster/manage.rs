@@ -84,6 +84,11 @@ pub(super) fn failover(call: &mut Call<'_, '_>) -> Done {
         }
         at += 1;
     }
+    if from_primary && call.executor.server.life.shutdown.is_under_way() {
+        // The primary has not seen this replica's notice yet. Slots that it took over would be unserved in a moment.
+        call.client.out.ok();
+        return Ok(());
+    }
     let meant = replica.is_none_or(|name| node(call).is_ok_and(|n| n.view().me().id.as_bytes() == name));
     change(call, |machine, now, _, out| machine.failover(now, mode, replica, from_primary, out))?;
     if meant {
