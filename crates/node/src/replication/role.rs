@@ -61,7 +61,7 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         control.async_loading = false;
     });
     // Last, because the link's thread may act on the new generation at once.
-    server.replication.with(|state| state.set_role(&role, now));
+    server.replication.with(|state| state.set_role(&role, server.engine.now().0));
     server.replication.close_link();
     // A failover unblocks them when it has succeeded.
     if becomes_replica && !server.replication.with(|state| state.is_failing_over()) {
