@@ -50,7 +50,7 @@ impl World<'_> {
         let is_linked = |n: usize| {
             self.processes[n]
                 .server()
-                .is_some_and(|it| (it.leads() || it.is_in_sync()) && !node::shutdown::is_under_way(it.server))
+                .is_some_and(|it| (it.leads() || it.is_in_sync()) && !it.server.life.shutdown.is_under_way())
         };
         (0..self.servers).all(|n| self.processes[n].is_up() && is_linked(n)) && self.roster_disagreement().is_none()
     }

@@ -526,7 +526,7 @@ impl<'s> World<'s> {
 
     /// Why the servers do not agree yet.
     fn disagreement(&mut self) -> Option<String> {
-        let is_stopping = |server: &ServerProgram| node::shutdown::is_under_way(server.server);
+        let is_stopping = |server: &ServerProgram| server.server.life.shutdown.is_under_way();
         if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
             return Some(format!("server {} is shutting down", process.pid.0));
         }
