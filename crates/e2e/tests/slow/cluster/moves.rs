@@ -181,16 +181,20 @@ fn a_durable_cluster_keeps_three_nodes_and_takes_a_removed_one_back() {
 #[test]
 fn a_durable_primary_that_is_shut_down_does_not_leave_its_successor_waiting_for_a_timeout() {
     let settings = ["--cluster-enabled", "yes", "--durability", "replicated", "--shutdown-on-sigterm", "failover"];
-    let settings = [&settings[..], &["--save", "", "--durability-timeout", "600000"]].concat();
+    let settings = [&settings[..], &["--save", "", "--durability-timeout", "20000"]].concat();
     let mut nodes: Vec<Server> = (0..3).map(|_| Server::start(&settings)).collect();
     nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
     must(&["add-node", &address(&nodes[1]), &address(&nodes[0]), "--cluster-slave"]);
     must(&["add-node", &address(&nodes[2]), &address(&nodes[0])]);
     nodes[1].wait_for_info("durability_member", "1");
+    // A process does not know what it acknowledged before its start, so for its first timeout it always waits.
+    wait::until("the replica to outlive a timeout", || nodes[1].info("uptime_in_seconds").parse::<u64>().unwrap() > 21);
     nodes[0].connect().expect("INCR n", "(integer) 1");
 
     nodes[0].signal("TERM");
     assert!(nodes[0].wait_for_end().success());
     nodes[1].wait_for_info("durability_copies", "1");
-    nodes[1].connect().expect("INCR n", "(integer) 2");
+    let mut client = nodes[1].connect();
+    client.set_patience(std::time::Duration::from_secs(10)).unwrap();
+    client.expect("INCR n", "(integer) 2");
 }
