@@ -166,8 +166,7 @@ impl World {
 
     fn begin(&mut self, scope: Scope, form: Records) -> Result<Export, ExportError> {
         let server = self.source();
-        let mut executor =
-            Executor::with_wake(server, node::commands::table(), snapshot_thread(server), Sleeper::new());
+        let mut executor = Executor::with_wake(server, node::commands::table(), idle_executor(server), Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
         let request = Request { scope, form, metadata: Vec::new(), tail: true, may_sleep: false };
@@ -181,7 +180,7 @@ impl World {
     }
 
     fn shards(&self) -> Background<'static, Shard> {
-        snapshot::background(self.source(), snapshot_thread(self.source()))
+        snapshot::background(self.source(), idle_executor(self.source()))
     }
 
     fn step(&mut self, export: &mut Export, sink: &mut dyn Sink) -> Step {
@@ -251,8 +250,9 @@ impl World {
     }
 }
 
-fn snapshot_thread(server: &Server) -> usize {
-    server.clients.mailboxes.len() + assemble::SNAPSHOTS
+/// An executor that no simulated thread uses here. The snapshot thread may be suspended in the middle of a step.
+fn idle_executor(server: &Server) -> usize {
+    server.clients.mailboxes.len() + assemble::ARCHIVE
 }
 
 fn filter(tags: &[&str]) -> SlotFilter {

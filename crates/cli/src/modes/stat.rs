@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn sizes_are_shortened() {
-        for (n, expect) in [(0, "0B"), (1023, "1023B"), (1536, "1.50K"), (1 << 31, "2.00G"), (1 << 41, "2048.00G")] {
+        for (n, expect) in [(0, "0B"), (1023, "1023B"), (1536, "1.50K"), (1 << 31, "2.00G"), (1 << 41, "2.00T")] {
             assert_eq!(human_bytes(n), expect);
         }
     }

@@ -17,7 +17,7 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
     let cut = |good: &[u8]| (good.to_vec(), good[..good.len() - 1].to_vec());
     let pair = |good: &str, bad: &str| (good.into(), bad.into());
     match kind {
-        RecordKind::SiteUpdate => cut(b"site u\x01k\x00\x01\r\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00\r"),
+        RecordKind::SiteUpdate => cut(b"site u\x01k\x00\x01\r\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00"),
         RecordKind::SiteRemove => pair("site rk", "site Rk"),
         RecordKind::SiteState => {
             cut(b"site s\x01a@\xf5+O<\x1d3\x01\x80\x80\x01\x00\x00\x00\x00\x00\x00\x00\x00\x01@\xf5+O<\x1d3\xacV\r\xf7")
@@ -144,6 +144,7 @@ fn through_a_slot_migration() {
         let mut link = target.connect();
         let establish = format!("SOURCE {} NAME {job:040} SLOTSRANGE {MOVING}", id(&source));
         link.expect(&format!("CLUSTER SYNCSLOTS ESTABLISH {establish}"), "OK");
+        link.send(&["CLUSTER", "SYNCSLOTS", "ACK"]).unwrap();
         link.send_bytes(stream).unwrap();
         link
     };
@@ -156,7 +157,8 @@ fn through_a_slot_migration() {
     target.connect().expect("CONFIG RESETSTAT", "OK");
     let mut link = import(100, &stream);
     link.send(&["CLUSTER", "SYNCSLOTS", "SNAPSHOT-EOF"]).unwrap();
-    assert!(link.receive().unwrap().to_string().contains("REQUEST-PAUSE"), "{}", job_field(&target, "message"));
+    let request = std::iter::from_fn(|| link.receive().ok()).map(|it| it.to_string()).find(|it| !it.contains("ACK"));
+    assert!(request.is_some_and(|it| it.contains("REQUEST-PAUSE")), "{}", job_field(&target, "message"));
     assert!(target.info("cmdstat_set").starts_with(&format!("calls={keys},")), "{}", target.info("cmdstat_set"));
     assert_eq!(target.info("cluster_slots_set_aside"), "0");
 }
