@@ -1,4 +1,4 @@
-//! Planning for `redis-cli --cluster`: create, fix, reshard and rebalance.
+//! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, and the [`order`] of restarts.
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -27,6 +27,7 @@
 pub mod check;
 pub mod create;
 pub mod fix;
+pub mod order;
 mod picture;
 mod plan;
 mod rebalance;

@@ -18,12 +18,12 @@ pub enum Step {
     Import { slot: Slot, at: NodeId, from: NodeId },
     /// `CLUSTER SETSLOT slot STABLE`.
     Close { slot: Slot, at: NodeId },
-    /// `CLUSTER DELSlot::COUNT`; that it had not been assigned is as good.
+    /// `CLUSTER DELSLOTS`; that it had not been assigned is as good.
     Drop { slot: Slot, at: NodeId },
-    /// `DELSlot::COUNT`, `ADDSlot::COUNT`, perhaps `STABLE`, `BUMPEPOCH`, as one transaction: the node owns the slot and nobody's older claim
+    /// `DELSLOTS`, `ADDSLOTS`, perhaps `STABLE`, `BUMPEPOCH`, as one transaction: the node owns the slot and nobody's older claim
     /// beats it.
     Claim { slot: Slot, at: NodeId, close: bool },
-    /// `CLUSTER ADDSlot::COUNT` of a stretch, to a node of a cluster that is about to be made.
+    /// `CLUSTER ADDSLOTS` of a stretch, to a node of a cluster that is about to be made.
     Take { first: Slot, last: Slot, at: NodeId },
     /// `CLUSTER SET-CONFIG-EPOCH`.
     Epoch { at: NodeId, epoch: u64 },

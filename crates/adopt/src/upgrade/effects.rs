@@ -6,13 +6,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use acl::{Declared, Users, Vocabulary};
+use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
 use config::{Config, Included, Mode, Reason, Surroundings, directives};
 use inspect::picture::Server;
 use inspect::text::{shown, shown_bytes};
 
 use super::fleet::Fleet;
-use super::order::{Members, Part, Step, Way};
 use crate::deployment::is_here;
 use crate::renames;
 use crate::settings::{self, Told, quoted};

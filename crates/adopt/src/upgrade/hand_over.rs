@@ -4,11 +4,11 @@
 use std::time::{Duration, Instant};
 
 use client::Value;
+use cluster_admin::order::{Members, Part, Way};
 use discovery::Fields;
 use discovery::sentinel::instances;
 use inspect::picture::order;
 
-use super::order::{Members, Part, Way};
 use super::run::Upgrade;
 use crate::cluster::hand_over::urge;
 use crate::work::Seen;

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use client::Address;
+use cluster_admin::order::{Keeps, Member, Members, Part, Way};
 use cluster_admin::{Node, NodeId};
 use inspect::picture::{Server, order};
 
 use super::durable;
-use super::order::{Keeps, Member, Members, Part, Way};
 use crate::cluster::members::{open_slots, own, uncovered};
 
 /// A program, as servers name theirs.

@@ -23,7 +23,6 @@ mod effects;
 mod fleet;
 mod hand_over;
 mod look;
-mod order;
 mod run;
 mod words;
 

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use cluster_admin::order::{DataLoss, Members, Step, Way};
 use inspect::picture::Server;
 use topology::interrupt::Interrupt;
 
 use super::effects;
 use super::fleet::Fleet;
 use super::look::{Release, offset, read};
-use super::order::{Members, Step, Way};
 use super::words::{Request, Target};
 use crate::screen::{self, Screen};
 use crate::work::Seen;
@@ -43,7 +43,7 @@ pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
     }
     screen::print(&plan(&members, &steps, &homes)).map_err(in_the_way)?;
     effects::describe(&fleet, &servers, &members, &steps).and_then(|text| screen::print(&text)).map_err(in_the_way)?;
-    let mut dangers = members.dangers(&steps);
+    let mut dangers: Vec<String> = members.dangers(&steps).iter().map(with_remedy).collect();
     dangers.extend(effects::missing_commands(&fleet, &members, &steps).map_err(in_the_way)?);
     if !dangers.is_empty() {
         return Err((dangers.join("\n"), 1));
@@ -103,12 +103,16 @@ fn line(members: &Members, step: Step, homes: &[usize]) -> String {
     }
 }
 
+fn with_remedy(loss: &DataLoss) -> String {
+    format!("{loss}. Run CONFIG SET appendonly yes and CONFIG REWRITE first")
+}
+
 impl Upgrade {
     fn go(&mut self, homes: &[usize], planned: &[Step]) -> Result<(), String> {
         let mut members = self.settle()?;
         while let Some(step) = members.next(homes) {
             if let Some(danger) = members.dangers(&[step]).pop() {
-                return Err(danger);
+                return Err(with_remedy(&danger));
             }
             if matches!(step, Step::Pause(_)) && !planned.contains(&step) {
                 return Err(format!(

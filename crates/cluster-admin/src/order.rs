@@ -1,4 +1,4 @@
-//! In which order servers are restarted, and what is to be done next.
+//! The order of a rolling restart, for `rubellite upgrade` and the Kubernetes operator.
 //!
 //! ```text
 //!   Sentinels ─► replicas, those that nobody follows first ─► a primary hands over ─► and is a replica like the others
@@ -7,6 +7,8 @@
 //!
 //! There is no list of steps that could go stale: [`Members::next`] looks at what is there. The plan that people see is the same
 //! question, asked of a model in which every step succeeds.
+
+use std::fmt;
 
 /// Servers that belong together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,6 +69,25 @@ pub enum Step {
         to: usize,
     },
 }
+
+/// A restart of a server that holds the only copy of its keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataLoss {
+    pub name: String,
+    pub keys: i64,
+}
+
+impl fmt::Display for DataLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let DataLoss { name, keys } = self;
+        write!(
+            f,
+            "restarting {name} would lose its {keys} keys: it has no persistence and no replica that can be promoted"
+        )
+    }
+}
+
+impl std::error::Error for DataLoss {}
 
 impl Members {
     /// What is to be done next, when these members are to lead in the end.
@@ -147,18 +168,11 @@ impl Members {
         depth
     }
 
-    /// Why the steps would cost somebody his data.
-    pub fn dangers(&self, steps: &[Step]) -> Vec<String> {
+    /// The steps that would lose data.
+    pub fn dangers(&self, steps: &[Step]) -> Vec<DataLoss> {
         let pauses = steps.iter().filter_map(|step| if let Step::Pause(at) = step { Some(&self.0[*at]) } else { None });
         let lost = pauses.filter(|member| member.keeps == Keeps::Nothing && member.keys > 0);
-        lost.map(|member| {
-            format!(
-                "restarting {} would lose its {} keys: it has no persistence and no replica that can be promoted. \
-                 Run CONFIG SET appendonly yes and CONFIG REWRITE first",
-                member.name, member.keys
-            )
-        })
-        .collect()
+        lost.map(|member| DataLoss { name: member.name.clone(), keys: member.keys }).collect()
     }
 }
 
