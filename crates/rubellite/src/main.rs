@@ -11,6 +11,7 @@
 //!                                   rubellite upgrade      gives running servers a new version
 //!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
 //!                                   rubellite reset-identity      a new identity for a copied directory
+//!                                   rubellite pod-init     the init container of the operator's pods
 //!                                   rubellite console      all this in a browser
 //!                                   rubellite doctor, top  what is wrong with a running server, and what it does
 //!                                   rubellite man, completions    pages of the manual, and what the Tab key knows
@@ -29,6 +30,7 @@ mod backup;
 mod identity;
 mod manual;
 mod names;
+mod pod_init;
 mod proxy;
 mod server;
 mod usage;
@@ -65,6 +67,7 @@ enum Program {
     Restore,
     Archive,
     ResetIdentity,
+    PodInit,
     Console,
     Doctor,
     Top,
@@ -99,6 +102,7 @@ impl Program {
             "restore" => Program::Restore,
             "archive" => Program::Archive,
             "reset-identity" => Program::ResetIdentity,
+            "pod-init" => Program::PodInit,
             "console" => Program::Console,
             "doctor" => Program::Doctor,
             "top" => Program::Top,
@@ -152,6 +156,7 @@ fn main() -> ExitCode {
         Program::Restore => backup::restore_main(&args),
         Program::Archive => backup::archive_main(&args),
         Program::ResetIdentity => identity::main(&args),
+        Program::PodInit => pod_init::main(&args),
         Program::Console => console::main(&args),
         Program::Doctor => inspect::doctor_main(&args),
         Program::Top => inspect::top_main(&args),

@@ -15,6 +15,7 @@ mod report;
 mod router;
 
 use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use archive::catalog::Catalog;
 use archive::plan::Point;
@@ -72,6 +73,26 @@ fn restore(options: &Options) -> Result<(), Error> {
     run_jobs(options, |job| files::restore(job, directory))?;
     say(format_args!("Restored into {}", directory.display()));
     Ok(())
+}
+
+/// Restores one shard, counted from 0, of a new deployment. `addresses` has one entry for each shard of a cluster, and is otherwise
+/// empty. It fails unless the whole archive covers the time and has that layout, so that all shards agree on the result.
+pub fn restore_shard(url: &str, time: &str, shard: usize, addresses: &[String], directory: &Path) -> Result<(), Error> {
+    let words = [url.into(), directory.into(), "--to-time".into(), time.into()];
+    let mut options = Options::parse(&words).map_err(Error::Local)?;
+    let (store, catalog) = open(options.url())?;
+    let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[])
+        .map_err(|error| Error::Local(format!("{error}\n{}", report::available(&catalog))))?;
+    let shards = if catalog.format.cluster { whole.plan.shards.len() } else { 0 };
+    if shards != addresses.len() {
+        return Err(Error::Local(match shards {
+            0 => "the archive is not that of a cluster".to_owned(),
+            _ => format!("the archive needs a cluster of {shards} shards"),
+        }));
+    }
+    options.shards.extend(catalog.format.cluster.then(|| (shard + 1).to_string()));
+    options.addresses = (1..=shards).map(|number| number.to_string()).zip(addresses.iter().cloned()).collect();
+    restore(&options)
 }
 
 /// Plans again after each damaged object, because another base or an overlapping log may give the same data.
