@@ -42,6 +42,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("list of families", &["families"]),
     ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
+    ("Kubernetes", &["operator"]),
     ("proof", &["sim", "e2e", "conformance", "hostile"]),
     ("chores", &["xtask"]),
 ];

@@ -19,6 +19,7 @@ const EFFECTS: &[&str] = &[
     "adopt",
     "console",
     "rubellite",
+    "operator",
     "sim",
     "e2e",
     "conformance",

@@ -1,0 +1,205 @@
+//! A validated spec with all that follows from it. Nothing is applied unless all of it is valid.
+
+mod directives;
+mod programs;
+pub mod quantity;
+pub mod secrets;
+#[cfg(test)]
+mod tests;
+mod users;
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use self::secrets::{Secrets, State, TLS_FILES, hash};
+use crate::names::{Group, PORT, SENTINELS, SYSTEM_USER};
+use crate::observed::Observed;
+use crate::problem::Cause::{DataWouldNotFit, InvalidSpec};
+use crate::problem::Problem;
+use crate::resource::{Files, Spec, Topology};
+
+/// The operator's command line.
+pub struct Options {
+    pub image: String,
+    pub namespace: Option<String>,
+    pub domain: String,
+}
+
+pub struct Desired<'a> {
+    pub spec: &'a Spec,
+    pub image: String,
+    pub state: State,
+    /// The Secret that the pods mount.
+    pub files: Files,
+    /// The run-time directives, as `CONFIG GET` should show them.
+    pub directives: BTreeMap<String, String>,
+    pub acl_marker: String,
+    /// The sizes of the StatefulSets for now. Only a step of the planner shrinks one.
+    pub sets: BTreeMap<Group, usize>,
+    pub revisions: Revisions,
+}
+
+/// Hashes of the user's settings that need a restart. They omit what the operator adds, which may differ in its next release.
+pub struct Revisions {
+    pub server: String,
+    pub sentinel: String,
+    pub proxy: String,
+}
+
+impl<'a> Desired<'a> {
+    /// `is_serving` says whether the deployment works now.
+    pub fn new(
+        spec: &'a Spec,
+        secrets: &Secrets,
+        observed: &Observed,
+        default_image: &str,
+        is_serving: bool,
+    ) -> Result<Self, Problem> {
+        let (names, password, mut state) = (&observed.names, &secrets.system_password, secrets.state.clone());
+        check_names(spec, &names.resource)?;
+        check_volumes(spec, observed)?;
+
+        let source = spec.restore_from.as_ref().map(|restore| format!("{} at {}", restore.url, restore.time));
+        let of_volumes = observed.live_claims().find_map(|claim| claim.origin.clone());
+        let has_volumes_in_use = of_volumes.is_some();
+        state.origin = state.origin.or(of_volumes).or(is_serving.then(|| source.clone().unwrap_or_default()));
+        InvalidSpec.unless(
+            source.is_none() || state.origin.is_none() || state.origin == source,
+            "restoreFrom needs a new resource with new volumes",
+        )?;
+        let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
+        restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
+
+        let server = programs::server(spec, names, password)?;
+        state.directives.extend(server.run_time_names());
+        let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
+        check_memory(&directives, observed)?;
+
+        let image =
+            spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
+        let credentials = spec.archive_secret().map(|name| secrets.get(name)).transpose()?;
+        // The password is a salt: a pod's annotation must not confirm a guess of the credentials.
+        let revision = |own: Value| hash(json!([password, image, spec.pod_template, own]).to_string())[..16].to_owned();
+        let (proxy, sentinel) = (spec.proxy.clone().unwrap_or_default(), spec.sentinel.clone().unwrap_or_default());
+        let revisions = Revisions {
+            server: revision(json!([
+                spec.resources,
+                server.startup_lines(),
+                server.show("archive-url"),
+                spec.archive_secret(),
+                credentials
+            ])),
+            sentinel: revision(json!([sentinel.resources, sentinel.down_after_milliseconds])),
+            proxy: revision(json!([proxy.resources, proxy.config])),
+        };
+
+        let sets = sizes(spec, observed);
+        let hosts = |group| names.hosts(group, sets.get(&group).copied().unwrap_or(0));
+        let pod = json!({
+            "group": names.resource, "port": PORT, "user": SYSTEM_USER, "tls": spec.tls.is_some(),
+            "cluster": spec.topology == Topology::Cluster,
+            "sentinels": hosts(Group::Sentinels),
+            "shards": (0..spec.shard_count()).map(Group::Shard).map(hosts).collect::<Vec<_>>(),
+            "has_volumes_in_use": has_volumes_in_use,
+            "restore": restore.map(|it| json!({"url": it.url, "time": it.time, "shards": spec.shard_count()})),
+        });
+        let acl = users::acl_file(&spec.users, secrets)?;
+        let texts = [
+            ("server.conf", server.text()),
+            ("sentinel.conf", programs::sentinel(spec, names, password)?),
+            ("proxy.conf", programs::proxy(spec, names, password)?.text()),
+            ("users.acl", acl.text),
+            ("password", password.clone()),
+            ("pod.json", pod.to_string()),
+            ("state.json", json!(state).to_string()),
+        ];
+        let mut files = Files::from(texts.map(|(name, text)| (name.to_owned(), text.into_bytes())));
+        if let Some(tls) = &spec.tls {
+            for name in TLS_FILES {
+                files.insert(name.to_owned(), secrets.key(&tls.secret_name, name)?.to_vec());
+            }
+        }
+        Ok(Desired { spec, image, state, files, directives, acl_marker: acl.marker, sets, revisions })
+    }
+
+    pub fn revision(&self, group: Group) -> &str {
+        if group == Group::Sentinels { &self.revisions.sentinel } else { &self.revisions.server }
+    }
+
+    pub fn proxies(&self) -> usize {
+        let default = if self.spec.topology == Topology::Standalone { 1 } else { 2 };
+        self.spec.proxy.as_ref().and_then(|proxy| proxy.replicas).unwrap_or(default) as usize
+    }
+
+    /// A new image or pod template reaches the StatefulSets only when it has started in a proxy, which has no data to lose.
+    pub fn is_proven(&self, observed: &Observed) -> bool {
+        observed.proxies.iter().any(|pod| pod.has_started && pod.revision == self.revisions.proxy)
+    }
+}
+
+/// The size that a group has in the end.
+pub fn final_size(spec: &Spec, group: Group) -> usize {
+    match group {
+        Group::Sentinels if spec.topology == Topology::Sentinel => SENTINELS,
+        Group::Shard(index) if index < spec.shard_count() => spec.shard_size(),
+        _ => 0,
+    }
+}
+
+/// Volumes without a StatefulSet may have slots or the primary's data, so they get pods even if the spec has no room for them.
+fn sizes(spec: &Spec, observed: &Observed) -> BTreeMap<Group, usize> {
+    let wanted = (0..spec.shard_count())
+        .map(Group::Shard)
+        .chain([Group::Sentinels])
+        .map(|group| (group, final_size(spec, group)));
+    let orphans = observed.live_claims().filter(|claim| !observed.sets.contains_key(&claim.group));
+    let mut sizes = observed.sets.clone();
+    for (group, size) in
+        wanted.chain(orphans.map(|claim| (claim.group, claim.ordinal + 1))).filter(|(_, size)| *size > 0)
+    {
+        sizes.entry(group).and_modify(|known| *known = size.max(*known)).or_insert(size);
+    }
+    sizes
+}
+
+fn check_names(spec: &Spec, name: &str) -> Result<(), Problem> {
+    let is_label = name.len() <= 40 && name.starts_with(char::is_alphabetic) && !name.contains('.');
+    InvalidSpec.unless(is_label, "the name must begin with a letter, and have at most 40 characters and no dot")?;
+    let urls = [spec.archive.as_ref().map(|it| &it.url), spec.restore_from.as_ref().map(|it| &it.url)];
+    let urls = urls.map(|url| url.map(|url| url.trim_end_matches('/')));
+    for url in urls.iter().flatten() {
+        let has_scheme = ["s3://", "gs://", "az://", "file:///"].iter().any(|scheme| url.starts_with(scheme));
+        InvalidSpec.unless(
+            has_scheme && !url.contains(['@', '?']),
+            "an archive needs an s3://, gs://, az:// or file:/// URL without credentials",
+        )?;
+    }
+    InvalidSpec.unless(urls[0].is_none() || urls[0] != urls[1], "archive.url must differ from restoreFrom.url")
+}
+
+fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
+    let size = spec.storage.as_ref().and_then(|storage| quantity::bytes(&storage.size));
+    InvalidSpec.unless(size.is_some() == spec.storage.is_some(), "storage.size must be a quantity such as 20Gi")?;
+    for claim in observed.live_claims() {
+        let name = &claim.name;
+        InvalidSpec
+            .unless(claim.topology == Some(spec.topology), format!("the volume {name} is from another topology"))?;
+        let fits = size.is_some() && (claim.group == Group::Sentinels || quantity::bytes(&claim.size) <= size);
+        InvalidSpec
+            .unless(fits, format!("storage.size must be at least {}, the size of the volume {name}", claim.size))?;
+    }
+    Ok(())
+}
+
+/// A lower `maxmemory` would make a server refuse writes, and a lower memory limit would keep it from loading its data.
+fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> Result<(), Problem> {
+    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy != "noeviction");
+    let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
+    let Some(limit) = limit.filter(|limit| *limit > 0 && !evicts) else { return Ok(()) };
+    observed.servers().try_for_each(|server| {
+        let (info, name) = (&server.report.info, &server.pod.name);
+        let fits = info.number("mem_counted_for_evict") <= limit || (1..=limit).contains(&info.number("maxmemory"));
+        DataWouldNotFit.unless(fits, format!("{name} uses more than the new maxmemory of {limit} bytes"))
+    })
+}

@@ -1,0 +1,112 @@
+//! The configuration of the servers, the Sentinels and the proxies.
+
+use super::directives::{Directives, scalar};
+use super::{quantity, users};
+use crate::names::{Group, METRICS_PORT, MOUNT, Names, PORT, SENTINELS, SYSTEM_USER};
+use crate::problem::{Cause::InvalidSpec, Problem};
+use crate::resource::{Spec, Topology};
+
+const FAILURE_TIMEOUT_MS: i32 = 5000;
+
+fn common(spec: &Spec) -> Result<Directives, Problem> {
+    let mut file = Directives::default();
+    file.set("port", if spec.tls.is_some() { 0 } else { PORT })?;
+    file.set("metrics-port", METRICS_PORT)?;
+    file.set("metrics-bind", "* -::*")?;
+    if spec.tls.is_some() {
+        file.set("tls-port", PORT)?;
+        file.set("tls-cert-file", format!("{MOUNT}/tls.crt"))?;
+        file.set("tls-key-file", format!("{MOUNT}/tls.key"))?;
+        file.set("tls-ca-cert-file", format!("{MOUNT}/ca.crt"))?;
+        file.set("tls-auth-clients", "no")?;
+        file.set("tls-replication", "yes")?;
+        file.set("tls-auto-reload-interval", 5)?;
+    }
+    Ok(file)
+}
+
+pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, Problem> {
+    let mut file = common(spec)?;
+    file.set("aclfile", format!("{MOUNT}/users.acl"))?;
+    file.set("primaryuser", SYSTEM_USER)?;
+    file.set("primaryauth", password)?;
+    file.set("repl-diskless-sync-delay", 0)?;
+    file.set("save", "")?;
+    file.set(if spec.storage.is_some() { "appendonly" } else { "rdb-del-sync-files" }, "yes")?;
+    if spec.topology != Topology::Standalone {
+        file.set("shutdown-on-sigterm", "failover")?;
+    }
+    if spec.topology == Topology::Cluster {
+        file.set("cluster-enabled", "yes")?;
+        file.set("cluster-node-timeout", FAILURE_TIMEOUT_MS)?;
+        file.set("cluster-allow-replica-migration", "no")?;
+        file.set("cluster-require-full-coverage", "no")?;
+        file.set("cluster-seeds", format!("{}:{PORT}", names.service_host(&names.with("pods"))))?;
+        file.set("tls-cluster", if spec.tls.is_some() { "yes" } else { "no" })?;
+    }
+    if let Some(archive) = &spec.archive {
+        file.set("archive-url", &archive.url)?;
+    }
+    let limit = memory_limit(spec)?;
+    if let Some(limit) = limit {
+        file.set("maxmemory", limit / 4 * 3)?;
+    }
+    file.set_from_spec(&spec.config, false)?;
+
+    let is = |name, value| file.show(name).as_deref() == Some(value);
+    let number = |name| file.show(name).and_then(|value| value.parse::<u64>().ok());
+    InvalidSpec.unless(limit.is_none() || number("maxmemory") < limit, "maxmemory must be below the memory limit")?;
+    InvalidSpec.unless(
+        spec.storage.is_none() || is("appendonly", "yes") || !is("save", ""),
+        "storage needs appendonly or save",
+    )?;
+    InvalidSpec.unless(
+        spec.topology != Topology::Standalone || is("durability", "async"),
+        "durability replicated needs the sentinel or cluster topology",
+    )?;
+    let size = Some(spec.shard_size() as u64);
+    InvalidSpec.unless(number("durability-min-copies") <= size, "durability-min-copies needs more replicas")?;
+    InvalidSpec.unless(number("min-replicas-to-write") < size, "min-replicas-to-write needs more replicas")?;
+    Ok(file)
+}
+
+fn memory_limit(spec: &Spec) -> Result<Option<u64>, Problem> {
+    let Some(limit) = spec.resources.as_ref().and_then(|it| it.limits.get("memory")) else { return Ok(None) };
+    let bytes = scalar(limit).and_then(|text| quantity::bytes(&text)).filter(|bytes| *bytes >= 32 << 20);
+    bytes.map(Some).ok_or_else(|| InvalidSpec.with("resources.limits.memory must be a quantity of at least 32Mi"))
+}
+
+pub fn sentinel(spec: &Spec, names: &Names, password: &str) -> Result<String, Problem> {
+    let down_after = spec.sentinel.as_ref().and_then(|it| it.down_after_milliseconds).unwrap_or(FAILURE_TIMEOUT_MS);
+    let (common, system, group, timeout) =
+        (common(spec)?.text(), users::system_line(password), &names.resource, 3 * down_after.max(FAILURE_TIMEOUT_MS));
+    Ok(format!(
+        "{common}{system}\
+         user default off\n\
+         sentinel resolve-hostnames yes\n\
+         sentinel announce-hostnames yes\n\
+         sentinel sentinel-user {SYSTEM_USER}\n\
+         sentinel sentinel-pass {password}\n\
+         sentinel auth-user {group} {SYSTEM_USER}\n\
+         sentinel auth-pass {group} {password}\n\
+         sentinel down-after-milliseconds {group} {down_after}\n\
+         sentinel failover-timeout {group} {timeout}\n"
+    ))
+}
+
+pub fn proxy(spec: &Spec, names: &Names, password: &str) -> Result<Directives, Problem> {
+    // These pods exist at every size, so scaling restarts no proxy.
+    let seeds = match spec.topology {
+        Topology::Sentinel => names.hosts(Group::Sentinels, SENTINELS),
+        _ => (0..spec.shard_count().min(3)).flat_map(|index| names.hosts(Group::Shard(index), 1)).collect(),
+    };
+    let mut file = common(spec)?;
+    file.set("upstream", seeds.iter().map(|host| format!("{host}:{PORT} ")).collect::<String>())?;
+    file.set("upstream-user", SYSTEM_USER)?;
+    file.set("upstream-password", password)?;
+    file.set("upstream-tls", if spec.tls.is_some() { "yes" } else { "no" })?;
+    if let Some(proxy) = &spec.proxy {
+        file.set_from_spec(&proxy.config, true)?;
+    }
+    Ok(file)
+}

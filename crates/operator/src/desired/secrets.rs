@@ -1,0 +1,66 @@
+//! The Secrets that a resource reads, with the passwords that the operator generates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::names::Names;
+use crate::problem::{Cause::InvalidSecret, Problem};
+use crate::resource::Files;
+
+pub const TLS_FILES: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
+
+pub struct Secrets {
+    found: BTreeMap<String, Files>,
+    /// The configuration that the pods have now.
+    pub mounted: Files,
+    pub state: State,
+    pub system_password: String,
+    /// The name of the default user's Secret.
+    pub connection: String,
+}
+
+/// All that the operator remembers, as `state.json` beside the configuration.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct State {
+    /// Fixed at creation, so that a new operator restarts no pod.
+    pub default_image: Option<String>,
+    /// Each run-time directive that was ever set, so that a removed one returns to its default.
+    pub directives: BTreeSet<String>,
+    /// Set when the deployment first works: the backup from which it started, or nothing.
+    pub origin: Option<String>,
+}
+
+impl Secrets {
+    /// `entropy` is for the passwords that do not exist yet.
+    pub fn new(names: &Names, mut found: BTreeMap<String, Files>, entropy: [u8; 32]) -> Secrets {
+        let (connection, mounted) = (names.with("connection"), found.remove(&names.with("config")).unwrap_or_default());
+        let generated = |bytes: &[u8]| Vec::from(&hash(bytes)[..32]);
+        found
+            .entry(connection.clone())
+            .or_default()
+            .entry("password".to_owned())
+            .or_insert_with(|| generated(&entropy[..16]));
+        // Two Secrets have the system password, so that deleting one does not lock the operator out.
+        let system = mounted.get("password").or_else(|| found.get(&names.with("system"))?.get("password"));
+        let system_password = String::from_utf8_lossy(system.unwrap_or(&generated(&entropy[16..]))).into_owned();
+        let state = mounted.get("state.json").and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
+        Secrets { found, mounted, state, system_password, connection }
+    }
+
+    pub fn get(&self, name: &str) -> Result<&Files, Problem> {
+        self.found.get(name).ok_or_else(|| InvalidSecret.with(format!("the Secret {name:?} does not exist")))
+    }
+
+    pub fn key(&self, name: &str, key: &str) -> Result<&[u8], Problem> {
+        let value = self.get(name)?.get(key).map(Vec::as_slice).filter(|value| !value.is_empty());
+        value.ok_or_else(|| InvalidSecret.with(format!("the Secret {name:?} has no {key}")))
+    }
+}
+
+/// SHA-256 in hexadecimal.
+pub fn hash(bytes: impl AsRef<[u8]>) -> String {
+    format!("{:x}", Sha256::digest(bytes))
+}

@@ -1,0 +1,232 @@
+//! One pass over one resource: observe, apply the objects, take one step, report.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Patch, PatchParams};
+use kube::runtime::events::{Event, EventType, Recorder};
+use kube::{Resource, ResourceExt};
+use serde_json::{Value, json};
+
+use super::api::{self, Api};
+use super::certificates;
+use super::servers::Servers;
+use crate::desired::secrets::Secrets;
+use crate::desired::{Desired, Options};
+use crate::names::{self, Names};
+use crate::observed::{self, Observed};
+use crate::plan::{self, Action, Next, Step, health};
+use crate::problem::{Cause, Problem};
+use crate::resource::Rubellite;
+use crate::{objects, status};
+
+const BUSY: Duration = Duration::from_secs(1);
+/// Roles and Secrets are polled, not watched.
+pub const IDLE: Duration = Duration::from_secs(10);
+/// A step is not repeated sooner, so that a failover or a handshake has time to finish.
+const REPEAT: Duration = Duration::from_secs(6);
+
+pub struct Context {
+    pub client: kube::Client,
+    pub options: Options,
+    pub recorder: Recorder,
+    /// Each resource's latest step, by UID.
+    pub recent: Mutex<BTreeMap<String, Attempt>>,
+}
+
+#[derive(Clone)]
+pub struct Attempt {
+    step: Step,
+    time: Instant,
+    result: Result<(), Problem>,
+}
+
+struct Pass<'a> {
+    context: &'a Context,
+    resource: &'a Rubellite,
+    api: Api,
+    existing: Vec<Value>,
+    secrets: Secrets,
+    servers: Servers,
+    observed: Observed,
+}
+
+/// Returns the time until the next pass.
+pub async fn run(context: &Context, namespace: String, name: String) -> Result<Duration, Problem> {
+    let resources = kube::Api::<Rubellite>::namespaced(context.client.clone(), &namespace);
+    let resource = resources.get_opt(&name).await?.filter(|it| it.metadata.deletion_timestamp.is_none());
+    let Some(resource) = resource else { return Ok(IDLE) };
+    let pass = Pass::observe(
+        context,
+        &resource,
+        Names { resource: name.clone(), namespace, domain: context.options.domain.clone() },
+    )
+    .await?;
+    let next = if resource.spec.paused { Next::Done } else { pass.act().await.unwrap_or_else(Next::Blocked) };
+    let status = status::of(&resource, &pass.observed, &next, &format!("{:.0}", Timestamp::now()));
+    if resource.status.as_ref() != Some(&status) {
+        let known = resource.status.as_ref().and_then(status::warning);
+        if let Some((reason, message)) = status::warning(&status).filter(|warning| Some(*warning) != known) {
+            pass.record(EventType::Warning, reason, message).await;
+        }
+        resources.patch_status(&name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
+    }
+    Ok(if next == Next::Done {
+        IDLE
+    } else if status::warning(&status).is_some() {
+        BUSY * 3
+    } else {
+        BUSY
+    })
+}
+
+impl<'a> Pass<'a> {
+    async fn observe(context: &'a Context, resource: &'a Rubellite, names: Names) -> Result<Self, Problem> {
+        let api = Api { client: context.client.clone(), namespace: names.namespace.clone() };
+        // A longer name is no valid label, and is reported as an invalid spec.
+        let existing = if names.resource.len() < 64 { api.objects_of(&names.resource).await? } else { Vec::new() };
+        let mut found: BTreeMap<_, _> = existing.iter().filter(|it| it["kind"] == "Secret").map(api::decode).collect();
+        for name in Vec::from_iter(resource.spec.secrets()) {
+            let secret = api.get("Secret", name).await?;
+            found.extend(secret.as_ref().map(api::decode));
+        }
+        let mut entropy = [0; 32];
+        getrandom::fill(&mut entropy).map_err(|error| Cause::StepFailed.with(error.to_string()))?;
+        let secrets = Secrets::new(&names, found, entropy);
+        let (servers, mut observed) = (Servers::new(&secrets), Observed::new(names, resource.spec.topology, &existing));
+        servers.ask_all(&mut observed, &resource.spec, &secrets).await;
+        Ok(Pass { context, resource, api, existing, secrets, servers, observed })
+    }
+
+    async fn act(&self) -> Result<Next, Problem> {
+        let decision = self.decide().await;
+        if let Some(Next::Step(step)) =
+            decision.clone().ok().or_else(|| plan::repair(&self.resource.spec, &self.observed))
+        {
+            let result = self.take(&step).await;
+            return decision.and_then(|next| result.map(|()| next));
+        }
+        decision
+    }
+
+    async fn decide(&self) -> Result<Next, Problem> {
+        let Pass { resource, secrets, observed, .. } = self;
+        let desired = Desired::new(
+            &resource.spec,
+            secrets,
+            observed,
+            &self.context.options.image,
+            health::outage(observed).is_none(),
+        )?;
+        certificates::check(&desired.files, &secrets.mounted)?;
+        let owner = json!({"apiVersion": Rubellite::api_version(&()), "kind": "Rubellite", "name": resource.name_any(), "uid": resource.uid(), "controller": true});
+        if self.apply(objects::build(&desired, secrets, observed, &self.existing, &owner)?).await? {
+            return Ok(Next::Wait("the objects are being updated".to_owned()));
+        }
+        Ok(plan::next(&desired, observed))
+    }
+
+    /// Applies the objects that differ, if the API server accepts all of them. Returns whether there were any.
+    async fn apply(&self, wanted: Vec<Value>) -> Result<bool, Problem> {
+        let mut changed = Vec::new();
+        for mut object in wanted {
+            let (kind, name) = (observed::text(&object["kind"]), observed::name(&object));
+            let current = match objects::find(&self.existing, kind, name) {
+                Some(current) if objects::contains(current, &object) => continue,
+                Some(current) => Some(current.clone()),
+                None => self.api.get(kind, name).await?,
+            };
+            current.iter().try_for_each(|current| objects::check_owner(current, &object))?;
+            // The result also shows whether the difference is only one of spelling, such as 0.5 and 500m.
+            let result = self.api.apply(&object, true).await?;
+            let parts = ["/spec", "/data", "/metadata/labels", "/metadata/annotations", "/metadata/ownerReferences"];
+            match current {
+                Some(current) if parts.iter().all(|part| current.pointer(part) == result.pointer(part)) => continue,
+                // A password that a person has just changed must not be overwritten.
+                Some(current) if kind == "Secret" => {
+                    object["metadata"]["resourceVersion"] = current["metadata"]["resourceVersion"].clone()
+                }
+                _ => {}
+            }
+            changed.push(object);
+        }
+        for object in &changed {
+            self.api.apply(object, false).await?;
+        }
+        if !changed.is_empty() {
+            let names: Vec<String> =
+                changed.iter().map(|it| format!("{}/{}", observed::text(&it["kind"]), observed::name(it))).collect();
+            self.record(EventType::Normal, "Applied", &format!("applied {}", names.join(", "))).await;
+        }
+        Ok(!changed.is_empty())
+    }
+
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<String, Attempt>> {
+        let mut recent = self.context.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.retain(|_, attempt| attempt.time.elapsed() < 3 * REPEAT);
+        recent
+    }
+
+    async fn take(&self, step: &Step) -> Result<(), Problem> {
+        let uid = self.resource.uid().unwrap_or_default();
+        let last = self.recent().get(&uid).filter(|last| last.step.message == step.message).cloned();
+        match last {
+            Some(last) if last.step == *step && last.time.elapsed() < REPEAT => return last.result,
+            Some(_) => {}
+            None => self.record(EventType::Normal, step.reason, &step.message).await,
+        }
+        let result = self
+            .execute(step)
+            .await
+            .map_err(|it| Cause::StepFailed.with(format!("{} failed: {}", step.message, it.message)));
+        self.recent().insert(uid, Attempt { step: step.clone(), time: Instant::now(), result: result.clone() });
+        result
+    }
+
+    async fn execute(&self, step: &Step) -> Result<(), Problem> {
+        const CLAIM: &str = "PersistentVolumeClaim";
+        let Pass { api, observed, .. } = self;
+        for action in &step.actions {
+            match action {
+                Action::Send { pod, command } => {
+                    let member = observed.member(pod).expect("the planner names only observed pods");
+                    self.servers.send(&member.pod.ip, command.clone()).await?;
+                }
+                Action::DeletePod { name, uid } => api.delete("Pod", name, Some(uid)).await?,
+                Action::DeleteClaim(name) => api.delete(CLAIM, name, None).await?,
+                Action::GrowClaim { name, size } => {
+                    api.merge(CLAIM, name, json!({"spec": {"resources": {"requests": {"storage": size}}}})).await?
+                }
+                Action::MarkClaim { name, origin } => {
+                    api.merge(CLAIM, name, json!({"metadata": {"annotations": {names::ORIGIN: origin}}})).await?
+                }
+                Action::Shrink { group, size: 0 } => {
+                    api.delete("PodDisruptionBudget", &observed.names.set(*group), None).await?;
+                    api.delete("StatefulSet", &observed.names.set(*group), None).await?;
+                }
+                Action::Shrink { group, size } => {
+                    api.merge("StatefulSet", &observed.names.set(*group), json!({"spec": {"replicas": size}})).await?
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Logs a line and publishes it as an Event.
+    async fn record(&self, type_: EventType, reason: &str, message: &str) {
+        let (Names { namespace, resource, .. }, note) = (&self.observed.names, status::sentence(message));
+        log(&format!("{namespace}/{resource}: {reason}: {note}"));
+        // The recorder merges Events with the same action, whatever their notes.
+        let action = note[..note.floor_char_boundary(128)].to_owned();
+        let event = Event { type_, reason: reason.to_owned(), note: Some(note), action, secondary: None };
+        if let Err(error) = self.context.recorder.publish(&event, &self.resource.object_ref(&())).await {
+            log(&format!("{namespace}/{resource}: cannot publish an Event: {error}"));
+        }
+    }
+}
+
+pub fn log(line: &str) {
+    eprintln!("{:.3} {line}", Timestamp::now());
+}

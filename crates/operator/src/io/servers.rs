@@ -1,0 +1,130 @@
+//! Commands to servers and Sentinels, on blocking threads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use client::{Address, Caller, Client, Options, Value};
+use discovery::sentinel::{Instance, instances};
+use discovery::{Fields, Node};
+use futures_util::future::join_all;
+
+use super::certificates;
+use crate::desired::final_size;
+use crate::desired::secrets::Secrets;
+use crate::names::{PORT, SYSTEM_USER};
+use crate::observed::{Observed, Report};
+use crate::problem::{Cause::StepFailed, Problem};
+use crate::resource::Spec;
+
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(3));
+
+impl From<client::Error> for Problem {
+    fn from(error: client::Error) -> Problem {
+        StepFailed.with(if matches!(error, client::Error::TimedOut) {
+            "timed out".to_owned()
+        } else {
+            error.to_string()
+        })
+    }
+}
+
+#[derive(Clone)]
+pub struct Servers {
+    options: Options,
+    password: Arc<str>,
+}
+
+impl Servers {
+    pub fn new(secrets: &Secrets) -> Servers {
+        let secure = certificates::read(&secrets.mounted).ok().flatten().as_ref().map(Caller::from);
+        let options = Options {
+            connect_timeout: TIMEOUT,
+            read_timeout: TIMEOUT,
+            write_timeout: TIMEOUT,
+            secure,
+            ..Options::default()
+        };
+        Servers { options, password: secrets.system_password.as_str().into() }
+    }
+
+    /// Fills in the report of each running pod.
+    pub async fn ask_all(&self, observed: &mut Observed, spec: &Spec, secrets: &Secrets) {
+        let group = &observed.names.resource;
+        let running = observed
+            .members
+            .iter_mut()
+            .filter(|it| it.pod.is_running && !it.pod.is_terminating && !it.pod.ip.is_empty());
+        let questions = running.map(|member| async move {
+            let (group, directives) = (group.clone(), Vec::from_iter(secrets.state.directives.clone()));
+            let is_leaving = final_size(spec, member.group) == 0;
+            let report = self.with(&member.pod.ip, move |client| report(client, &group, &directives, is_leaving)).await;
+            member.report = report.unwrap_or_else(|problem| Report { error: problem.message, ..Report::default() });
+        });
+        join_all(questions.collect::<Vec<_>>()).await;
+    }
+
+    pub async fn send(&self, ip: &str, command: Vec<String>) -> Result<(), Problem> {
+        let reply = self.with(ip, move |client| call(client, &command)).await;
+        match reply {
+            // Nodes pass a CLUSTER FORGET on to each other.
+            Err(problem) if problem.message.contains("Unknown node") => Ok(()),
+            reply => reply.map(drop),
+        }
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        ip: &str,
+        work: impl FnOnce(&mut Client) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let (Servers { options, password }, address) = (self.clone(), Address::tcp(ip, PORT));
+        let task = tokio::task::spawn_blocking(move || {
+            let mut client = Client::connect(&address, &options)?;
+            // The error of an unknown command would quote the password.
+            StepFailed.unless(client.call(&["AUTH", SYSTEM_USER, &password])?.is_ok(), "AUTH was refused")?;
+            work(&mut client)
+        });
+        task.await.map_err(|error| StepFailed.with(error.to_string()))?
+    }
+}
+
+fn call(client: &mut Client, command: &[impl AsRef<[u8]>]) -> Result<Value, Problem> {
+    let reply = client.call(command)?;
+    match reply.as_error() {
+        Some(error) => Err(StepFailed.with(String::from_utf8_lossy(error))),
+        None => Ok(reply),
+    }
+}
+
+fn report(client: &mut Client, group: &str, directives: &[String], is_leaving: bool) -> Result<Report, Problem> {
+    let mut report = Report { info: Fields::of_info(&call(client, &["INFO", "everything"])?), ..Report::default() };
+    if report.info.is_sentinel() {
+        report.instances.extend(Instance::parse(&call(client, &["SENTINEL", "MASTER", group])?));
+        for list in ["REPLICAS", "SENTINELS"] {
+            report.instances.extend(instances(&call(client, &["SENTINEL", list, group])?));
+        }
+        return Ok(report);
+    }
+    let elements = |reply: Value| reply.as_array().unwrap_or_default().to_vec();
+    let query: Vec<&str> =
+        ["CONFIG", "GET", "maxmemory"].into_iter().chain(directives.iter().map(String::as_str)).collect();
+    report.config = Fields::of_reply(&call(client, &query)?);
+    report.users =
+        elements(call(client, &["ACL", "USERS"])?).iter().filter_map(Value::as_str).map(str::to_owned).collect();
+    if report.info.is_cluster() {
+        // In this order, a migration that has ended is included in the slots.
+        report.migrations =
+            elements(call(client, &["CLUSTER", "GETSLOTMIGRATIONS"])?).iter().map(Fields::of_reply).collect();
+        report.nodes = Node::parse_valid(&call(client, &["CLUSTER", "NODES"])?);
+    }
+    if is_leaving && let Some(own) = report.nodes.iter().find(|node| node.has_flag("myself")) {
+        let count =
+            |slot: cluster_admin::Slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
+        let counts = client.pipeline(&own.slots.iter().map(count).collect::<Vec<_>>())?;
+        report.slot_keys = vec![0; cluster_admin::Slot::COUNT];
+        for (slot, count) in own.slots.iter().zip(counts) {
+            report.slot_keys[slot.index()] = count.as_int().unwrap_or(0).unsigned_abs();
+        }
+    }
+    Ok(report)
+}

@@ -1,0 +1,68 @@
+//! The names, labels and ports of a resource's objects.
+
+pub const PORT: u16 = 6379;
+pub const METRICS_PORT: u16 = 9121;
+pub const SENTINELS: usize = 3;
+/// The ACL user of the operator, the replicas, the Sentinels and the proxies.
+pub const SYSTEM_USER: &str = "system";
+/// Where each pod has the Secret with its configuration.
+pub const MOUNT: &str = "/etc/rubellite";
+
+pub const INSTANCE: &str = "rubellite.io/instance";
+pub const COMPONENT: &str = "app.kubernetes.io/component";
+pub const SHARD: &str = "rubellite.io/shard";
+pub const TOPOLOGY: &str = "rubellite.io/topology";
+/// On a pod: a hash of the settings that need a restart.
+pub const REVISION: &str = "rubellite.io/revision";
+/// On a claim that has been part of a working deployment: the backup from which that started, or nothing.
+pub const ORIGIN: &str = "rubellite.io/origin";
+/// On an object: a hash of what was last applied.
+pub const APPLIED: &str = "rubellite.io/applied";
+
+/// The pods of one StatefulSet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    Sentinels,
+    Shard(usize),
+}
+
+#[derive(Clone, Debug)]
+pub struct Names {
+    pub resource: String,
+    pub namespace: String,
+    pub domain: String,
+}
+
+impl Names {
+    pub fn with(&self, suffix: &str) -> String {
+        format!("{}-{suffix}", self.resource)
+    }
+
+    pub fn set(&self, group: Group) -> String {
+        match group {
+            Group::Sentinels => self.with("sentinel"),
+            Group::Shard(index) => self.with(&format!("shard-{index}")),
+        }
+    }
+
+    pub fn pod(&self, group: Group, ordinal: usize) -> String {
+        format!("{}-{ordinal}", self.set(group))
+    }
+
+    pub fn service_host(&self, service: &str) -> String {
+        format!("{service}.{}.svc.{}", self.namespace, self.domain)
+    }
+
+    pub fn host(&self, pod: &str) -> String {
+        format!("{pod}.{}", self.service_host(&self.with("pods")))
+    }
+
+    pub fn hosts(&self, group: Group, count: usize) -> Vec<String> {
+        (0..count).map(|ordinal| self.host(&self.pod(group, ordinal))).collect()
+    }
+}
+
+/// The inverse of [`Names::host`].
+pub fn pod_of(host: &str) -> &str {
+    host.split('.').next().unwrap_or(host)
+}

@@ -1,0 +1,258 @@
+//! What Kubernetes and the servers report about one resource. Roles come only from the servers.
+
+use std::collections::BTreeMap;
+
+use discovery::sentinel::Instance;
+use discovery::{Fields, Node};
+use serde_json::Value;
+
+use crate::names::{self, Group, Names};
+use crate::resource::Topology;
+
+#[derive(Clone, Debug)]
+pub struct Observed {
+    pub names: Names,
+    pub topology: Topology,
+    /// The size of each StatefulSet.
+    pub sets: BTreeMap<Group, usize>,
+    /// Whether the StatefulSet controller has seen the newest templates.
+    pub are_sets_current: bool,
+    /// Servers and Sentinels.
+    pub members: Vec<Member>,
+    pub proxies: Vec<Pod>,
+    /// Why the Deployment cannot create a proxy.
+    pub proxy_failure: Option<String>,
+    pub claims: Vec<Claim>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Pod {
+    pub name: String,
+    pub uid: String,
+    pub ip: String,
+    pub node: String,
+    pub revision: String,
+    pub is_terminating: bool,
+    pub is_running: bool,
+    /// Its startup probe has succeeded.
+    pub has_started: bool,
+    pub is_ready: bool,
+    /// Why it cannot start.
+    pub failure: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub pod: Pod,
+    pub group: Group,
+    pub ordinal: usize,
+    /// Empty if it has not answered.
+    pub report: Report,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// Why it has not answered.
+    pub error: String,
+    pub info: Fields,
+    pub config: Fields,
+    pub users: Vec<String>,
+    pub nodes: Vec<Node>,
+    pub migrations: Vec<Fields>,
+    /// The keys in each slot of a shard that is to be removed.
+    pub slot_keys: Vec<u64>,
+    /// What a Sentinel monitors: the primary, the replicas and the other Sentinels.
+    pub instances: Vec<Instance>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Claim {
+    pub name: String,
+    pub group: Group,
+    pub ordinal: usize,
+    pub topology: Option<Topology>,
+    pub size: String,
+    pub origin: Option<String>,
+    pub is_terminating: bool,
+}
+
+impl Member {
+    pub fn answers(&self) -> bool {
+        !self.report.info.is_empty()
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.report.info.is("role", "master")
+    }
+
+    pub fn is_serving(&self) -> bool {
+        self.report.info.is("serving_state", "open")
+    }
+
+    /// Its own line of `CLUSTER NODES`.
+    pub fn node(&self) -> Option<&Node> {
+        self.report.nodes.iter().find(|node| node.has_flag("myself"))
+    }
+
+    pub fn slots(&self) -> usize {
+        self.node().map_or(0, |node| node.slots.len())
+    }
+}
+
+impl Observed {
+    /// From the resource's objects, before any server has been asked.
+    pub fn new(names: Names, topology: Topology, objects: &[Value]) -> Observed {
+        let of = |kind| objects.iter().filter(move |object| object["kind"] == kind);
+        let size = |set: &Value| Some((group(set)?, set["spec"]["replicas"].as_u64()? as usize));
+        let member = |object| {
+            Some(Member {
+                pod: pod(object),
+                group: group(object)?,
+                ordinal: ordinal(object)?,
+                report: Report::default(),
+            })
+        };
+        // An evicted pod of a Deployment stays in the list.
+        let is_proxy = |pod: &&Value| {
+            label(pod, names::COMPONENT) == "proxy" && !matches!(text(&pod["status"]["phase"]), "Failed" | "Succeeded")
+        };
+        Observed {
+            names,
+            topology,
+            sets: of("StatefulSet").filter(|set| !is_terminating(set)).filter_map(size).collect(),
+            are_sets_current: of("StatefulSet")
+                .all(|set| set["status"]["observedGeneration"] == set["metadata"]["generation"]),
+            members: of("Pod").filter_map(member).collect(),
+            proxies: of("Pod").filter(is_proxy).map(pod).filter(|pod| !pod.is_terminating).collect(),
+            proxy_failure: of("Deployment")
+                .find_map(|it| condition(it, "ReplicaFailure")["message"].as_str())
+                .map(str::to_owned),
+            claims: of("PersistentVolumeClaim").filter_map(claim).collect(),
+        }
+    }
+
+    pub fn shards(&self) -> impl Iterator<Item = Group> {
+        self.sets.keys().copied().filter(|group| *group != Group::Sentinels)
+    }
+
+    pub fn of(&self, group: Group) -> impl Iterator<Item = &Member> + Clone {
+        self.members.iter().filter(move |member| member.group == group)
+    }
+
+    pub fn servers(&self) -> impl Iterator<Item = &Member> + Clone {
+        self.members.iter().filter(|member| member.group != Group::Sentinels)
+    }
+
+    pub fn member(&self, name: &str) -> Option<&Member> {
+        self.members.iter().find(|member| member.pod.name == name)
+    }
+
+    /// The names of the pods that the StatefulSets should have.
+    pub fn expected(&self) -> impl Iterator<Item = (Group, String)> {
+        self.sets.iter().flat_map(move |(&group, &size)| (0..size).map(move |at| (group, self.names.pod(group, at))))
+    }
+
+    /// A shard's only primary. An empty cluster node that has yet to join does not count beside one with slots.
+    pub fn primary(&self, group: Group) -> Option<&Member> {
+        let has_slots = self.of(group).any(|member| member.slots() > 0);
+        let mut primaries = self.of(group).filter(|member| member.is_primary() && (member.slots() > 0) == has_slots);
+        primaries.next().filter(|_| primaries.next().is_none())
+    }
+
+    pub fn primaries(&self) -> impl Iterator<Item = &Member> {
+        self.shards().filter_map(|group| self.primary(group))
+    }
+
+    pub fn live_claims(&self) -> impl Iterator<Item = &Claim> {
+        self.claims.iter().filter(|claim| !claim.is_terminating)
+    }
+
+    pub fn claim(&self, member: &Member) -> Option<&Claim> {
+        self.claims.iter().find(|claim| (claim.group, claim.ordinal) == (member.group, member.ordinal))
+    }
+}
+
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+pub fn name(object: &Value) -> &str {
+    text(&object["metadata"]["name"])
+}
+
+pub fn label<'a>(object: &'a Value, key: &str) -> &'a str {
+    text(&object["metadata"]["labels"][key])
+}
+
+fn is_terminating(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+fn group(object: &Value) -> Option<Group> {
+    match label(object, names::COMPONENT) {
+        "sentinel" => Some(Group::Sentinels),
+        _ => label(object, names::SHARD).parse::<u8>().ok().map(|index| Group::Shard(index.into())),
+    }
+}
+
+fn ordinal(object: &Value) -> Option<usize> {
+    name(object).rsplit('-').next()?.parse::<u8>().ok().map(usize::from)
+}
+
+fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
+    items(&object["status"]["conditions"]).find(|condition| condition["type"] == kind).unwrap_or(&Value::Null)
+}
+
+fn pod(object: &Value) -> Pod {
+    let status = &object["status"];
+    let main =
+        items(&status["containerStatuses"]).find(|container| container["name"] == label(object, names::COMPONENT));
+    let scheduled = condition(object, "PodScheduled");
+    // Each new pod is unschedulable until its volume has been provisioned.
+    let unschedulable =
+        scheduled["message"].as_str().filter(|message| !message.to_lowercase().contains("persistentvolumeclaim"));
+    let mut containers = items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
+    Pod {
+        name: name(object).to_owned(),
+        uid: text(&object["metadata"]["uid"]).to_owned(),
+        ip: text(&status["podIP"]).to_owned(),
+        node: text(&object["spec"]["nodeName"]).to_owned(),
+        revision: text(&object["metadata"]["annotations"][names::REVISION]).to_owned(),
+        is_terminating: is_terminating(object),
+        is_running: main.is_some_and(|main| main["state"]["running"].is_object()),
+        has_started: main.is_some_and(|main| main["started"] == true),
+        is_ready: condition(object, "Ready")["status"] == "True",
+        failure: containers.find_map(failure).or(unschedulable.map(str::to_owned)).filter(|_| !is_terminating(object)),
+    }
+}
+
+fn failure(container: &Value) -> Option<String> {
+    let (state, last) = (&container["state"], &container["lastState"]["terminated"]);
+    let cause = match state["waiting"]["reason"].as_str() {
+        Some("PodInitializing" | "ContainerCreating") => return None,
+        Some("CrashLoopBackOff") if last.is_object() => last,
+        Some(_) => &state["waiting"],
+        None if state["terminated"]["exitCode"].as_i64()? != 0 => &state["terminated"],
+        None => return None,
+    };
+    // The message of a terminated container is the end of its log.
+    let message = text(&cause["message"]).trim();
+    let start = message.rfind("rubellite pod-init:").or_else(|| message.rfind('\n')).unwrap_or(0);
+    Some(format!("{}: {}", text(&cause["reason"]), message[start..].trim()))
+}
+
+fn claim(object: &Value) -> Option<Claim> {
+    Some(Claim {
+        name: name(object).to_owned(),
+        group: group(object)?,
+        ordinal: ordinal(object)?,
+        topology: serde_json::from_value(label(object, names::TOPOLOGY).into()).ok(),
+        size: text(&object["spec"]["resources"]["requests"]["storage"]).to_owned(),
+        origin: object["metadata"]["annotations"][names::ORIGIN].as_str().map(str::to_owned),
+        is_terminating: is_terminating(object),
+    })
+}

@@ -1,0 +1,146 @@
+//! Whether a deployment serves clients, and whether it could lose a pod.
+
+use cluster_admin::{Slot, check};
+use discovery::sentinel::Instance;
+
+use crate::names::{Group, pod_of};
+use crate::observed::{Member, Observed};
+use crate::problem::{Cause, Problem};
+use crate::resource::Topology;
+
+/// Why some keys cannot be written.
+pub fn outage(observed: &Observed) -> Option<String> {
+    let mut serving = observed.primaries().filter(|primary| primary.is_serving());
+    if observed.topology != Topology::Cluster {
+        return serving.next().is_none().then(|| "no primary accepts writes".to_owned());
+    }
+    // A migration's source and target are asked at different moments, so a slot counts if any of them names a serving owner.
+    let serving: Vec<&Member> = serving.collect();
+    let ids: Vec<_> = serving.iter().filter_map(|primary| Some(&primary.node()?.id)).collect();
+    let mut served = cluster_admin::SlotSet::new();
+    let owners = serving.iter().flat_map(|primary| &primary.report.nodes).filter(|node| ids.contains(&&node.id));
+    owners.for_each(|node| served.unite(&node.slots));
+    (served.len() < Slot::COUNT)
+        .then(|| format!("{} slots have no primary that accepts writes", Slot::COUNT - served.len()))
+}
+
+/// The first of the chosen pods that is not a working member.
+pub fn unwell(observed: &Observed, is_chosen: impl Fn(Group, &str) -> bool) -> Option<String> {
+    observed.expected().filter(|(group, name)| is_chosen(*group, name)).find_map(|(_, name)| {
+        let trouble = observed.member(&name).map_or(Some("does not exist yet".to_owned()), trouble)?;
+        Some(format!("{name} {trouble}"))
+    })
+}
+
+pub fn trouble(member: &Member) -> Option<String> {
+    let (pod, info) = (&member.pod, &member.report.info);
+    let is_replica = info.is("role", "slave");
+    Some(match () {
+        () if pod.is_terminating => "is terminating".to_owned(),
+        () if pod.node.is_empty() => "has no node or volume yet".to_owned(),
+        () if !pod.is_running => "is starting".to_owned(),
+        () if !member.answers() => format!("does not answer: {}", member.report.error),
+        () if member.is_primary() && !member.is_serving() => format!("does not serve: {}", info.text("serving_reason")),
+        () if is_replica && !info.is("master_link_status", "up") => "has not synced with its primary".to_owned(),
+        () if is_replica && info.is("durability_state", "following") && !info.is("durability_member", "1") => {
+            "is not in the in-sync set".to_owned()
+        }
+        () if !pod.is_ready => "is not ready".to_owned(),
+        () => return None,
+    })
+}
+
+/// Why no pod may be taken away now.
+pub fn unsettled(observed: &Observed) -> Option<String> {
+    let leaving = || observed.members.iter().find(|member| observed.sets.get(&member.group) <= Some(&member.ordinal));
+    unwell(observed, |_, _| true)
+        .or_else(|| leaving().map(|member| format!("{} is terminating", member.pod.name)))
+        .or_else(|| outage(observed))
+        .or_else(|| observed.shards().find_map(|group| shard(observed, group)))
+        .or_else(|| observed.of(Group::Sentinels).find_map(|member| sentinel(observed, member)))
+        .or_else(|| cluster(observed))
+}
+
+fn shard(observed: &Observed, group: Group) -> Option<String> {
+    let Some(primary) = observed.primary(group) else {
+        return Some(format!("{} does not have exactly one primary", observed.names.set(group)));
+    };
+    let (name, info) = (&primary.pod.name, &primary.report.info);
+    if let Some(stray) = observed.of(group).find(|it| !it.report.info.is("master_replid", info.text("master_replid"))) {
+        return Some(format!("{} does not replicate {name}", stray.pod.name));
+    }
+    let is_durable = info.is("durability_state", "leading");
+    if is_durable && info.number("durability_copies") < observed.of(group).count() as u64 {
+        return Some(format!("a replica of {name} is not in the in-sync set"));
+    }
+    (is_durable && info.number("durability_witnesses_up") < info.number("durability_witnesses"))
+        .then(|| format!("{name} does not reach all its witnesses"))
+}
+
+/// Whether a Sentinel's entry is the current process of a pod.
+pub fn describes(instance: &Instance, member: &Member) -> bool {
+    let fields = &instance.fields;
+    pod_of(fields.text("ip")) == member.pod.name
+        && match member.group {
+            Group::Sentinels => fields.is("flags", "sentinel"),
+            _ if !fields.is("runid", member.report.info.text("run_id")) => false,
+            _ if member.is_primary() => fields.is("flags", "master"),
+            _ => instance.is_healthy_replica(),
+        }
+}
+
+fn sentinel(observed: &Observed, sentinel: &Member) -> Option<String> {
+    let name = &sentinel.pod.name;
+    if sentinel.report.info.is("sentinel_tilt", "1") {
+        return Some(format!("{name} is in TILT mode"));
+    }
+    let mut others = observed.members.iter().filter(|member| member.pod.name != *name);
+    let unseen = others.find(|member| !sentinel.report.instances.iter().any(|instance| describes(instance, member)))?;
+    Some(format!("{name} has not seen {} in its current role", unseen.pod.name))
+}
+
+fn cluster(observed: &Observed) -> Option<String> {
+    let views: Vec<_> =
+        observed.servers().filter_map(|it| Some((it.node()?.id.clone(), it.report.nodes.clone()))).collect();
+    let has_strangers = !check::strangers(&views).is_empty();
+    let mut signatures = views.into_iter().map(|(_, nodes)| check::signature(nodes));
+    let first = signatures.next()?;
+    (has_strangers || signatures.any(|other| other != first))
+        .then(|| "the nodes do not agree on the cluster's layout yet".to_owned())
+}
+
+/// A failure that waiting is unlikely to end.
+pub fn failure(observed: &Observed) -> Option<Problem> {
+    let mut pods = observed.members.iter().map(|member| &member.pod).chain(&observed.proxies);
+    let pod = pods.find_map(|pod| Some(format!("{}: {}", pod.name, pod.failure.as_ref()?)));
+    let persistence = |member: &Member| {
+        let (name, info) = (&member.pod.name, &member.report.info);
+        let disk = ["aof_last_write_status", "aof_last_bgrewrite_status", "rdb_last_bgsave_status"];
+        if let Some(field) = disk.iter().find(|field| info.is(field, "err")) {
+            return Some(format!("{name} cannot write to its volume: {field} is err"));
+        }
+        let state = info.get("archive_state").filter(|state| matches!(*state, "failing" | "fenced"))?;
+        Some(format!("the archive of {name} is {state}: {}", info.text("archive_last_error")))
+    };
+    match pod.or_else(|| observed.proxy_failure.clone()) {
+        Some(message) => Some(Cause::PodFailing.with(message)),
+        None => observed.servers().find_map(persistence).map(|message| Cause::PersistenceFailing.with(message)),
+    }
+}
+
+/// A node whose failure would stop a replicated deployment.
+pub fn critical_node(observed: &Observed) -> Option<String> {
+    let crowded = |members: Vec<&Member>, needed: fn(usize) -> usize, what: &str| {
+        let elsewhere = |node: &String| members.iter().filter(|member| member.pod.node != *node).count();
+        let node =
+            members.iter().map(|member| &member.pod.node).find(|node| elsewhere(node) < needed(members.len()))?;
+        (members.len() > 1).then(|| format!("{node} runs {what}"))
+    };
+    let majority = |count| count / 2 + 1;
+    let whole = |group| crowded(observed.of(group).collect(), |_| 1, &format!("all of {}", observed.names.set(group)));
+    observed
+        .shards()
+        .find_map(whole)
+        .or_else(|| crowded(observed.of(Group::Sentinels).collect(), majority, "most Sentinels"))
+        .or_else(|| crowded(observed.primaries().collect(), majority, "at least half of the primaries"))
+}

@@ -1,0 +1,61 @@
+//! The planner: from the desired and the observed state to one next step.
+//!
+//! Invariants
+//! 1. It remembers nothing, so the operator can be killed at any point.
+//! 2. It never promotes a replica. It requests a planned failover, and only in a settled deployment.
+//! 3. A working pod is restarted only in a settled deployment, and never with the only copy of some keys.
+//! 4. A volume is deleted only while the remaining pods serve all slots.
+
+pub mod health;
+mod membership;
+mod pods;
+mod settings;
+mod slots;
+mod step;
+#[cfg(test)]
+mod tests;
+
+pub use self::step::{Action, Next, Step};
+use crate::desired::Desired;
+use crate::observed::Observed;
+use crate::resource::{Spec, Topology};
+
+/// What is done even while the spec is invalid.
+pub fn repair(spec: &Spec, observed: &Observed) -> Option<Next> {
+    if spec.topology == Topology::Cluster { membership::next(observed, spec.shard_count()) } else { None }
+}
+
+/// The order of the rules is their priority.
+pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
+    let spec = desired.spec;
+    let wait_unless = |holds: bool, what: &str| (!holds).then(|| Next::Wait(what.to_owned()));
+    let are_proxies_done = observed.proxies.len() == desired.proxies()
+        && observed.proxies.iter().all(|pod| pod.is_ready && pod.revision == desired.revisions.proxy);
+    repair(spec, observed)
+        .or_else(|| settings::mark_volumes(desired, observed))
+        .or_else(|| settings::users(desired, observed))
+        .or_else(|| settings::directives(desired, observed))
+        // A full volume may be the reason why the deployment does not settle.
+        .or_else(|| settings::grow_volumes(desired, observed))
+        .or_else(|| {
+            wait_unless(desired.is_proven(observed), "no proxy has started with the current image and settings")
+        })
+        .or_else(|| {
+            wait_unless(
+                observed.are_sets_current && observed.sets == desired.sets,
+                "the StatefulSets are being updated",
+            )
+        })
+        .or_else(|| pods::replace_broken(desired, observed))
+        .or_else(|| slots::running(observed))
+        .or_else(|| pods::remove_unused(spec, observed))
+        .or_else(|| membership::lost_shard(observed))
+        .or_else(|| health::unsettled(observed).map(Next::Wait))
+        .or_else(|| pods::reset_sentinel(observed))
+        .or_else(|| pods::remove_replica(spec, observed))
+        .or_else(|| pods::roll_out(desired, observed))
+        .or_else(|| slots::next(spec, observed))
+        .or_else(|| pods::spread_primaries(observed))
+        .or_else(|| wait_unless(are_proxies_done, "not all proxies are up to date and ready"))
+        .unwrap_or(Next::Done)
+}

@@ -1,0 +1,155 @@
+//! The steps that take a pod or its role away: rollouts, scaling in, and planned failovers.
+
+use cluster_admin::Slot;
+use cluster_admin::order::{self, Keeps, Members, Part, Way};
+use discovery::sentinel::Instance;
+
+use super::health::{self, trouble};
+use super::step::{Action, Next, send, step};
+use crate::desired::{Desired, final_size};
+use crate::names::Group;
+use crate::observed::{Member, Observed};
+use crate::problem::Cause;
+use crate::resource::Spec;
+
+fn is_outdated(desired: &Desired<'_>, member: &Member) -> bool {
+    member.pod.revision != desired.revision(member.group)
+}
+
+fn restart(member: &Member) -> Option<Next> {
+    let (name, uid) = (member.pod.name.clone(), member.pod.uid.clone());
+    step("Restarting", format!("restarting {name}"), [Action::DeletePod { name, uid }])
+}
+
+/// Both forms abort unless the replica has caught up. Sentinels choose the replica themselves.
+fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next> {
+    let action = match observed.of(Group::Sentinels).next() {
+        Some(sentinel) => send(sentinel, &["SENTINEL", "FAILOVER", &observed.names.resource, "COORDINATED"]),
+        None => send(to, &["CLUSTER", "FAILOVER"]),
+    };
+    step("FailingOver", format!("moving the primary role away from {}", from.pod.name), [action])
+}
+
+/// Whether the chosen pods work, and serve all keys without the others.
+fn suffice(observed: &Observed, is_chosen: impl Fn(Group, &str) -> bool) -> bool {
+    let primaries: Vec<&Member> = observed.primaries().filter(|it| is_chosen(it.group, &it.pod.name)).collect();
+    let slots: usize = primaries.iter().map(|it| it.node().map_or(Slot::COUNT, |node| node.slots.len())).sum();
+    slots == Slot::COUNT && health::unwell(observed, is_chosen).is_none()
+}
+
+/// Replaces a broken pod whose settings have changed since, so that reverting a change recovers.
+pub fn replace_broken(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let is_dispensable = |member: &Member| {
+        trouble(member).is_some() && !member.pod.is_ready && suffice(observed, |_, name| name != member.pod.name)
+    };
+    let keeps_volume = |member: &Member| observed.claim(member).is_none_or(|claim| !claim.is_terminating);
+    let mut outdated = observed.members.iter().filter(|it| is_outdated(desired, it) && !it.pod.is_terminating);
+    restart(outdated.find(|member| !member.pod.is_running && keeps_volume(member) || is_dispensable(member))?)
+}
+
+/// A pod whose claim was deleted is replaced too, while other copies exist.
+pub fn roll_out(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let all = &observed.members;
+    let describe = |member: &Member| {
+        let primary = all.iter().position(|other| other.group == member.group && other.is_primary());
+        let loses_volume = observed.claim(member).map(|claim| claim.is_terminating);
+        order::Member {
+            name: member.pod.name.clone(),
+            is_old: is_outdated(desired, member) || loses_volume == Some(true),
+            part: if member.is_primary() { Part::Leads } else { primary.map_or(Part::Sentinel, Part::Follows) },
+            way: if member.node().is_some() { Way::Cluster } else { Way::Sentinels(observed.names.resource.clone()) },
+            may_lead: true,
+            remembers: true,
+            keeps: if loses_volume == Some(false) { Keeps::All } else { Keeps::Nothing },
+            keys: member.report.info.keys() as i64,
+        }
+    };
+    let members = Members(all.iter().map(describe).collect());
+    let next = members.next(&[])?;
+    if let Some(loss) = members.dangers(&[next]).pop() {
+        let message = format!(
+            "{} has the only copy of its keys and no volume to keep. Delete the pod to restart it empty",
+            loss.name
+        );
+        return Some(Next::Blocked(Cause::DataWouldBeLost.with(message)));
+    }
+    match next {
+        order::Step::Restart(at) | order::Step::Pause(at) => restart(&all[at]),
+        order::Step::HandOver { from, to } => hand_over(observed, &all[from], &all[to]),
+    }
+}
+
+/// The claims go first, and Kubernetes keeps them until their pods have ended. After a crash between the two, the StatefulSet
+/// still shows what remains to be done.
+fn shrink(observed: &Observed, group: Group, size: usize) -> Option<Next> {
+    let claims = observed.claims.iter().filter(|claim| claim.group == group && claim.ordinal >= size);
+    let actions = claims.map(|claim| Action::DeleteClaim(claim.name.clone())).chain([Action::Shrink { group, size }]);
+    let name = if size == 0 { observed.names.set(group) } else { observed.names.pod(group, size) };
+    step("Removing", format!("removing {name}"), actions)
+}
+
+/// Removes a shard without slots, or a replica that does not work, such as one that could not be scheduled.
+pub fn remove_unused(spec: &Spec, observed: &Observed) -> Option<Next> {
+    let stays = |group, name: &str| (0..final_size(spec, group)).any(|at| observed.names.pod(group, at) == name);
+    let is_needed = |group, name: &str| {
+        stays(group, name) || observed.member(name).is_some_and(|it| it.is_primary() && final_size(spec, group) > 0)
+    };
+    if observed.members.iter().any(|member| member.pod.is_terminating) || !suffice(observed, is_needed) {
+        return None;
+    }
+    observed.sets.iter().rev().find_map(|(&group, &size)| match final_size(spec, group) {
+        0 => shrink(observed, group, 0).filter(|_| observed.of(group).all(|member| member.slots() == 0)),
+        wanted if wanted < size => {
+            let last = observed.member(&observed.names.pod(group, size - 1));
+            shrink(observed, group, size - 1).filter(|_| last.is_none_or(|member| trouble(member).is_some()))
+        }
+        _ => None,
+    })
+}
+
+pub fn remove_replica(spec: &Spec, observed: &Observed) -> Option<Next> {
+    let (&group, &size) =
+        observed.sets.iter().find(|(group, size)| (1..**size).contains(&final_size(spec, **group)))?;
+    match observed.primary(group).filter(|primary| primary.ordinal == size - 1) {
+        Some(primary) => hand_over(observed, primary, observed.of(group).next()?),
+        None => shrink(observed, group, size - 1),
+    }
+}
+
+/// Sentinels never forget by themselves. The next one is reset only when this one has found the others again.
+pub fn reset_sentinel(observed: &Observed) -> Option<Next> {
+    let is_stale = |it: &Instance| it.has_flag("s_down") || it.has_flag("disconnected") || it.fields.is("port", "0");
+    let sentinel = observed.of(Group::Sentinels).find(|member| member.report.instances.iter().any(is_stale))?;
+    step(
+        "Forgetting",
+        format!("removing former members from {}", sentinel.pod.name),
+        [send(sentinel, &["SENTINEL", "RESET", &observed.names.resource])],
+    )
+}
+
+/// A cluster's failover needs a majority of the primaries, so no node should run half of them.
+pub fn spread_primaries(observed: &Observed) -> Option<Next> {
+    let on = |node: &str| observed.primaries().filter(|primary| primary.pod.node == node).collect::<Vec<_>>();
+    let busiest = observed.primaries().map(|primary| primary.pod.node.as_str()).max_by_key(|node| on(node).len())?;
+    let most = on(busiest).len();
+    if most * 2 < observed.primaries().count() {
+        return None;
+    }
+    // A breadth-first search for a chain of failovers that ends at a node with room. Its last link is the next step.
+    let (mut nodes, mut visited) = (vec![busiest], 0);
+    while let Some(node) = nodes.get(visited) {
+        visited += 1;
+        for primary in on(node) {
+            for replica in observed.of(primary.group) {
+                let target = replica.pod.node.as_str();
+                if on(target).len() + 2 <= most {
+                    return hand_over(observed, primary, replica);
+                }
+                if !nodes.contains(&target) {
+                    nodes.push(target);
+                }
+            }
+        }
+    }
+    None
+}

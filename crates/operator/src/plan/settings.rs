@@ -1,0 +1,70 @@
+//! Changes that need no restart: directives, users and the sizes of volumes.
+
+use super::step::{Action, Next, send, step};
+use crate::desired::{Desired, quantity};
+use crate::names::Group;
+use crate::observed::{Member, Observed};
+
+fn loaded(observed: &Observed) -> impl Iterator<Item = &Member> {
+    observed.servers().filter(|member| member.report.info.is("loading", "0"))
+}
+
+pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    // Replicated durability is turned on at the replicas first, and off at the primary first.
+    let is_durable = desired.directives.get("durability").is_some_and(|mode| mode == "replicated");
+    let mut servers: Vec<&Member> = loaded(observed).collect();
+    servers.sort_by_key(|member| member.is_primary() == is_durable);
+    servers.into_iter().find_map(|member| {
+        let is_due = |(name, value): &(&String, &String)| {
+            // An older image may not know the directive, and an older pod may have a lower memory limit.
+            let Some(current) = member.report.config.get(name) else { return false };
+            let limit = |text: &str| text.parse().ok().filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
+            let outgrows_pod = *name == "maxmemory"
+                && limit(value) > limit(current)
+                && member.pod.revision != desired.revisions.server;
+            current != *value && !outgrows_pod
+        };
+        let due: Vec<[&str; 2]> =
+            desired.directives.iter().filter(is_due).map(|(name, value)| [name.as_str(), value]).collect();
+        let names: Vec<&str> = due.iter().map(|[name, _]| *name).collect();
+        // The rewrite is for a restart of the container alone, which does not run `pod-init`.
+        let actions =
+            [send(member, &[&["CONFIG", "SET"], due.as_flattened()].concat()), send(member, &["CONFIG", "REWRITE"])];
+        step("Configuring", format!("setting {} on {}", names.join(", "), member.pod.name), actions)
+            .filter(|_| !due.is_empty())
+    })
+}
+
+/// The kubelet updates a mounted Secret late, so this repeats until each server has loaded the current file.
+pub fn users(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let outdated = loaded(observed).filter(|member| !member.report.users.contains(&desired.acl_marker));
+    step(
+        "ReloadingUsers",
+        "reloading the users as the kubelets update their file",
+        outdated.map(|it| send(it, &["ACL", "LOAD"])),
+    )
+}
+
+pub fn mark_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let origin = desired.state.origin.as_ref()?;
+    let claims =
+        observed.servers().filter(|member| member.pod.is_ready && member.answers()).filter_map(|it| observed.claim(it));
+    let unmarked = claims.filter(|claim| claim.origin.is_none() && !claim.is_terminating);
+    step(
+        "MarkingVolumes",
+        "recording that the volumes have data",
+        unmarked.map(|it| Action::MarkClaim { name: it.name.clone(), origin: origin.clone() }),
+    )
+}
+
+pub fn grow_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let size = &desired.spec.storage.as_ref()?.size;
+    let small = observed
+        .live_claims()
+        .filter(|it| it.group != Group::Sentinels && quantity::bytes(&it.size) < quantity::bytes(size));
+    step(
+        "GrowingVolumes",
+        format!("requesting {size} for each volume"),
+        small.map(|it| Action::GrowClaim { name: it.name.clone(), size: size.clone() }),
+    )
+}

@@ -1,0 +1,62 @@
+//! What the planner can decide.
+
+use crate::names::Group;
+use crate::observed::Member;
+use crate::problem::Problem;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Next {
+    Done,
+    Step(Step),
+    /// With what is being waited for.
+    Wait(String),
+    Blocked(Problem),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    /// The reason and the text of its Event.
+    pub reason: &'static str,
+    pub message: String,
+    pub actions: Vec<Action>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    Send {
+        pod: String,
+        command: Vec<String>,
+    },
+    DeletePod {
+        name: String,
+        uid: String,
+    },
+    DeleteClaim(String),
+    GrowClaim {
+        name: String,
+        size: String,
+    },
+    MarkClaim {
+        name: String,
+        origin: String,
+    },
+    /// A size of 0 deletes the StatefulSet.
+    Shrink {
+        group: Group,
+        size: usize,
+    },
+}
+
+pub fn send(member: &Member, command: &[&str]) -> Action {
+    Action::Send { pod: member.pod.name.clone(), command: command.iter().map(|word| (*word).to_owned()).collect() }
+}
+
+/// `None` if there are no actions.
+pub fn step(
+    reason: &'static str,
+    message: impl Into<String>,
+    actions: impl IntoIterator<Item = Action>,
+) -> Option<Next> {
+    let actions: Vec<Action> = actions.into_iter().collect();
+    (!actions.is_empty()).then(|| Next::Step(Step { reason, message: message.into(), actions }))
+}

@@ -1,0 +1,171 @@
+//! The planner against the model.
+
+use serde_json::json;
+
+use super::{Next, health};
+use crate::problem::Cause;
+use crate::testing::Model;
+
+fn stored(topology: &str) -> Model {
+    Model::settled(json!({"topology": topology, "storage": {"size": "1Gi"}}))
+}
+
+#[track_caller]
+fn completes(model: &mut Model) -> Vec<String> {
+    let (steps, end) = model.run();
+    assert_eq!(end, Next::Done, "after {steps:#?}");
+    steps
+}
+
+#[track_caller]
+fn blocked(model: &mut Model) -> Cause {
+    match model.run() {
+        (_, Next::Blocked(problem)) => problem.cause,
+        other => panic!("{other:#?}"),
+    }
+}
+
+#[test]
+fn a_rollout_restarts_the_actual_primary_last() {
+    let mut model = stored("sentinel");
+    model.promote("db-shard-0-1");
+    model.spec["image"] = json!("second");
+    let sentinels = "restarting db-sentinel-0, restarting db-sentinel-1, restarting db-sentinel-2";
+    let servers = "restarting db-shard-0-0, moving the primary role away from db-shard-0-1, restarting db-shard-0-1";
+    assert_eq!(completes(&mut model).join(", "), format!("{sentinels}, {servers}"));
+}
+
+#[test]
+fn nothing_is_restarted_removed_or_promoted_while_a_primary_is_down() {
+    for (field, value) in [("image", json!("second")), ("replicas", json!(0))] {
+        let mut model = stored("cluster");
+        model.promote("db-shard-1-1");
+        let pod = &mut model.member("db-shard-1-1").pod;
+        (pod.is_running, pod.is_terminating) = (false, field == "image");
+        model.spec[field] = value;
+        assert!(
+            matches!(model.run(), (steps, Next::Wait(cause)) if steps.is_empty() && cause.contains("db-shard-1-1"))
+        );
+    }
+}
+
+#[test]
+fn a_broken_image_stops_at_one_pod_and_a_revert_recovers() {
+    for (image, restarts) in [("broken", 0), ("broken-server", 1)] {
+        let mut model = stored("cluster");
+        model.spec["image"] = json!(image);
+        assert!(matches!(model.run(), (steps, Next::Wait(_)) if steps.len() == restarts));
+        model.spec["image"] = json!(null);
+        assert_eq!(completes(&mut model).len(), restarts);
+    }
+}
+
+#[test]
+fn a_cache_is_rolled_out_only_with_replicas() {
+    let [mut cluster, mut single] = ["cluster", "standalone"].map(|it| Model::settled(json!({"topology": it})));
+    (cluster.spec["image"], single.spec["image"]) = (json!("second"), json!("second"));
+    assert_eq!(completes(&mut cluster).iter().filter(|step| step.contains("former node")).count(), 6);
+    assert_eq!(blocked(&mut single), Cause::DataWouldBeLost);
+}
+
+#[test]
+fn shards_and_replicas_scale_in_both_directions() {
+    let mut model = stored("cluster");
+    for (shards, replicas) in [(4, 2), (3, 1), (7, 0), (3, 1)] {
+        (model.spec["shards"], model.spec["replicas"]) = (json!(shards), json!(replicas));
+        completes(&mut model);
+        let (observed, pods) = (&model.observed, shards * (replicas + 1));
+        assert_eq!([observed.members.len(), observed.claims.len(), observed.members[0].report.nodes.len()], [pods; 3]);
+        assert!(observed.primaries().all(|primary| (primary.slots() * shards).abs_diff(16384) < 400));
+        if replicas > 0 {
+            model.promote(&format!("db-shard-0-{replicas}"));
+        }
+    }
+}
+
+#[test]
+fn data_must_fit_into_fewer_shards_or_less_memory() {
+    let mut model = Model::settled(json!({"topology": "cluster", "shards": 4, "config": {"maxmemory": "5m"}}));
+    model.spec["shards"] = json!(3);
+    assert_eq!(blocked(&mut model), Cause::DataWouldNotFit);
+    assert!(model.observed.primaries().all(|primary| primary.slots() == 4096));
+    (model.spec["shards"], model.spec["config"]["maxmemory"]) = (json!(4), json!("4m"));
+    assert_eq!(blocked(&mut model), Cause::DataWouldNotFit);
+}
+
+#[test]
+fn a_primary_that_lost_its_volume_waits_for_the_failover() {
+    let mut model = stored("cluster");
+    model.lose_volume("db-shard-0-0");
+    assert!(matches!(model.run().1, Next::Wait(_)));
+    assert_eq!(model.member("db-shard-0-0").slots(), 0);
+    model.promote("db-shard-0-1");
+    completes(&mut model);
+    assert_eq!(model.member("db-shard-0-0").report.nodes.len(), 6);
+}
+
+#[test]
+fn only_a_cache_continues_without_a_lost_shard() {
+    let (mut cache, mut store) = (Model::settled(json!({"topology": "cluster"})), stored("cluster"));
+    for pod in ["db-shard-2-0", "db-shard-2-1"] {
+        cache.lose_volume(pod);
+        store.lose_volume(pod);
+    }
+    completes(&mut cache);
+    assert_eq!(blocked(&mut store), Cause::ShardLost);
+}
+
+#[test]
+fn a_resource_recreated_with_fewer_shards_drains_the_other_volumes() {
+    let mut model = Model::settled(json!({"topology": "cluster", "shards": 4, "storage": {"size": "1Gi"}}));
+    (model.observed.sets, model.observed.members, model.secrets) = Default::default();
+    model.spec["shards"] = json!(3);
+    assert!(completes(&mut model).iter().any(|step| step.contains("slots from db-shard-3-0")));
+}
+
+#[test]
+fn directives_are_set_in_a_safe_order_and_reset_when_removed() {
+    let mut model = stored("sentinel");
+    let [primary, replica] = [0, 1].map(|at| format!("setting durability, hz on db-shard-0-{at}"));
+    model.spec["config"] = json!({"durability": "replicated", "hz": 20});
+    assert_eq!(completes(&mut model), [&*replica, &*primary]);
+    model.spec["config"] = json!({});
+    assert_eq!(completes(&mut model), [primary, replica]);
+}
+
+#[test]
+fn maxmemory_does_not_grow_before_the_memory_limit() {
+    let mut model = Model::settled(json!({"topology": "sentinel", "resources": {"limits": {"memory": "1Gi"}}}));
+    model.spec["resources"]["limits"]["memory"] = json!("4Gi");
+    assert!(completes(&mut model).iter().all(|step| !step.contains("maxmemory")));
+    assert_eq!(model.member("db-shard-0-0").report.config.number("maxmemory"), 3 << 30);
+}
+
+#[test]
+fn primaries_are_spread_by_a_chain_of_failovers() {
+    let mut model = stored("cluster");
+    model.observed.members.iter_mut().zip("ababbc".chars()).for_each(|(member, node)| member.pod.node = node.into());
+    assert!(health::critical_node(&model.observed).is_some());
+    assert_eq!(completes(&mut model).len(), 2);
+    assert_eq!(health::critical_node(&model.observed), None);
+}
+
+#[test]
+fn a_ready_pod_is_not_proof_of_a_second_copy() {
+    for (pod, fields, cause) in [
+        ("db-shard-0-1", "master_link_status:down", "not synced"),
+        ("db-shard-0-1", "master_replid:other", "does not replicate"),
+        ("db-shard-0-1", "run_id:new", "has not seen"),
+        ("db-shard-0-1", "role:master", "no primary"),
+        ("db-shard-0-0", "durability_state:leading durability_copies:1", "in-sync set"),
+        ("db-shard-0-0", "durability_state:leading durability_copies:2 durability_witnesses:3", "witnesses"),
+    ] {
+        let mut model = stored("sentinel");
+        for (name, value) in fields.split(' ').filter_map(|field| field.split_once(':')) {
+            model.member(pod).report.info.set(name, value);
+        }
+        model.spec["config"] = json!({"databases": 2});
+        let next = model.with_desired("first", |model, desired, _| super::next(desired, &model.observed)).unwrap();
+        assert!(matches!(&next, Next::Wait(text) if text.contains(cause)), "{fields}: {next:?}");
+    }
+}

@@ -1,0 +1,261 @@
+//! A model of Kubernetes and the servers, in which every action succeeds at once. It panics at an action that would lose data.
+
+use std::collections::BTreeMap;
+
+use cluster_admin::{Node, NodeId, Slot, SlotSet};
+use discovery::sentinel::Instance;
+use discovery::{Address, Fields};
+use serde_json::Value;
+
+use crate::desired::secrets::Secrets;
+use crate::desired::{Desired, final_size};
+use crate::names::{Group, Names, PORT};
+use crate::observed::{Claim, Member, Observed, Pod, Report};
+use crate::plan::{self, Action, Next, health};
+use crate::problem::Problem;
+use crate::resource::{Files, Spec, Topology};
+
+pub struct Model {
+    pub spec: Value,
+    pub secrets: BTreeMap<String, Files>,
+    pub observed: Observed,
+    /// The role of each server, in every topology. A lost server's node stays until it is forgotten.
+    nodes: Vec<Node>,
+    /// Each pod's node.
+    ids: BTreeMap<String, NodeId>,
+    joined: Vec<NodeId>,
+    starts: usize,
+}
+
+impl Model {
+    pub fn new(spec: Value) -> Model {
+        families::install();
+        let names = Names { resource: "db".into(), namespace: "test".into(), domain: "local".into() };
+        let observed = Observed::new(names, serde_json::from_value(spec["topology"].clone()).unwrap(), &[]);
+        Model {
+            spec,
+            observed,
+            secrets: BTreeMap::new(),
+            nodes: Vec::new(),
+            ids: BTreeMap::new(),
+            joined: Vec::new(),
+            starts: 0,
+        }
+    }
+
+    pub fn settled(spec: Value) -> Model {
+        let mut model = Model::new(spec);
+        // The first run starts the pods, and the second records that they serve.
+        model.run();
+        assert_eq!(model.run().1, Next::Done);
+        model
+    }
+
+    pub fn with_desired<T>(
+        &mut self,
+        image: &str,
+        work: impl FnOnce(&mut Model, &Desired<'_>, &Secrets) -> T,
+    ) -> Result<T, Problem> {
+        let spec: Spec = serde_json::from_value(self.spec.clone()).unwrap();
+        let secrets = Secrets::new(&self.observed.names, self.secrets.clone(), [0; 32]);
+        let desired = Desired::new(&spec, &secrets, &self.observed, image, health::outage(&self.observed).is_none())?;
+        Ok(work(self, &desired, &secrets))
+    }
+
+    /// Takes steps until there is none, and returns their messages.
+    pub fn run(&mut self) -> (Vec<String>, Next) {
+        let mut messages = Vec::new();
+        loop {
+            assert!(messages.len() < 100, "{messages:#?}");
+            match self.with_desired("first", |model, desired, _| model.pass(desired)).unwrap_or_else(Next::Blocked) {
+                Next::Step(step) => messages.push(step.message),
+                end => return (messages, end),
+            }
+        }
+    }
+
+    pub fn member(&mut self, pod: &str) -> &mut Member {
+        self.observed.members.iter_mut().find(|member| member.pod.name == pod).unwrap()
+    }
+
+    pub fn lose_volume(&mut self, pod: &str) {
+        self.observed.members.retain(|member| member.pod.name != pod);
+        self.observed.claims.retain(|claim| claim.name != pod);
+        self.ids.remove(pod);
+    }
+
+    pub fn promote(&mut self, pod: &str) {
+        let (new, old) = (self.ids[pod].clone(), self.node(pod).primary.take().unwrap());
+        let mut slots = SlotSet::new();
+        for node in self.nodes.iter_mut().filter(|node| node.id == old || node.primary.as_ref() == Some(&old)) {
+            slots.unite(&std::mem::take(&mut node.slots));
+            node.primary = Some(new.clone());
+        }
+        self.node(pod).slots = slots;
+    }
+
+    fn node(&mut self, pod: &str) -> &mut Node {
+        self.nodes.iter_mut().find(|node| node.id == self.ids[pod]).unwrap()
+    }
+
+    fn pass(&mut self, desired: &Desired<'_>) -> Next {
+        self.secrets.insert("db-config".into(), desired.files.clone());
+        self.observed.sets = desired.sets.clone();
+        let works = desired.image != "broken";
+        let proxy =
+            Pod { has_started: works, is_ready: works, revision: desired.revisions.proxy.clone(), ..Pod::default() };
+        self.observed.proxies = vec![proxy; desired.proxies()];
+        for (&group, &size) in &desired.sets {
+            (0..size).for_each(|ordinal| self.start(desired, group, ordinal));
+        }
+        self.observed.members.sort_by_key(|member| member.pod.name.clone());
+        self.report(desired.spec);
+        let next = plan::next(desired, &self.observed);
+        if let Next::Step(step) = &next {
+            step.actions.iter().for_each(|action| self.execute(desired, action));
+        }
+        next
+    }
+
+    fn start(&mut self, desired: &Desired<'_>, group: Group, ordinal: usize) {
+        let (name, topology) = (self.observed.names.pod(group, ordinal), self.observed.topology);
+        if self.observed.member(&name).is_some() {
+            return;
+        }
+        self.starts += 1;
+        if !self.ids.contains_key(&name) {
+            let mut node = Node::new(NodeId::new(&self.starts.to_string()), &name, PORT);
+            node.hostname = self.observed.names.host(&name);
+            if topology != Topology::Cluster && group != Group::Sentinels {
+                node.primary = self.nodes.iter().find(|node| !node.slots.is_empty()).map(|node| node.id.clone());
+                node.slots = if node.primary.is_none() { SlotSet::full() } else { SlotSet::new() };
+            }
+            self.ids.insert(name.clone(), node.id.clone());
+            self.nodes.push(node);
+            let claim = |size| Claim {
+                name: name.clone(),
+                group,
+                ordinal,
+                topology: Some(topology),
+                size,
+                origin: None,
+                is_terminating: false,
+            };
+            self.observed.claims.extend(desired.spec.storage.as_ref().map(|storage| claim(storage.size.clone())));
+        }
+        let works = desired.image != "broken-server" || group == Group::Sentinels;
+        let pod = Pod {
+            ip: name.clone(),
+            node: name.clone(),
+            name,
+            revision: desired.revision(group).into(),
+            is_running: works,
+            is_ready: works,
+            ..Pod::default()
+        };
+        let mut report = Report {
+            users: vec![desired.acl_marker.clone()],
+            config: Fields::of_lines("hz:10\ndurability:async\nmaxmemory:0"),
+            ..Report::default()
+        };
+        desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));
+        self.observed.members.push(Member { pod, group, ordinal, report });
+    }
+
+    /// Each slot has one key of 1000 bytes.
+    fn report(&mut self, spec: &Spec) {
+        let mut instances = Vec::new();
+        for Member { pod, group, report, .. } in &mut self.observed.members {
+            (report.info, report.nodes) = Default::default();
+            let Some(own) = self.nodes.iter().find(|node| node.id == self.ids[&pod.name] && pod.is_running) else {
+                continue;
+            };
+            let role = if *group == Group::Sentinels {
+                "sentinel"
+            } else if own.is_replica() {
+                "slave"
+            } else {
+                "master"
+            };
+            let (keys, history, limit) =
+                (own.slots.len(), own.primary.as_ref().unwrap_or(&own.id), report.config.text("maxmemory"));
+            report.info = Fields::of_lines(&format!(
+                "role:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history}\n\
+                 db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}"
+            ));
+            let fields = Fields::of_lines(&format!("ip:{}\nflags:{role}\nrunid:1\nmaster-link-status:ok", pod.name));
+            instances.push(Instance { address: Address::tcp(&pod.name, PORT), fields });
+            if spec.topology == Topology::Cluster {
+                let is_known =
+                    |node: &&Node| node.id != own.id && self.joined.contains(&own.id) && self.joined.contains(&node.id);
+                report.nodes.extend(self.nodes.iter().filter(is_known).cloned());
+                report.nodes.push(Node { flags: vec!["myself".into()], ..own.clone() });
+                let counts = Slot::all().map(|slot| u64::from(own.slots.contains(slot)));
+                report.slot_keys = if final_size(spec, *group) == 0 { counts.collect() } else { Vec::new() };
+            }
+        }
+        self.observed.members.iter_mut().for_each(|member| member.report.instances = instances.clone());
+    }
+
+    fn execute(&mut self, desired: &Desired<'_>, action: &Action) {
+        let claims = &mut self.observed.claims;
+        match action {
+            Action::Send { pod, command } => {
+                self.command(desired, pod, &command.iter().map(String::as_str).collect::<Vec<_>>())
+            }
+            Action::DeletePod { name, .. } if claims.iter().any(|it| it.name == *name && !it.is_terminating) => {
+                assert!(self.node(name).slots.is_empty() || desired.spec.shard_size() == 1, "{name} is a primary");
+                self.observed.members.retain(|member| member.pod.name != *name);
+            }
+            Action::DeletePod { name, .. } | Action::DeleteClaim(name) => {
+                assert!(self.node(name).slots.is_empty(), "{name} is a primary");
+                self.lose_volume(name);
+            }
+            Action::GrowClaim { name, size } => {
+                claims.iter_mut().find(|it| it.name == *name).unwrap().size = size.clone()
+            }
+            Action::MarkClaim { name, origin } => {
+                claims.iter_mut().find(|it| it.name == *name).unwrap().origin = Some(origin.clone())
+            }
+            Action::Shrink { group, size } => {
+                self.observed.sets.insert(*group, *size);
+                self.observed.sets.retain(|_, size| *size > 0);
+            }
+        }
+    }
+
+    fn command(&mut self, desired: &Desired<'_>, pod: &str, words: &[&str]) {
+        let slots = |ranges: &[&str]| -> SlotSet {
+            ranges
+                .chunks(2)
+                .flat_map(|it| it[0].parse::<usize>().unwrap()..=it[1].parse().unwrap())
+                .filter_map(Slot::at)
+                .collect()
+        };
+        match words {
+            ["CLUSTER", "MEET", other, _] => self.joined.extend([self.ids[pod].clone(), self.ids[*other].clone()]),
+            ["CLUSTER", "ADDSLOTSRANGE", ranges @ ..] => self.node(pod).slots.unite(&slots(ranges)),
+            ["CLUSTER", "REPLICATE", id] if self.node(pod).slots.is_empty() => {
+                self.node(pod).primary = Some(NodeId::new(id))
+            }
+            ["CLUSTER", "FORGET", id] if !self.ids.values().any(|it| it.as_str() == *id) => {
+                self.nodes.retain(|node| node.id.as_str() != *id)
+            }
+            ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", ranges @ .., "NODE", id] => {
+                self.node(pod).slots.subtract(&slots(ranges));
+                self.nodes.iter_mut().find(|node| node.id.as_str() == *id).unwrap().slots.unite(&slots(ranges));
+            }
+            ["CLUSTER", "FAILOVER"] => self.promote(pod),
+            ["SENTINEL", "FAILOVER", "db", "COORDINATED"] => {
+                let replica = self.observed.servers().find(|member| !member.is_primary()).unwrap().pod.name.clone();
+                self.promote(&replica);
+            }
+            ["CONFIG", "SET", pairs @ ..] => {
+                pairs.chunks(2).for_each(|it| self.member(pod).report.config.set(it[0], it[1]))
+            }
+            ["CONFIG", "REWRITE"] => {}
+            ["ACL", "LOAD"] => self.member(pod).report.users = vec![desired.acl_marker.clone()],
+            _ => panic!("{pod} must not get {words:?}"),
+        }
+    }
+}

@@ -1,0 +1,8 @@
+# A cache without volumes, which evicts keys at 75% of the memory limit.
+apiVersion: rubellite.io/v1alpha1
+kind: Rubellite
+metadata: {name: cache}
+spec:
+  topology: sentinel
+  resources: {limits: {memory: 1Gi}}
+  config: {maxmemory-policy: allkeys-lru}
