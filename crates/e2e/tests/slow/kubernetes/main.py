@@ -1,0 +1,72 @@
+"""Runs scenarios in a cluster of kube-up, for a Sentinel group and a cluster side by side. It can be run again in the same cluster."""
+
+import argparse
+import os
+import subprocess
+import threading
+import time
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+import manual
+import scenarios
+from deployment import Deployment
+from kube import IMAGE, NEXT_IMAGE, OPERATOR, ROOT, WORK, install_operator, restricted_namespace, run
+
+
+def prepare(db: Deployment) -> None:
+    restricted_namespace(db.topology)
+    if "spec" not in db.resource():
+        db.create(**scenarios.DURABLE)
+    db.settle()
+
+
+def side_by_side(scenario: Callable[[Deployment], None], deployments: list[Deployment]) -> None:
+    def passes(db: Deployment) -> bool:
+        try:
+            prepare(db)
+            scenario(db)
+            return True
+        except Exception:
+            db.barrier.abort()
+            db.say(traceback.format_exc() + db.kubectl("get", "rubellites,pods", "-owide"))
+            return False
+
+    with ThreadPoolExecutor() as pool:
+        results = list(pool.map(passes, deployments))
+    if not all(results):
+        subprocess.run(["kubectl", *OPERATOR, "logs", "deployment/rubellite-operator", "--tail=30"])
+        raise SystemExit(f"FAILED {scenario.__name__}")
+
+
+def main() -> None:
+    alone, paired = {it.__name__: it for it in manual.ALL}, {it.__name__: it for it in scenarios.ALL}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
+    parser.add_argument("--topology", choices=["sentinel", "cluster"])
+    parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
+    options = parser.parse_args()
+    if unknown := set(options.names) - {*alone, *paired}:
+        parser.error(f"unknown scenarios: {unknown}")
+    WORK.mkdir(exist_ok=True)
+    if options.binaries:
+        server, operator = options.binaries
+        os.environ["BUSYBOX"] = f"{os.environ['KUBE_TOOLS']}/bin/busybox"
+        run(ROOT / "utils/container/build", server, WORK, "--operator", operator, "--tag", IMAGE, "--tag", NEXT_IMAGE)
+        run("kube-up", "load", WORK / "image.tar")
+        run("kube-up", "image", "broken:1", "/bin/false")
+        install_operator()
+    topologies = [options.topology] if options.topology else ["sentinel", "cluster"]
+    barrier = threading.Barrier(len(topologies))
+    deployments = [Deployment(topology, barrier) for topology in topologies]
+    for name in options.names:
+        start = time.monotonic()
+        if name in alone:
+            alone[name]()
+        else:
+            side_by_side(paired[name], deployments)
+        print(f"passed {name} in {time.monotonic() - start:.0f} s", flush=True)
+
+
+main()
