@@ -21,8 +21,8 @@ fn pages() -> [(String, String); 5] {
         page("commands", "crates/command/src/table", commands::page()),
         page("directives", "crates/config/src/directives", directives::page()),
         page("files", "crates/statefile/src/registry.rs", files::page()),
-        page("info", "crates/node/src/info/fields.rs and absent.rs", info::page()),
-        page("metrics", "crates/node/src/info/metrics.rs", metrics::page()),
+        page("info", "crates/service/src/info/fields.rs and absent.rs", info::page()),
+        page("metrics", "crates/service/src/info/metrics.rs", metrics::page()),
     ]
 }
 

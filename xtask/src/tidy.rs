@@ -4,7 +4,8 @@
 //! |---|---|
 //! | a crate uses only crates below it | `layers.rs` |
 //! | no core crate names a type or a command of a family | `core_names.rs` |
-//! | the modules of `node` form a strict order | `module_order.rs` |
+//! | the modules of `node` and `service` form a strict order | `module_order.rs` |
+//! | drivers use handles, and the command path names no roster type | `features.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
 //! | texts of errors that go to clients have one home | `errors.rs` |
@@ -22,6 +23,7 @@ mod core_names;
 mod dependencies;
 mod directives;
 mod errors;
+mod features;
 mod layers;
 mod links;
 mod module_order;
@@ -78,6 +80,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     core_names::check(&members, &mut findings);
     dependencies::check(root, &members, &mut findings);
     module_order::check(&members, &mut findings);
+    features::check(&members, &mut findings);
     purity::check(&members, &mut findings);
     errors::check(&members, &mut findings);
     text::check(&members, &mut findings);

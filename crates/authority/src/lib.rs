@@ -16,6 +16,7 @@
 //! | A deadline that all threads check | `lease.rs` |
 //! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
+//! | What a server knows of its Sentinels | `monitored.rs`, `hello.rs` |
 //! | What must be guessed about Redis and Valkey | `guesses.rs` |
 //!
 //! Times are milliseconds of a monotonic clock.
@@ -25,7 +26,9 @@
 pub mod compare;
 pub mod dataset;
 mod guesses;
+pub mod hello;
 mod lease;
+pub mod monitored;
 mod origin;
 mod reason;
 mod state;

@@ -267,7 +267,7 @@ impl Check<'_, '_> {
                 Ok(Some(Item::Command(args, _))) => {
                     if self.unknown.is_none()
                         && let Err(error) =
-                            node::import::knows(&self.registry, &node::commands::ALL, &mut renamed, &args)
+                            node::import::knows(&self.registry, &service::commands::ALL, &mut renamed, &args)
                     {
                         let error = String::from_utf8_lossy(&error).into_owned();
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));

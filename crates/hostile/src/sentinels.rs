@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use config::{Generated, Mode};
 use resp::{OwnedArgs, Proto, Reply, Value};
-use sentinel::{Action, Broken, ConnId, Event, Now, Outbox, Own, Sentinel, World};
+use sentinel::{Action, Broken, ConnId, Environment, Event, Now, Outbox, Own, Sentinel};
 
 use crate::texts::Alone;
 use crate::{lines_of_words, one_reply};
@@ -63,7 +63,7 @@ pub fn sentinel(bytes: &[u8]) {
 /// Every name is known, and every path a program.
 struct Anywhere;
 
-impl World for Anywhere {
+impl Environment for Anywhere {
     fn resolve(&mut self, _: &[u8]) -> Option<IpAddr> {
         Some(HERE)
     }

@@ -2,9 +2,9 @@
 //!
 //! Whatever was said, the workers come to rest, and what a client hears is whole replies.
 
-use node::testing::{Node, Peer};
 use resp::Decoder;
 use resp::value::Limits;
+use service::testing::{Node, Peer};
 
 use crate::{first_line, lines_of_words};
 

@@ -20,7 +20,7 @@ pub struct Busy {
     /// How many they are.
     count: AtomicUsize,
     /// The scripts that hold keys, which they do long before that, and the requests that wait.
-    pub(crate) queue: Arc<WaitQueue>,
+    pub queue: Arc<WaitQueue>,
 }
 
 /// What an operation that runs for long does, for those who ask.
@@ -62,12 +62,12 @@ const KILLED: u8 = 2;
 
 impl LongOperation {
     /// It can no longer be rolled back, and so not be killed. False if it has been killed already.
-    pub(crate) fn settle(&self) -> bool {
+    pub fn settle(&self) -> bool {
         self.decide(FINAL)
     }
 
     /// Makes it end and roll back. False if it cannot.
-    pub(crate) fn kill(&self) -> bool {
+    pub fn kill(&self) -> bool {
         !self.about.is_obeyed && self.decide(KILLED)
     }
 
@@ -86,7 +86,7 @@ impl LongOperation {
             || attempt.shard().is_some_and(|id| self.shards.lock().contains(&id))
     }
 
-    pub(crate) fn is_killed(&self) -> bool {
+    pub fn is_killed(&self) -> bool {
         self.fate.load(Ordering::Acquire) == KILLED
     }
 
@@ -98,7 +98,7 @@ impl LongOperation {
 
 impl Busy {
     /// Registers the operation of `client`, which began at `began`. `makes_way`: others run beside it.
-    pub(crate) fn add(&self, about: About, began: u64, client: u64, makes_way: bool) -> Arc<LongOperation> {
+    pub fn add(&self, about: About, began: u64, client: u64, makes_way: bool) -> Arc<LongOperation> {
         let fate = AtomicU8::new(if about.is_final { FINAL } else { OPEN });
         let operation = Arc::new(LongOperation { about, began, client, makes_way, shards: Mutex::default(), fate });
         self.operations.lock().push(operation.clone());
@@ -107,7 +107,7 @@ impl Busy {
     }
 
     /// It has ended, and can no longer be found to be killed.
-    pub(crate) fn remove(&self, operation: &Arc<LongOperation>) {
+    pub fn remove(&self, operation: &Arc<LongOperation>) {
         self.operations.lock().retain(|other| !Arc::ptr_eq(other, operation));
         self.count.fetch_sub(1, Ordering::AcqRel);
     }

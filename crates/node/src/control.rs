@@ -13,14 +13,14 @@ use command::context::{Env, Interceptor};
 use config::Config;
 use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
-use keyspace::UnixMillis;
+use keyspace::{ShardMap, UnixMillis};
 use pubsub::Subscriber;
 use value::Limits;
 
 pub use replication::Role;
 
 /// The name that clients look for in LOADING and MISCONF texts.
-pub(crate) const PRODUCT: &str = "Redis";
+pub const PRODUCT: &str = "Redis";
 
 /// CLIENT PAUSE.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -132,9 +132,9 @@ pub struct Control {
 
 /// Slots whose replies wait until `nodes.conf` shows them as this node's.
 pub struct UnsavedSlots {
-    pub(crate) slots: ::cluster::SlotSet,
-    pub(crate) pass: u64,
-    pub(crate) disk: Arc<platform::DiskThread>,
+    pub slots: ::cluster::SlotSet,
+    pub pass: u64,
+    pub disk: Arc<platform::DiskThread>,
 }
 
 impl UnsavedSlots {
@@ -278,6 +278,11 @@ impl Control {
             memory.lfu_log_factor,
             memory.lfu_decay_time,
         );
+    }
+
+    /// How keys are divided among so many shards.
+    pub fn shard_map(&self, shards: usize) -> ShardMap {
+        if self.env.cluster { ShardMap::by_slot(shards) } else { ShardMap::new(shards) }
     }
 
     /// Whether this server follows another.

@@ -44,21 +44,21 @@ impl Frozen {
 }
 
 /// A migration under way.
-pub(crate) struct Migration {
-    pub(crate) client: u64,
-    pub(crate) db: DbIndex,
-    pub(crate) names: Vec<Box<[u8]>>,
+pub struct Migration {
+    pub client: u64,
+    pub db: DbIndex,
+    pub names: Vec<Box<[u8]>>,
     pub(crate) copies: bool,
     /// They move within an active-active site, and leave no tombstones.
     pub(crate) stays_in_site: bool,
-    pub(crate) sent: OnceLock<Sent>,
+    pub sent: OnceLock<Sent>,
 }
 
 /// A migration whose values are not committed yet, under `durability replicated`.
 pub(crate) struct Uncommitted {
     pub(crate) migration: Arc<Migration>,
     pub(crate) order: Order,
-    pub(crate) offset: u64,
+    pub offset: u64,
     pub(crate) epoch: u64,
-    pub(crate) wait: Option<WaitId>,
+    pub wait: Option<WaitId>,
 }

@@ -10,7 +10,7 @@
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use command::binding::Class;
+use command::binding::{Binding, Class};
 use command::context::Handler;
 use command::registry::{Registry, RowId};
 use command::row::Row;
@@ -20,9 +20,16 @@ use command::row::Row;
 #[derive(Clone, Copy)]
 pub struct ControlId(pub usize);
 
-/// What the server knows of the control commands.
+/// Whether a journal record that the core does not decode has a valid payload.
+pub type RecordCheck = fn(&journal::Record<'_>) -> bool;
+
+/// The commands and journal records that the crates above the core define.
 pub struct Commands {
-    /// A command and what it locks, by its full name.
+    /// A data command, by its full name.
+    pub find_data: fn(&str) -> Option<&'static Binding>,
+    /// Applies whether or not the record's feature is attached.
+    pub is_valid_record: RecordCheck,
+    /// A control command and what it locks, by its full name.
     pub find: fn(&str) -> Option<(ControlId, Class)>,
     /// Whether a subcommand of `DEBUG` may be used where the configuration restricts that.
     pub is_harmless: fn(&[u8]) -> bool,
@@ -31,9 +38,9 @@ pub struct Commands {
 /// What COMMAND and COMMAND COUNT answer, made once: the commands of a server stay as they are.
 #[derive(Default)]
 pub struct Described {
-    pub(crate) count: OnceLock<usize>,
+    pub count: OnceLock<usize>,
     /// The reply to COMMAND in either protocol.
-    pub(crate) all: [OnceLock<Bytes>; 2],
+    pub all: [OnceLock<Bytes>; 2],
 }
 
 /// A row's handler and what it locks.
@@ -67,6 +74,7 @@ pub struct Handlers {
     has: Box<[bool]>,
     /// What COMMAND answers.
     pub described: Described,
+    pub(crate) is_valid_record: RecordCheck,
 }
 
 impl Handlers {
@@ -85,7 +93,7 @@ impl Handlers {
                 has[container.index()] = true;
             }
         }
-        Handlers { bound, alone, has, described: Described::default() }
+        Handlers { bound, alone, has, described: Described::default(), is_valid_record: commands.is_valid_record }
     }
 
     /// Whether this server has a command, or any subcommand of a container.
@@ -97,7 +105,7 @@ impl Handlers {
 /// The handler of one row.
 pub(crate) fn bind(row: &'static Row, commands: &Commands) -> Bound {
     let full = row.fullname;
-    if let Some(b) = ::commands::find(full).or((full == site::MERGE.name).then_some(&site::MERGE)) {
+    if let Some(b) = (commands.find_data)(full) {
         return Bound::Data(b.handler, b.class);
     }
     match (commands.find)(full) {

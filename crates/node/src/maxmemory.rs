@@ -110,7 +110,7 @@ impl Pressure {
     }
 
     /// `CONFIG RESETSTAT`.
-    pub(crate) fn reset_stats(&self) {
+    pub fn reset_stats(&self) {
         self.exceeded_before.store(0, Ordering::Relaxed);
     }
 

@@ -14,15 +14,15 @@ impl Missed {
         Missed { count: AtomicUsize::new(0), shards: (0..shards).map(|_| AtomicBool::new(false)).collect() }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.count.load(Ordering::Relaxed) == 0
     }
 
-    pub(crate) fn has(&self, shard: usize) -> bool {
+    pub fn has(&self, shard: usize) -> bool {
         self.shards[shard].load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set(&self, shard: usize, missed: bool) {
+    pub fn set(&self, shard: usize, missed: bool) {
         if self.has(shard) != missed && self.shards[shard].swap(missed, Ordering::Relaxed) != missed {
             match missed {
                 true => self.count.fetch_add(1, Ordering::Relaxed),

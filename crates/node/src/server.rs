@@ -1,7 +1,7 @@
 //! What a server consists of.
 
 mod clients;
-pub(crate) mod counted_memory;
+pub mod counted_memory;
 pub mod files;
 pub mod memory;
 mod replicas;
@@ -14,7 +14,6 @@ use config::Config;
 use engine::Engine;
 use engine::control::Published;
 use journal::{History, Journal, ReplOffset};
-use keyspace::ShardMap;
 use log_text::Complaint;
 use persistence::Persistence;
 use pubsub::PubSub;
@@ -22,24 +21,23 @@ use replication::Replication;
 use replication::durability::Durability;
 use script::{Product, Scripts};
 use session::Message;
-use site::Site;
 
 use self::files::{AofSync, Files};
 use self::replicas::NoLog;
 pub use self::serving::Readiness;
-use crate::archive::Archive;
 use crate::busy::Busy;
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
+use crate::feature::{Event, Features};
 use crate::frozen::Frozen;
 use crate::functions::Functions;
+use crate::handle::Handle;
 use crate::handlers::Commands;
 use crate::handlers::Handlers;
 use crate::life::Life;
 use crate::maxmemory::Pressure;
 use crate::missed_expiry::Missed;
-use crate::sentinel::{self, SentinelHost};
 use crate::watched::Watched;
 use platform::product::{COMPATIBLE_VALKEY, COMPATIBLE_VERSION};
 use platform::{Disk, Host, Platform, replication_id};
@@ -84,8 +82,6 @@ pub struct Server {
     pub stats: Stats,
     /// Snapshots and the append-only file.
     pub persistence: Persistence,
-    /// Continuous backups, if `archive-url` is set.
-    pub archive: Option<Archive>,
     /// Replicas, and the link to a primary.
     pub replication: Replication,
     /// Its part in `durability replicated`.
@@ -118,12 +114,10 @@ pub struct Server {
     pub aof_sync: AofSync,
     /// The process, its threads and sockets.
     pub host: Arc<dyn Host>,
-    /// The machine, in a server that is a Sentinel: put in before there are clients.
-    pub sentinel: OnceLock<SentinelHost>,
     /// The node of a cluster that this server is, if it is one; put in before the server is shared.
     pub cluster: Option<ClusterNode>,
-    /// Its part in an active-active site, if `site-name` is set.
-    pub site: Option<Arc<Site>>,
+    /// What is attached to the core.
+    pub features: Features,
 }
 
 impl Server {
@@ -140,7 +134,7 @@ impl Server {
     ) -> Self {
         let Platform { disk, clock, host } = platform.clone();
         let databases = usize::from(control.env.databases);
-        let map = if control.env.cluster { ShardMap::by_slot(shards) } else { ShardMap::new(shards) };
+        let map = control.shard_map(shards);
         let run_id = (0..3).map(|_| format!("{:016x}", host.entropy())).collect::<String>()[..40].to_owned();
         let rows = registry.id_count();
         let started = clock.unix_millis();
@@ -152,14 +146,6 @@ impl Server {
         }
         control.update_authority();
         control.is_harmless = commands.is_harmless;
-        let site = control.config.site.name.as_deref().map(|name| {
-            let name = String::from_utf8_lossy(name).into_owned();
-            Arc::new(Site::new(name, control.env.databases, map, clock.clone(), host.entropy()))
-        });
-        if let Some(site) = &site {
-            control.intercept(Some(site.clone()));
-            crate::sites::follow(site, None, &control);
-        }
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);
         let scripting = Arc::new(script::Engine::new(&Product {
@@ -174,10 +160,8 @@ impl Server {
         );
         let journal = Arc::new(journal.with_renames(registry.renames().collect()));
         let config = control.config.clone();
-        let is_archived = config.archive.url.is_some() && registry.mode() == Mode::Server;
         let files = Files::default();
         let server = Server {
-            archive: is_archived.then(|| Archive::new(journal.clone(), platform.clone())),
             durability: Durability::new(platform.clone(), journal.clone(), files.thread.clone()),
             quiet: NoLog(journal.clone()),
             persistence: Persistence::new(platform.clone(), journal.clone(), files.thread.clone(), started),
@@ -204,9 +188,8 @@ impl Server {
             files,
             aof_sync: AofSync::default(),
             host,
-            sentinel: OnceLock::new(),
             cluster: None,
-            site,
+            features: Features::default(),
         };
         server.clients.memory.configure(&config);
         server.stats.configure(&config);
@@ -232,21 +215,30 @@ impl Server {
         }
     }
 
-    /// The parts that a Sentinel uses.
-    pub fn for_sentinel(&self) -> sentinel::Context<'_> {
-        let Server { engine, control, registry, pubsub, host, disk, .. } = self;
-        // The last executor has no event loop, so its messages are delivered at once.
-        let owed = self.clients.owed(self.stats.counters.last().expect("a server has executors"));
-        sentinel::Context {
+    /// The parts that features may use.
+    pub fn handle(&self) -> Handle<'_> {
+        let Server { engine, journal, control, persistence, clients, life, registry, pubsub, .. } = self;
+        let (host, disk, disk_thread, counters) =
+            (&*self.host, &*self.disk, &*self.files.thread, &*self.stats.counters);
+        Handle {
+            host,
+            disk,
+            disk_thread,
             engine,
+            journal,
             control,
+            persistence,
+            clients,
+            life,
             registry,
             pubsub,
-            owed,
-            host: &**host,
-            disk: &**disk,
-            disk_thread: &self.files.thread,
+            counters,
         }
+    }
+
+    /// Reports an event to all features.
+    pub fn notify(&self, event: Event<'_>) {
+        self.features.iter().for_each(|feature| feature.on_event(&self.handle(), event));
     }
 
     /// Reports to the atomic slot migrations. The control thread carries out what follows.
@@ -282,6 +274,7 @@ impl Server {
         self.recheck();
         self.replication.wake_link();
         self.persistence.jobs.wake();
+        self.notify(Event::Stopping);
         self.host.wake_control();
     }
 

@@ -12,7 +12,7 @@ use platform::Platform;
 use platform::disk::{self, Disk};
 
 /// The text of a file of users, or why there is none.
-pub(crate) fn read(disk: &dyn Disk, path: &[u8]) -> Result<Vec<u8>, Vec<u8>> {
+pub fn read(disk: &dyn Disk, path: &[u8]) -> Result<Vec<u8>, Vec<u8>> {
     let text =
         disk.read(disk::path(path)).map_err(String::from).and_then(|text| text.ok_or(disk::NOT_THERE.to_owned()));
     text.map_err(|why| [b"Error loading ACLs, opening file '", path, b"': ", why.as_bytes()].concat())
@@ -95,7 +95,7 @@ pub fn at_start(
 }
 
 /// What rules may refer to here.
-pub(crate) fn vocabulary<'a>(config: &Config, registry: &'a Registry) -> Vocabulary<'a> {
+pub fn vocabulary<'a>(config: &Config, registry: &'a Registry) -> Vocabulary<'a> {
     let all_channels = config.security.acl_pubsub_default == PubsubDefault::AllChannels;
     Vocabulary { registry, all_channels }
 }

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use authority::hello::Hello;
+use authority::monitored::Monitored;
 use parking_lot::Mutex;
 use platform::{Host, LogLevel};
-use sentinel::Hello;
-use sentinel::monitored::Monitored;
 use session::{ClientInfo, Flag};
 
 use crate::control::Control;
@@ -23,23 +23,23 @@ pub struct Watched {
 
 impl Watched {
     /// Reads or changes the state under its lock.
-    pub(crate) fn with<R>(&self, step: impl FnOnce(&mut Monitored) -> R) -> R {
+    pub fn with<R>(&self, step: impl FnOnce(&mut Monitored) -> R) -> R {
         step(&mut self.state.lock())
     }
 
     /// When the process was last seen running, if stalls are watched for.
     #[inline]
-    pub(crate) fn heartbeat(&self) -> Option<i64> {
+    pub fn heartbeat(&self) -> Option<i64> {
         Some(self.heartbeat.load(Ordering::Relaxed)).filter(|last| *last != 0)
     }
 
     /// Moves the heartbeat from `last` to `now`, unless another thread has changed it. `last` is 0 to start it.
-    pub(crate) fn beat(&self, last: i64, now: i64) {
+    pub fn beat(&self, last: i64, now: i64) {
         let _ = self.heartbeat.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     /// Stops watching for stalls.
-    pub(crate) fn stop_heartbeat(&self) {
+    pub fn stop_heartbeat(&self) {
         self.heartbeat.store(0, Ordering::Relaxed);
     }
 

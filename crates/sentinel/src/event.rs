@@ -180,7 +180,7 @@ pub struct Own {
 }
 
 /// Questions that a command needs answered while its client waits.
-pub trait World {
+pub trait Environment {
     /// The address of a host name. May block as long as the system's resolver does.
     fn resolve(&mut self, name: &[u8]) -> Option<IpAddr>;
 

@@ -45,13 +45,12 @@
 //! - It is a witness for groups with `durability replicated`, and promotes only their members (see `witness.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
-//! [`machine`] holds the state and the periodic tick. [`monitored`] is the other side: what a data server knows of its Sentinels.
+//! [`machine`] holds the state and the periodic tick. [`authority::monitored`] is the other side: what a data server knows of its Sentinels.
 
 #![forbid(unsafe_code)]
 
 pub mod event;
 pub mod machine;
-pub mod monitored;
 
 mod address;
 mod commands;
@@ -80,20 +79,10 @@ mod vote;
 mod witness;
 
 use authority::dataset;
-pub use event::{Action, Broken, ConnId, ConnKind, Event, Now, Outbox, Own, ScriptEnd, ScriptId, World};
-pub use hello::Hello;
+pub use authority::hello::{GOODBYE, HELLO_CHANNEL, STOPPING, SUMMONS};
+pub use event::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, ScriptId};
 pub use machine::Sentinel;
 pub use settings::seal::{is_cut, seal};
 
 /// What a reply of another server may cost: the longest that we ask for is an INFO text.
 pub const REPLY_LIMITS: resp::value::Limits = resp::value::Limits { depth: 8, text: 4 << 20, elements: 64 * 1024 };
-
-/// The channel on which Sentinels make themselves known.
-pub const HELLO_CHANNEL: &[u8] = b"__sentinel__:hello";
-
-/// What a server of ours says there last, when it ends in order. Others hear no hello in it.
-pub const GOODBYE: &[u8] = b"goodbye";
-/// What a primary publishes there while it waits for a failover before its shutdown.
-pub const STOPPING: &[u8] = b"stopping";
-/// What a server publishes there when it wants to be called with `DURABILITY WITNESS`.
-pub const SUMMONS: &[u8] = b"durability";

@@ -17,7 +17,7 @@
 //! machine only watches. The original also tilts when the clock is set back; here no timer reads that clock.
 
 use crate::address::Names;
-use crate::event::{Action, Event, Now, Outbox, Own, World};
+use crate::event::{Action, Environment, Event, Now, Outbox, Own};
 use crate::instance::{Credentials, Group, GroupId, Instance, InstanceId, Ms};
 use crate::link::Links;
 use crate::scripts::Scripts;
@@ -142,7 +142,13 @@ impl Sentinel {
     /// stand in any order. The error names the first wrong one.
     ///
     /// `seed` must differ from one start to the next and from one Sentinel to another.
-    pub fn new(lines: &[Line], own: Own, seed: u64, now: Now, world: &mut dyn World) -> Result<Sentinel, LineError> {
+    pub fn new(
+        lines: &[Line],
+        own: Own,
+        seed: u64,
+        now: Now,
+        env: &mut dyn Environment,
+    ) -> Result<Sentinel, LineError> {
         let log_level = own.log_level.unwrap_or(LogLevel::Notice);
         let mono = i64::try_from(now.mono_ms).unwrap_or(i64::MAX);
         let mut sentinel = Sentinel {
@@ -174,7 +180,7 @@ impl Sentinel {
             unix_ms: now.unix_ms,
             started: false,
         };
-        crate::settings::read(&mut sentinel, lines, world)?;
+        crate::settings::read(&mut sentinel, lines, env)?;
         if sentinel.myid.is_empty() {
             sentinel.myid = (0..5).flat_map(|_| format!("{:08x}", sentinel.chance(1 << 32)).into_bytes()).collect();
             sentinel.saving.dirty = true;
@@ -221,10 +227,17 @@ impl Sentinel {
     }
 
     /// `SENTINEL …`; `args` begins with `SENTINEL`. Writes exactly one reply.
-    pub fn command(&mut self, now: Now, args: Args<'_>, reply: &mut Reply, world: &mut dyn World, out: &mut Outbox) {
+    pub fn command(
+        &mut self,
+        now: Now,
+        args: Args<'_>,
+        reply: &mut Reply,
+        env: &mut dyn Environment,
+        out: &mut Outbox,
+    ) {
         let begun = out.len();
         self.set_time(now);
-        crate::commands::run(self, args, reply, world, out);
+        crate::commands::run(self, args, reply, env, out);
         self.save_if_dirty(begun, out);
     }
 

@@ -8,7 +8,6 @@ use engine::background::{Background, Sleeper};
 use engine::lease::Taken;
 use keyspace::{RdbFeatures, Shard};
 use newtypes::{Slot, SlotSet};
-use node::drive::{assemble, snapshot};
 use node::run::{Executor, OwnTask};
 use node::server::Server;
 use persistence::export::{Closed, Export, ExportError, Position, Request, Room, Scope, Sink, SlotFilter, Step};
@@ -16,6 +15,7 @@ use persistence::records::Records;
 use persistence::save::Kind;
 use rdb::Version;
 use rdb::encode::Form;
+use service::drive::{assemble, snapshot};
 use sim::net::{ConnId, Packet};
 use sim::process::server::{ServerProgram, address, build};
 use sim::process::{Process, Program, Template};
@@ -166,7 +166,8 @@ impl World {
 
     fn begin(&mut self, scope: Scope, form: Records) -> Result<Export, ExportError> {
         let server = self.source();
-        let mut executor = Executor::with_wake(server, node::commands::table(), idle_executor(server), Sleeper::new());
+        let mut executor =
+            Executor::with_wake(server, service::commands::table(), idle_executor(server), Sleeper::new());
         let mut attempt = executor.new_attempt(OwnTask::InPassing);
         assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
         let request = Request { scope, form, metadata: Vec::new(), tail: true, may_sleep: false };

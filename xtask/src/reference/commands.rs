@@ -30,7 +30,7 @@ pub fn page() -> String {
 
 fn line(command: &Row) -> String {
     let container = command.parent().map_or_else(String::new, |parent| parent.to_ascii_uppercase() + " ");
-    let syntax = format!("`{container}{}`", node::commands::help::grammar(command));
+    let syntax = format!("`{container}{}`", service::commands::help::grammar(command));
     let mut description = format!("{}.", command.summary);
     if let Some(replacement) = command.replaced_by {
         description += &format!(" Deprecated; use {replacement}.");

@@ -1,7 +1,7 @@
 //! The reference of INFO fields.
 
-use node::info::absent::ABSENT;
-use node::info::fields::SECTIONS;
+use service::info::absent::ABSENT;
+use service::info::fields::SECTIONS;
 
 use super::{code_list, header, row, sections};
 
@@ -33,7 +33,7 @@ pub fn page() -> String {
 #[cfg(test)]
 mod tests {
     use super::{ABSENT, SECTIONS};
-    use node::testing::Node;
+    use service::testing::Node;
 
     fn described() -> impl Iterator<Item = &'static str> {
         SECTIONS.iter().flat_map(|(_, fields)| *fields).flat_map(|(names, _)| names.split(' '))
@@ -56,18 +56,18 @@ mod tests {
             let mut node = Node::start(config);
             let client = node.connect();
             node.say(client, command);
-            let info = node::info::everything(node.server);
+            let info = service::info::everything(node.server);
             let fields: Vec<&str> = info.lines().filter_map(|line| Some(line.split_once(':')?.0)).collect();
             assert!(fields.contains(&"role"), "{info}");
             let missing: Vec<_> = fields.into_iter().filter(|field| !is_described(field)).collect();
-            assert!(missing.is_empty(), "describe {missing:?} in crates/node/src/info/fields.rs");
+            assert!(missing.is_empty(), "describe {missing:?} in crates/service/src/info/fields.rs");
         }
     }
 
     /// Searches the source, because many fields appear only in states that are expensive to reach.
     #[test]
     fn every_described_field_exists() {
-        let files = ["node", "replication", "sentinel"]
+        let files = ["node", "service", "archive-driver", "authority", "replication", "sentinel"]
             .iter()
             .flat_map(|name| crate::tidy::files_under(&crate::root().join("crates").join(name).join("src"), "rs"));
         let source: String = files
@@ -75,6 +75,6 @@ mod tests {
             .map(|path| std::fs::read_to_string(path).expect("a source file"))
             .collect();
         let stale: Vec<_> = described().filter(|name| !name.contains('<') && !source.contains(name)).collect();
-        assert!(stale.is_empty(), "remove {stale:?} from crates/node/src/info/fields.rs");
+        assert!(stale.is_empty(), "remove {stale:?} from crates/service/src/info/fields.rs");
     }
 }

@@ -13,7 +13,7 @@ work. A metric is omitted when it does not apply, such as `redis_master_link_up`
 
 pub fn page() -> String {
     let mut text = INTRODUCTION.to_owned() + &header(&["Metric", "Type", "Labels", "Description"]);
-    for metric in node::info::metrics::all() {
+    for metric in service::info::metrics::all() {
         let kind = if metric.is_counter { "counter" } else { "gauge" };
         let labels = code_list(metric.labels.iter().copied());
         text += &row(&[&format!("`redis_{}`", metric.name), kind, &labels, metric.help]);

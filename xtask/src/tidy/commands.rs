@@ -22,7 +22,7 @@ const HOME: &str = "crates/commands/src";
 const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluster];
 
 /// Rows that read or write data and have no handler among the data commands: (name, reason).
-const ELSEWHERE: &[(&str, &str)] = &[("migrate", "speaks with another server, so `node` has it")];
+const ELSEWHERE: &[(&str, &str)] = &[("migrate", "speaks with another server, so `service` has it")];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     if !members.iter().any(|m| m.name == "commands") {

@@ -44,7 +44,7 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
 /// Others have configurations of their own, with fields of the same names.
 fn knows_config(root: &Path, member: &Member) -> bool {
     let dependencies = manifest::dependencies(&root.join(&member.folder).join("Cargo.toml")).unwrap_or_default();
-    member.name == "config" || dependencies.iter().any(|dependency| dependency.name == "config")
+    member.name == "config" || dependencies.iter().any(|dependency| matches!(&*dependency.name, "config" | "node"))
 }
 
 /// Whether `code` takes `field` out of a configuration's `section`, in one step or in two.

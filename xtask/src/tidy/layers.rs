@@ -2,7 +2,7 @@
 //!
 //! The workspace is a list, and a crate may use only crates above it. That alone keeps cycles out and states most
 //! of the edges that matter: `commands` cannot know a client because `session` stands below it, `node` cannot do
-//! I/O because `runtime` does. Three machines stand beside each other and must not meet: `node` wires them.
+//! I/O because `runtime` does. Three machines stand beside each other and must not meet: `service` wires them.
 //!
 //! Tests may use what they like: their edges are in no program.
 
@@ -39,6 +39,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("families", FAMILIES),
+    ("features", &["cluster-driver", "archive-driver", "site-driver", "sentinel-driver", "service"]),
     ("list of families", &["families"]),
     ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
@@ -50,7 +51,15 @@ const LAYERS: &[(&str, &[&str])] = &[
 pub const FAMILIES: &[&str] = &["json", "sketches", "timeseries"];
 
 /// Edges that the order allows and the design does not.
-const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"], &["node", "proxy"]];
+const STRANGERS: &[&[&str]] = &[
+    &["replication", "cluster", "sentinel"],
+    &["node", "runtime"],
+    &["node", "proxy"],
+    &["node", "archive"],
+    &["node", "site"],
+    &["node", "crdt"],
+    &["node", "sentinel"],
+];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     for member in members {
@@ -81,9 +90,9 @@ fn rank(name: &str) -> Option<usize> {
     LAYERS.iter().flat_map(|(_, crates)| crates.iter()).position(|&c| c == name)
 }
 
-/// Whether a crate is below the families.
+/// Whether a crate must work without knowing the families.
 pub fn is_core(name: &str) -> bool {
-    rank(name).is_some_and(|own| Some(own) < rank(FAMILIES[0]))
+    name == "service" || rank(name).is_some_and(|own| Some(own) < rank(FAMILIES[0]))
 }
 
 fn are_strangers(one: &str, other: &str) -> bool {
@@ -100,6 +109,7 @@ mod tests {
         assert!(rank("node") < rank("runtime"));
         assert!(rank("engine") > rank("commands"));
         assert!(are_strangers("sentinel", "replication"));
+        assert!(["archive", "site", "sentinel"].iter().all(|feature| are_strangers("node", feature)));
         assert!(!are_strangers("node", "replication"));
         assert_eq!(rank("mio"), None);
     }

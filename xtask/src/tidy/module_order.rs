@@ -1,4 +1,4 @@
-//! The top-level modules of `node` form a strict order, and so no cycle.
+//! The top-level modules of `node` and of `service` form a strict order, and so no cycle.
 //!
 //! Cargo forbids cycles between crates, but not between the modules of one. The order is the table in the crate's `lib.rs`: a module
 //! may use only those before it. Tests may use any.
@@ -15,7 +15,7 @@ use crate::source::Source;
 const HOMES: [(&str, &str); 2] = [("Server", "server"), ("Executor", "run")];
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
-    for member in members.iter().filter(|member| member.name == "node") {
+    for member in members.iter().filter(|member| matches!(&*member.name, "node" | "service")) {
         check_crate(&member.folder.join("src"), &member.sources, findings);
     }
 }

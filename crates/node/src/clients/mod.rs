@@ -86,13 +86,13 @@ impl Clients {
     }
 
     /// Authenticates a client as another user.
-    pub(crate) fn become_user(&self, client: &mut Client, user: UserId, name: &[u8]) {
+    pub fn become_user(&self, client: &mut Client, user: UserId, name: &[u8]) {
         client.user = user;
         self.connected.become_user(&client.info, name);
     }
 
     /// Reads or changes the `ACL LOG`.
-    pub(crate) fn with_acl_log<R>(&self, f: impl FnOnce(&mut AclLog) -> R) -> R {
+    pub fn with_acl_log<R>(&self, f: impl FnOnce(&mut AclLog) -> R) -> R {
         f(&mut self.denied.lock())
     }
 
@@ -105,6 +105,6 @@ impl Clients {
 
 /// Adds to a counter in a client's info. Only the client's own thread writes those.
 #[inline]
-pub(crate) fn count(counter: &AtomicU64, by: u64) {
+pub fn count(counter: &AtomicU64, by: u64) {
     counter.store(counter.load(Ordering::Relaxed).wrapping_add(by), Ordering::Relaxed);
 }

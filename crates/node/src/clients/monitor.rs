@@ -15,12 +15,12 @@ use super::redact;
 pub(crate) struct Lines(Vec<u8>);
 
 impl Lines {
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.0.len()
     }
 
     /// Adds the line of a command.
-    pub(crate) fn push(&mut self, db: DbIndex, from: &str, row: &Row, args: Args<'_>) {
+    pub fn push(&mut self, db: DbIndex, from: &str, row: &Row, args: Args<'_>) {
         self.0.extend_from_slice(format!(" [{} {from}]", db.0).as_bytes());
         for arg in redact::shown(row, &args) {
             self.0.push(b' ');
@@ -30,7 +30,7 @@ impl Lines {
     }
 
     /// Sends all lines, with the time `now` in microseconds.
-    pub(crate) fn send(&mut self, now: i64, owed: &Owed, monitors: &[Subscriber]) {
+    pub fn send(&mut self, now: i64, owed: &Owed, monitors: &[Subscriber]) {
         let time = format!("+{}.{:06}", now / 1_000_000, now % 1_000_000);
         let lines = std::mem::take(&mut self.0);
         let mut block = Vec::with_capacity(time.len() + lines.len());

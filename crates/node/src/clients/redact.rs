@@ -42,7 +42,7 @@ mod tests {
 
     fn check(line: &str, expect: &str) {
         let registry = Registry::new(Mode::Server);
-        let owned = crate::testing::args(line);
+        let owned = resp::args::OwnedArgs::from_slices(&line.split(' ').collect::<Vec<_>>());
         let args = owned.as_args();
         let Lookup::Found(id) = registry.lookup(&args) else { panic!("{line}") };
         let words: Vec<&[u8]> = shown(registry.row(id), &args).collect();

@@ -121,32 +121,32 @@ impl Tracking {
 
 /// What CLIENT TRACKING ON asks for.
 #[derive(Default)]
-pub(crate) struct Wish<'w> {
+pub struct Wish<'w> {
     /// Who is to hear in the client's place; 0 if nobody is.
-    pub(crate) redirect: u64,
+    pub redirect: u64,
     /// It wants to hear of all changes under prefixes.
-    pub(crate) broadcast: bool,
+    pub broadcast: bool,
     /// Which; the empty one if none is named.
-    pub(crate) prefixes: Vec<&'w [u8]>,
+    pub prefixes: Vec<&'w [u8]>,
     /// Which of the keys that it reads count.
-    pub(crate) choice: Choice,
+    pub choice: Choice,
     /// It does not want to hear of its own changes.
-    pub(crate) no_loop: bool,
+    pub no_loop: bool,
 }
 
 /// Records what clients read, and sends them invalidations, on behalf of one executor.
 #[derive(Clone, Copy)]
-pub(crate) struct Tracker<'s> {
-    pub(crate) clients: &'s Clients,
+pub struct Tracker<'s> {
+    pub clients: &'s Clients,
     pub(crate) owed: &'s Owed,
-    pub(crate) engine: &'s Engine,
-    pub(crate) control: &'s Published<Control>,
-    pub(crate) host: &'s dyn Host,
+    pub engine: &'s Engine,
+    pub control: &'s Published<Control>,
+    pub host: &'s dyn Host,
 }
 
 impl Tracker<'_> {
     /// Begins to tell a client, or changes what it is told.
-    pub(crate) fn begin(&self, client: &mut Client, wish: Wish<'_>) {
+    pub fn begin(&self, client: &mut Client, wish: Wish<'_>) {
         let info = client.info.clone();
         if client.tracks.is_none() {
             self.clients.tracking.clients.fetch_add(1, Ordering::SeqCst);
@@ -173,7 +173,7 @@ impl Tracker<'_> {
     }
 
     /// A client keeps no copies any more, or is gone. What it has read is forgotten when it changes.
-    pub(crate) fn end(&self, client: &mut Client) {
+    pub fn end(&self, client: &mut Client) {
         let Some(tracks) = client.tracks.take() else { return };
         self.clients.tracking.clients.fetch_sub(1, Ordering::SeqCst);
         for flag in [Flag::Tracking, Flag::Broadcast, Flag::BrokenRedirect, Flag::NoLoop, Flag::Remembers] {
@@ -186,7 +186,7 @@ impl Tracker<'_> {
     }
 
     /// Notes that a client has read a key, and lets others give way if there are too many.
-    pub(crate) fn note(
+    pub fn note(
         &self,
         shard: &mut Shard,
         name: &[u8],
@@ -213,7 +213,7 @@ impl Tracker<'_> {
     }
 
     /// Tells who has to hear of an operation's changes, which are in the journal up to `offset`. `actor`: the client that has made them, or 0.
-    pub(crate) fn tell(&self, changes: Changes, offset: u64, actor: u64) {
+    pub fn tell(&self, changes: Changes, offset: u64, actor: u64) {
         if changes.all {
             self.tell_all(offset);
         }
@@ -243,7 +243,7 @@ impl Tracker<'_> {
     }
 
     /// Databases were emptied or exchanged: whoever keeps copies is told that none is good.
-    pub(crate) fn tell_all(&self, offset: u64) {
+    pub fn tell_all(&self, offset: u64) {
         if !self.clients.tracking.has_clients() {
             return;
         }

@@ -126,7 +126,7 @@ impl Aside {
     }
 
     /// Sets keys aside; answers what was there before of the same slot and database.
-    pub(crate) fn put(&self, slot: Slot, db: DbIndex, keys: Db, now: UnixMillis, owner: Option<NodeId>) -> Option<Db> {
+    pub fn put(&self, slot: Slot, db: DbIndex, keys: Db, now: UnixMillis, owner: Option<NodeId>) -> Option<Db> {
         let mut table = self.table.lock();
         table.is_stale = true;
         let held = table.slots.entry(slot.number()).or_insert_with(|| Held::new(now));
@@ -135,7 +135,7 @@ impl Aside {
     }
 
     /// Takes out the slots that are wanted.
-    pub(crate) fn take(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
+    pub fn take(&self, wanted: impl Fn(Slot) -> bool) -> Vec<(Slot, DbIndex, Db)> {
         let mut table = self.table.lock();
         let slots: Vec<Slot> = table.slots.keys().copied().filter_map(Slot::new).filter(|slot| wanted(*slot)).collect();
         let mut taken = Vec::new();
@@ -391,7 +391,7 @@ fn parse_field(text: &[u8]) -> BTreeMap<u16, (UnixMillis, Option<NodeId>)> {
 
 impl Aside {
     /// Reads what was set aside in an earlier life. The data are loaded, and the lease has the global lock.
-    pub(crate) fn load(&self, control: &Control, engine: &Engine, disk: &dyn Disk, host: &dyn Host) {
+    pub fn load(&self, control: &Control, engine: &Engine, disk: &dyn Disk, host: &dyn Host) {
         let file = disk.open(disk::path(&file_name(control)));
         let file = file.and_then(|file| file.map(|mut file| disk::read_whole(&mut *file)).transpose());
         let read = file.map_err(String::from).and_then(|file| match file {
@@ -410,7 +410,7 @@ impl Aside {
 
     /// What is due by the clock: the end of those whose time is over, what owners have answered, the file. On the control thread.
     /// `durable` is the offset up to which the AOF is on disk. Returns whether the file is to be written.
-    pub(crate) fn tick(
+    pub fn tick(
         &self,
         control: &Control,
         now: UnixMillis,

@@ -28,7 +28,7 @@ mod imports;
 mod nodes_file;
 pub(crate) mod notes;
 mod open;
-pub(crate) mod route;
+pub mod route;
 mod saving;
 mod settings;
 
@@ -199,12 +199,7 @@ impl ClusterNode {
 
     /// Performs the queued actions in order, up to the first that needs a global lock which the caller lacks. Links and packets are
     /// queued for the bus, and `wake_bus` is called. Returns whether the queue is empty.
-    pub(crate) fn drain(
-        &self,
-        has_global_lock: bool,
-        mut perform: impl FnMut(Action),
-        wake_bus: impl FnOnce(),
-    ) -> bool {
+    pub fn drain(&self, has_global_lock: bool, mut perform: impl FnMut(Action), wake_bus: impl FnOnce()) -> bool {
         let hand = self.hand.lock();
         let mut for_bus = false;
         let done = loop {
@@ -354,7 +349,7 @@ fn needs(action: &Action) -> Needs {
 }
 
 /// How a client came, as the machine wants to know it.
-pub(crate) fn asker(info: &session::ClientInfo) -> Asker {
+pub fn asker(info: &session::ClientInfo) -> Asker {
     let ipv6 = info.addr.is_some_and(|addr| addr.ip().to_canonical().is_ipv6());
     Asker { tls: info.is(session::Flag::Tls), ipv6 }
 }

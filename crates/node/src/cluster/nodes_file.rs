@@ -139,41 +139,12 @@ fn node_name(file: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use ::cluster::Cluster;
-
     use super::*;
-    use crate::cluster::ClusterNode;
-    use crate::testing::{Node, TestClock};
-    use platform::Platform;
 
     #[test]
     fn a_node_is_known_by_the_line_about_itself() {
         let file = b"aaa 1.2.3.4:1@2 master - 0 0 1 connected\nbbb :0@0 myself,master - 0 0 0 connected\nvars 1\n";
         assert_eq!(node_name(file), Some(&b"bbb"[..]));
         assert_eq!(node_name(b"vars currentEpoch 0\n"), None);
-    }
-
-    #[test]
-    fn a_damaged_file_is_kept_and_never_displaces_the_good_copy() {
-        let node = Node::start("");
-        let (config, disk) = (Config::default(), &node.disk);
-        let clock = Arc::new(TestClock::default());
-        let platform = Platform { disk: Arc::new(disk.clone()), clock, host: node.server.host.clone() };
-        let good = ClusterNode::join(&config, &platform).unwrap().ask(Cluster::saved_config);
-        for damaged in [&good[..60], b"", &[0; 200]] {
-            disk.put("nodes.conf", damaged);
-            disk.put("nodes.conf.previous", &good);
-            let member = ClusterNode::join(&config, &platform).unwrap();
-            let saved = member.ask(Cluster::saved_config);
-            assert_eq!(node_name(&saved), node_name(&good));
-            member.save(&saved, true).unwrap();
-            assert_eq!(disk.get("nodes.conf.damaged").unwrap(), damaged);
-            assert_eq!(disk.get("nodes.conf.previous").unwrap(), &good[..]);
-            assert!(node.notes.log.lock().pop().unwrap().contains("nodes.conf is damaged"));
-        }
-        disk.put("nodes.conf", &good[..60]);
-        disk.put("nodes.conf.previous", &good[..70]);
-        assert!(ClusterNode::join(&config, &platform).is_err_and(|why| why.contains("nodes.conf")));
-        assert_eq!(disk.get("nodes.conf").unwrap(), &good[..60]);
     }
 }

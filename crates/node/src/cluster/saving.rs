@@ -57,7 +57,7 @@ impl PendingSave {
 
 impl ClusterNode {
     /// The file is out of date. Returns the pass of the disk thread that a command's reply waits for, or 0.
-    pub(crate) fn config_changed(&self, disk: &DiskThread, now: UnixMillis, by: Due) -> u64 {
+    pub fn config_changed(&self, disk: &DiskThread, now: UnixMillis, by: Due) -> u64 {
         let mut save = self.pending_save.lock();
         save.unsynced_since.get_or_insert(now);
         save.is_retry &= matches!(by, Due::Soon);
@@ -88,7 +88,7 @@ impl ClusterNode {
     }
 
     /// The same, if the oldest has waited long enough.
-    pub(crate) fn sync_config_if_due(&self, disk: &DiskThread, now: UnixMillis) {
+    pub fn sync_config_if_due(&self, disk: &DiskThread, now: UnixMillis) {
         let mut save = self.pending_save.lock();
         // The clock may have been set back.
         if save.unsynced_since.is_some_and(|since| (now.0 - since.0).abs() >= LATEST_MS) {

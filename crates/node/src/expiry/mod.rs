@@ -16,7 +16,6 @@ pub mod ttl_sampling;
 
 use command::context::Random;
 use engine::background::Background;
-use engine::id::ExecutorId;
 use engine::lease::{Attempt, Taken};
 use engine::operation::{Call, Operation, Scratch};
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
@@ -83,7 +82,7 @@ impl Default for Sweep {
 impl Sweep {
     /// Sweeps the missed shards for one time slice, if there are any. The executor holds no lock. If the barrier is closed,
     /// `attempt` stays queued there: the caller drops it, or calls again when it is woken.
-    pub(crate) fn catch_up(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt) {
+    pub fn catch_up(&mut self, executor: &mut Executor<'_>, attempt: &mut Attempt) {
         let (server, counters, lease) = (executor.server, executor.counters, &mut executor.lease);
         if server.missed_expiry.is_empty() {
             self.caught_up_at = None;
@@ -157,13 +156,10 @@ impl Sweep {
         let Position { table: (db, what), cursor, .. } = self.at;
         let (id, db, now) = (ShardId(self.at.shard as u16), DbIndex(db), server.engine.now());
         let mut due = Vec::new();
-        let limits = server.site.as_ref().map(|site| site.expiry_limits(now));
-        self.at.cursor = match (what, limits) {
+        let clock = server.features.shadows.as_ref().map(|owner| owner.expiry_clock(now));
+        self.at.cursor = match (what, clock) {
             (What::Keys, None) => shard.due(db, now, cursor, PER_HOLD, &mut due),
-            (What::Keys, Some(limits)) => {
-                let latest = limits.values().max().unwrap_or(now);
-                shard.due_by(db, (latest, |key| limits.of_key(key)), cursor, PER_HOLD, &mut due)
-            }
+            (What::Keys, Some(clock)) => shard.due_by(db, clock, cursor, PER_HOLD, &mut due),
             (What::Fields, _) => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
         };
         if due.is_empty() {
@@ -173,8 +169,12 @@ impl Sweep {
         space.tells_all = server.engine.tells_all();
         let mut operation = Operation::begin(space, &*server.journal, &mut self.scratch, &mut self.random);
         // On a site each deletion must stay together with its tombstone.
-        let del =
-            server.site.as_ref().and_then(|_| server.registry.by_fullname(b"del")).map(|id| server.registry.row(id));
+        let del = server
+            .features
+            .shadows
+            .as_ref()
+            .and_then(|_| server.registry.by_fullname(b"del"))
+            .map(|id| server.registry.row(id));
         if del.is_none() {
             operation.unframed();
         }
@@ -221,11 +221,10 @@ pub struct Expirer<'s> {
 impl<'s> Expirer<'s> {
     /// The cycle as executor `me`, which no other thread uses.
     pub fn new(server: &'s Server, me: usize) -> Self {
-        let ticket = crate::run::EXECUTOR_TICKETS + me as u64;
         Expirer {
             server,
             me,
-            background: Background::new(&server.engine.gate, &server.engine.shards, ExecutorId(me as u16), ticket),
+            background: server.handle().background(me),
             sweep: Sweep { random: Random::new(server.host.entropy()), ..Sweep::default() },
             naps: 0,
             own_at: None,
@@ -280,90 +279,5 @@ impl<'s> Expirer<'s> {
         let counters = &self.server.stats.counters[self.me];
         operation.commit(&mut NodeHooks { server: self.server, control: &control, counters, actor: 0 });
         false
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::background::Sleeper;
-    use engine::lease::Lease;
-
-    use super::*;
-    use crate::drive::control::ServerCron;
-    use crate::run::OwnTask;
-    use crate::testing::Node;
-
-    /// A server with 100 keys and the fields of 100 hashes due.
-    fn with_due_keys() -> Node<'static> {
-        let mut node = Node::with_threads("", 2, 1);
-        let a = node.connect();
-        for n in 0..100 {
-            node.say(a, &format!("SET k{n} v PX 10"));
-            node.say(a, &format!("HSETEX h{n} PX 10 FIELDS 1 f v"));
-        }
-        node.pass(20);
-        assert_eq!(keys(&node), 200);
-        node
-    }
-
-    fn keys(node: &Node) -> usize {
-        node.server.engine.keys(DbIndex(0))
-    }
-
-    fn with_shard(node: &Node, f: impl FnOnce(&mut Shard)) {
-        let engine = &node.server.engine;
-        f(&mut Background::new(&engine.gate, &engine.shards, ExecutorId(1), 1 << 40).lock(ShardId(0)));
-    }
-
-    #[test]
-    fn only_the_keys_of_a_long_script_wait_for_its_end() {
-        let node = with_due_keys();
-        let mut expirer = Expirer::new(node.server, 2);
-        let locked = [b"k1", b"h1"].map(|name| node.server.engine.map.key(name).hash);
-        with_shard(&node, |shard| locked.iter().for_each(|hash| shard.kept.keep(*hash, 7)));
-        expirer.cycle(u64::MAX);
-        assert_eq!(keys(&node), 2);
-        with_shard(&node, |shard| shard.kept.release(7));
-        expirer.cycle(u64::MAX);
-        assert_eq!(keys(&node), 0);
-    }
-
-    #[test]
-    fn an_io_thread_sweeps_the_shard_that_the_control_thread_cannot_get() {
-        let mut node = with_due_keys();
-        with_shard(&node, |_| Expirer::new(node.server, 2).cycle(u64::MAX));
-        assert_eq!(keys(&node), 200);
-        node.end_turn(0);
-        assert_eq!(keys(&node), 0);
-        assert!(node.server.missed_expiry.is_empty());
-    }
-
-    #[test]
-    fn keys_expire_between_commands_that_take_the_global_lock_back_to_back() {
-        let node = with_due_keys();
-        let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
-        let mut lease = Lease::new(&node.server.engine, ExecutorId(0), Sleeper::new());
-        let mut other = Executor::stand_in(node.server, crate::commands::table(), 0);
-        let (mut first, mut second) = (Attempt::new(1 << 40), other.new_attempt(OwnTask::Apply));
-        assert_eq!(lease.take_global_lock(&mut first), Taken::Yes);
-        assert_eq!(other.lease.take_global_lock(&mut second), Taken::Parked);
-        cron.tick();
-        lease.release();
-        cron.woken();
-        assert_eq!(keys(&node), 0);
-        assert_eq!(other.lease.take_global_lock(&mut second), Taken::Yes);
-    }
-
-    #[test]
-    fn a_pass_continues_where_its_time_ran_out() {
-        let mut node = Node::start("");
-        let a = node.connect();
-        (0..20_000).for_each(|n| drop(node.say(a, &format!("SET lasting{n} v EX 1000"))));
-        node.say(a, "HSETEX h PX 10 FIELDS 1 f v");
-        node.pass(20);
-        node.looks_take(1);
-        let mut expirer = Expirer::new(node.server, 1);
-        (0..200).for_each(|_| expirer.cycle(0));
-        assert_eq!(keys(&node), 20_000);
     }
 }

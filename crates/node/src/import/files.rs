@@ -27,7 +27,7 @@ use crate::server::Server;
 const POLL: Duration = Duration::from_millis(10);
 
 /// A server as the loaders see it.
-pub(crate) struct Loading<'s>(pub &'s Server);
+pub struct Loading<'s>(pub &'s Server);
 
 impl Context for Loading<'_> {
     fn persistence(&self) -> &Persistence {
@@ -64,7 +64,7 @@ impl Context for Loading<'_> {
 }
 
 /// An executor that imports files.
-pub(crate) struct Files<'c, 's> {
+pub struct Files<'c, 's> {
     executor: &'c mut Executor<'s>,
     replay: Replay,
     lock: Lock<'c>,
@@ -131,11 +131,7 @@ impl Importer for Files<'_, '_> {
     }
 
     fn restore_site(&mut self, state: Option<&[u8]>) {
-        match &self.executor.server.site {
-            Some(site) => site.restore(state),
-            None if state.is_some() => super::skip_site_note(self.executor),
-            None => {}
-        }
+        super::restore_shadows(self.executor, state);
     }
 
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {

@@ -138,7 +138,7 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
         if !is_inside {
             return Err(failed(args, b"it is not limited to the imported slots"));
         }
-        if let Some(error) = server.site.as_ref().and_then(|_| site::refusal(row, &args)) {
+        if let Some(error) = server.features.shadows.as_ref().and_then(|owner| owner.refusal(row, &args)) {
             return Err(failed(args, error.text()));
         }
         if matches!(step, Step::Run(_))

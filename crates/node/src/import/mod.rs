@@ -29,11 +29,11 @@ use resp::error::{self, Error};
 use session::Client;
 use smallvec::SmallVec;
 
-pub(crate) use self::files::{Files, Loading};
+pub use self::files::{Files, Loading};
 pub use self::replay::{Replay, knows};
 pub use self::resolve::Renamed;
 use self::resolve::Step;
-pub(crate) use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
+pub use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::busy::Meanwhile;
@@ -74,7 +74,9 @@ impl<'a> Resolved<'a> {
         commands: impl IntoIterator<Item = Args<'a>>,
     ) -> Self {
         let bound = |id: RowId| server.handlers.bound[id.index()];
-        let resolve = |args| (resolve::resolve(&server.registry, bound, source, renamed, &args), args);
+        let resolve = |args| {
+            (resolve::resolve(&server.registry, bound, server.handlers.is_valid_record, source, renamed, &args), args)
+        };
         Resolved { source, steps: commands.into_iter().map(resolve).collect() }
     }
 
@@ -95,7 +97,9 @@ impl<'a> Resolved<'a> {
                         Bound::Data(_, Class::Keys) => Some(Step::Run(id)),
                         _ if matches!(server.registry.row(id).fullname, "multi" | "exec") => Some(Step::Frame(id)),
                         _ => {
-                            let step = record_of(&args).and_then(|record| resolve::decode(id, &record).ok()?);
+                            let step = record_of(&args).and_then(|record| {
+                                resolve::decode(id, &record, server.handlers.is_valid_record).ok()?
+                            });
                             step.filter(|step| matches!(step, Step::Shadow(_)))
                         }
                     }
@@ -226,7 +230,7 @@ impl<'a> Resolved<'a> {
                     None
                 }
                 Step::Shadow(id) => {
-                    apply_site_note(executor, &control, client.db, args);
+                    apply_shadow(executor, &control, client.db, args);
                     report(executor, Event::Ran(*id, args));
                     None
                 }
@@ -272,19 +276,28 @@ fn noted_key<'a>(args: &Args<'a>) -> Option<&'a [u8]> {
 }
 
 /// A server that is no site has met a site's metadata. It warns the first time.
-fn skip_site_note(executor: &mut Executor<'_>) {
-    if !std::mem::replace(&mut executor.op.has_skipped_site_note, true) {
+fn skip_shadows(executor: &mut Executor<'_>) {
+    if !std::mem::replace(&mut executor.op.has_skipped_shadows, true) {
         let text = "These data are from an active-active site, but site-name is not set. Their metadata are dropped. Empty \
                     this server before it becomes a site again, or counters and lists will be doubled at all sites";
         executor.server.host.log(LogLevel::Warning, text);
     }
 }
 
-fn apply_site_note(executor: &mut Executor<'_>, control: &Control, db: keyspace::DbIndex, args: Args<'_>) {
-    let (Some(site), Some(note)) = (&executor.server.site, shadow::Note::parse(args.at(1))) else {
-        return skip_site_note(executor);
+/// The data were replaced, by a snapshot with this state of its shadows.
+fn restore_shadows(executor: &mut Executor<'_>, state: Option<&[u8]>) {
+    match &executor.server.features.shadows {
+        Some(owner) => owner.restore(state),
+        None if state.is_some() => skip_shadows(executor),
+        None => {}
+    }
+}
+
+fn apply_shadow(executor: &mut Executor<'_>, control: &Control, db: keyspace::DbIndex, args: Args<'_>) {
+    let (Some(owner), Some(note)) = (&executor.server.features.shadows, shadow::Note::parse(args.at(1))) else {
+        return skip_shadows(executor);
     };
-    site.apply_note(&mut executor.lease.space_for(db, note.key()), &note, &control.env.limits);
+    owner.apply(&mut executor.lease.space_for(db, note.key()), &note, &control.env.limits);
     executor.scratch.count_dirty(u64::from(note.key().is_some() && executor.op.purpose != Purpose::Replay));
     executor.log(db, &Record::command(args.at(1)), false);
 }
@@ -296,66 +309,7 @@ fn select(client: &mut Client, control: &Control, args: Args<'_>) -> Result<(), 
 }
 
 /// The database that `SELECT` names, if this server has it.
-pub(crate) fn database(control: &Control, name: &[u8]) -> Option<keyspace::DbIndex> {
+pub fn database(control: &Control, name: &[u8]) -> Option<keyspace::DbIndex> {
     let db = u16::try_from(structures::number::parse_i64(name)?).ok()?;
     (db < control.env.databases).then_some(keyspace::DbIndex(db))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use journal::ReplId;
-    pub use persistence::load::Refused;
-    use resp::args::OwnedArgs;
-    use session::ClientInfo;
-
-    use super::*;
-    use crate::run::busy::Nobody;
-    use crate::testing::Node;
-
-    /// Imports the commands as one operation. Returns the refusals and what was journaled.
-    fn import(node: &Node, source: Source, lines: &[&str]) -> (Vec<Refused>, String) {
-        let (server, mut refusals) = (node.server, Vec::new());
-        server.journal.wake(ReplId::NONE);
-        let start = server.journal.end();
-        let mut executor = Executor::new(server, crate::commands::table(), 1);
-        let mut client = Client::new(Arc::new(ClientInfo::new(99, 0, -1, 0)), true);
-        let words = |line: &&str| OwnedArgs::from_slices(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        let commands: Vec<_> = lines.iter().map(words).collect();
-        let commands = commands.iter().map(OwnedArgs::as_args);
-        let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
-        assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
-        resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
-            if let Event::Refused(_, refusal) = event {
-                refusals.push(refusal);
-            }
-        });
-        resolved.commit(&mut executor, &mut client);
-        executor.lease.release();
-        assert!(client.out.is_empty());
-        let journaled = server.journal.read(start, usize::MAX).expect("it is awake").pieces.concat();
-        (refusals, String::from_utf8_lossy(&journaled).into_owned())
-    }
-
-    #[test]
-    fn only_a_migration_is_journaled() {
-        for (source, is_journaled) in [(Source::Primary, false), (Source::Migration, true)] {
-            let mut node = Node::with_threads("", 1, 8);
-            let (refusals, journaled) = import(&node, source, &["MULTI", "SELECT 1", "SET a 1", "SET b 2", "EXEC"]);
-            assert_eq!(refusals, []);
-            assert_eq!(journaled.matches("SET").count(), if is_journaled { 2 } else { 0 }, "{journaled}");
-            let client = node.connect();
-            node.say(client, "SELECT 1");
-            assert_eq!(node.say(client, "GET b"), "$1\r\n2\r\n");
-        }
-    }
-
-    #[test]
-    fn a_migration_runs_no_script_and_reports_what_fails() {
-        let node = Node::start("");
-        let (refusals, journaled) = import(&node, Source::Migration, &["EVAL return 0", "SELECT 99", "NONE"]);
-        assert!(matches!(refusals[..], [Refused::Unknown(_), Refused::Failed(_), Refused::Unknown(_)]), "{refusals:?}");
-        assert_eq!(journaled, "");
-    }
 }

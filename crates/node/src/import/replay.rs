@@ -31,7 +31,7 @@ impl Default for Replay {
 
 impl Replay {
     /// The selected database.
-    pub(crate) fn db(&self) -> keyspace::DbIndex {
+    pub fn db(&self) -> keyspace::DbIndex {
         self.client.db
     }
 
@@ -63,5 +63,7 @@ impl Replay {
 
 /// Whether a server could load this command of an AOF. The error is the one that it would log.
 pub fn knows(registry: &Registry, commands: &Commands, renamed: &mut Renamed, args: &Args<'_>) -> Result<(), Vec<u8>> {
-    resolve(registry, |id| bind(registry.row(id), commands), Source::File, renamed, args).error().map_or(Ok(()), Err)
+    resolve(registry, |id| bind(registry.row(id), commands), commands.is_valid_record, Source::File, renamed, args)
+        .error()
+        .map_or(Ok(()), Err)
 }

@@ -10,7 +10,7 @@ use resp::error::{self, Error};
 
 use super::Source;
 use crate::cluster::notes::Note;
-use crate::handlers::Bound;
+use crate::handlers::{Bound, RecordCheck};
 
 /// The original name of the next command, if that was renamed (`journal::renames`).
 #[derive(Default)]
@@ -46,15 +46,12 @@ impl Step {
 }
 
 /// Passes a record to its owner's decoder. `id` is the row of `PING`. `None` if the importer has nothing to apply.
-pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, BadRecord> {
+pub(super) fn decode(id: RowId, record: &Record<'_>, is_valid: RecordCheck) -> Result<Option<Step>, BadRecord> {
     use RecordKind as Kind;
     let step = match record.kind {
         Kind::RenamedCommand | Kind::SiteFlush => Some(None),
-        Kind::Roster => {
-            let text = str::from_utf8(record.payload).ok();
-            text.and_then(|text| text.parse::<roster::Announcement>().ok()).map(|_| None)
-        }
-        Kind::SiteState => site::is_valid_state(record.payload).then_some(Some(Step::Shadow(id))),
+        Kind::Roster => is_valid(record).then_some(None),
+        Kind::SiteState => is_valid(record).then_some(Some(Step::Shadow(id))),
         Kind::SiteUpdate | Kind::SiteRemove => shadow::Note::of_record(record).map(|_| Some(Step::Shadow(id))),
         Kind::SetAside
         | Kind::PutBack
@@ -67,18 +64,25 @@ pub(super) fn decode(id: RowId, record: &Record<'_>) -> Result<Option<Step>, Bad
 }
 
 /// The step for a command that carries a record which must be applied or refused.
-fn record_step(id: RowId, source: Source, renamed: &mut Renamed, args: &Args<'_>) -> Result<Option<Step>, BadRecord> {
+fn record_step(
+    id: RowId,
+    is_valid: RecordCheck,
+    source: Source,
+    renamed: &mut Renamed,
+    args: &Args<'_>,
+) -> Result<Option<Step>, BadRecord> {
     let Some(record) = Record::of_command(args)? else { return Ok(None) };
     if record.kind == RecordKind::RenamedCommand {
         renamed.0 = Some(record.payload.to_vec());
     }
     // The source's slots and state are not the target's.
-    Ok(decode(id, &record)?.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_))))
+    Ok(decode(id, &record, is_valid)?.filter(|_| source != Source::Migration || matches!(record.scope, Scope::Key(_))))
 }
 
 pub(super) fn resolve(
     registry: &Registry,
     bound: impl Fn(RowId) -> Bound,
+    is_valid: RecordCheck,
     source: Source,
     renamed: &mut Renamed,
     args: &Args<'_>,
@@ -86,7 +90,8 @@ pub(super) fn resolve(
     let original = renamed.0.take();
     let lookup = registry.lookup_logged(args, original.as_deref());
     if let Lookup::Found(id) = &lookup
-        && let Some(step) = record_step(*id, source, renamed, args).unwrap_or_else(|bad| Some(Step::BadRecord(bad)))
+        && let Some(step) =
+            record_step(*id, is_valid, source, renamed, args).unwrap_or_else(|bad| Some(Step::BadRecord(bad)))
     {
         return step;
     }

@@ -13,13 +13,13 @@ use crate::run::{Executor, Purpose};
 use crate::server::{LogLevel, Server};
 
 /// A snapshot that is being decoded. It takes no lock.
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     loader: Loader,
     staging: Staging,
 }
 
 /// A completely decoded snapshot.
-pub(crate) struct Staged {
+pub struct Staged {
     staging: Staging,
     /// Its auxiliary fields, functions and counts.
     pub told: Summary,
@@ -70,11 +70,7 @@ impl Staged {
         let server = executor.server;
         flush(executor);
         self.staging.install(&mut executor.lease.space(DbIndex(0)));
-        if let Some(site) = &server.site {
-            site.restore(self.told.site_state.as_deref());
-        } else if self.told.site_state.is_some() {
-            super::skip_site_note(executor);
-        }
+        super::restore_shadows(executor, self.told.site_state.as_deref());
         server.functions.flush();
         for code in &self.told.functions {
             if let Err(e) = server.functions.adopt(code, true) {
@@ -105,12 +101,10 @@ impl Staged {
 }
 
 /// Removes all keys without journaling that. The executor holds the global lock.
-pub(crate) fn flush(executor: &mut Executor<'_>) {
+pub fn flush(executor: &mut Executor<'_>) {
     let (server, control) = (executor.server, executor.control());
     server.persistence.aof.diverge();
-    if let Some(site) = &server.site {
-        site.restore(None);
-    }
+    super::restore_shadows(executor, None);
     let mut space = executor.lease.space(DbIndex(0));
     for db in 0..control.env.databases {
         space.flush(DbIndex(db));
@@ -125,7 +119,7 @@ pub(crate) fn flush(executor: &mut Executor<'_>) {
 }
 
 /// The data were replaced by those of a snapshot from this writer. The executor holds the global lock.
-pub(crate) fn inherit_origin(executor: &mut Executor<'_>, writer: Writer) {
+pub fn inherit_origin(executor: &mut Executor<'_>, writer: Writer) {
     if let Some(config) = executor.server.persistence.inherit_origin(writer, &executor.control().config) {
         executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
     }

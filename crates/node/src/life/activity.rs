@@ -30,12 +30,12 @@ impl Activity {
     }
 
     /// The client that is being served, 0 for other work, or `None` while the thread is idle.
-    pub(crate) fn work(&self) -> Option<u64> {
+    pub fn work(&self) -> Option<u64> {
         Some(self.work.load(Ordering::Relaxed)).filter(|work| *work != IDLE)
     }
 
     /// A number that changes whenever the thread makes progress.
-    pub(crate) fn steps(&self) -> u64 {
+    pub fn steps(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
 

@@ -51,13 +51,13 @@ impl Life {
     }
 
     /// Marks the server as stopping. The caller wakes its threads.
-    pub(crate) fn stop(&self, exit_code: i32) {
+    pub fn stop(&self, exit_code: i32) {
         self.exit_code.store(exit_code, Ordering::Relaxed);
         self.over.store(true, Ordering::Release);
     }
 
     #[inline]
-    pub(crate) fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         self.over.load(Ordering::Acquire)
     }
 
@@ -72,7 +72,7 @@ impl Life {
     }
 
     #[inline]
-    pub(crate) fn is_mute(&self) -> bool {
+    pub fn is_mute(&self) -> bool {
         self.mute.load(Ordering::Acquire)
     }
 }

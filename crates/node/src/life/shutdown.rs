@@ -25,7 +25,7 @@ pub struct Wish {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Stage {
+pub enum Stage {
     /// The control thread has not seen it.
     Asked,
     /// A replica is taking over. The time is the end of `shutdown-timeout`.
@@ -44,7 +44,7 @@ pub(crate) enum Stage {
 
 /// How far the failover before a shutdown has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Handover {
+pub enum Handover {
     /// In a cluster: writes are paused, and no replica has caught up yet.
     Choosing,
     /// The command for the replica waits for the global lock.
@@ -64,13 +64,13 @@ pub type Waiter = (u64, usize);
 
 /// A shutdown in progress.
 #[derive(Clone, Copy)]
-pub(crate) struct Progress {
-    pub(crate) wish: Wish,
-    pub(crate) stage: Stage,
+pub struct Progress {
+    pub wish: Wish,
+    pub stage: Stage,
     /// The end of the journal when it was requested.
-    pub(crate) offset: u64,
+    pub offset: u64,
     /// A client has asked for it, not only a signal.
-    pub(crate) has_waiters: bool,
+    pub has_waiters: bool,
 }
 
 /// The shutdown in progress, if there is one.
@@ -80,7 +80,7 @@ pub struct Shutdown(Mutex<Option<(Progress, Vec<Waiter>)>>);
 impl Shutdown {
     /// Starts a shutdown and returns true, or adds the waiter to the one in progress. `start` is called before another thread can
     /// see a new one, and returns the end of the journal.
-    pub(crate) fn request(&self, wish: Wish, waiter: Option<Waiter>, start: impl FnOnce() -> u64) -> bool {
+    pub fn request(&self, wish: Wish, waiter: Option<Waiter>, start: impl FnOnce() -> u64) -> bool {
         let mut state = self.0.lock();
         let is_new = state.is_none();
         let new = || (Progress { wish, stage: Stage::Asked, offset: start(), has_waiters: false }, Vec::new());
@@ -95,24 +95,24 @@ impl Shutdown {
         self.progress().is_some_and(|it| !matches!(it.stage, Stage::Failed | Stage::Aborted))
     }
 
-    pub(crate) fn progress(&self) -> Option<Progress> {
+    pub fn progress(&self) -> Option<Progress> {
         self.0.lock().as_ref().map(|(progress, _)| *progress)
     }
 
     /// Returns false if no shutdown is in progress.
-    pub(crate) fn set_stage(&self, stage: Stage) -> bool {
+    pub fn set_stage(&self, stage: Stage) -> bool {
         self.0.lock().as_mut().map(|(progress, _)| progress.stage = stage).is_some()
     }
 
     /// Moves on from the stage `from`, unless another thread has changed it.
-    pub(crate) fn advance(&self, from: Stage, to: Stage) {
+    pub fn advance(&self, from: Stage, to: Stage) {
         if let Some((progress, _)) = self.0.lock().as_mut().filter(|(progress, _)| progress.stage == from) {
             progress.stage = to;
         }
     }
 
     /// Gives the shutdown up, and returns the clients that wait for it.
-    pub(crate) fn cancel(&self) -> Vec<Waiter> {
+    pub fn cancel(&self) -> Vec<Waiter> {
         self.0.lock().take().map(|(_, waiters)| waiters).unwrap_or_default()
     }
 }

@@ -7,7 +7,7 @@ use crate::server::{LogLevel, Server};
 use crate::users::config_lines;
 
 /// Directives that have their default are written only where the file names them already, unless `every` one is wanted.
-pub(crate) fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Error> {
+pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Error> {
     let Server { disk, host, registry, .. } = server;
     let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
     let users = [config_lines(&control.users, &control.config, registry)];

@@ -7,6 +7,7 @@
 //! | Loading at startup | `../drive/recover.rs` |
 //! | `CONFIG SET dir` and `appendonly` | `moves.rs` |
 
-pub(crate) mod config_file;
+pub mod backups;
+pub mod config_file;
 pub mod moves;
 pub mod saving;

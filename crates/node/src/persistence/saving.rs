@@ -31,7 +31,7 @@ pub(crate) fn note_started(server: &Server) {
 }
 
 /// Replies to clients that wait for `SAVE`.
-pub(crate) fn answer(server: &Server, waiters: Vec<Waiter>, succeeded: bool) {
+pub fn answer(server: &Server, waiters: Vec<Waiter>, succeeded: bool) {
     for Waiter { client, thread } in waiters {
         let error = (!succeeded).then_some(error::common::BARE);
         server.clients.mailboxes[thread].post(Message::Answered { client, error, offset: 0 });
@@ -59,30 +59,4 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt, may_rewrite: boo
     }
     // Also if nothing is due: another save may have started while this one was queued.
     attempt.reset();
-}
-
-#[cfg(test)]
-mod tests {
-    use persistence::save::Kind;
-
-    use crate::run::{Executor, OwnTask};
-    use crate::testing::Node;
-
-    #[test]
-    fn a_shutdown_waits_for_no_rewrite_but_a_first_base() {
-        for (incomplete, shutdown, saves) in
-            [(false, "SHUTDOWN SAVE", true), (true, "SHUTDOWN SAVE", false), (true, "SHUTDOWN SAVE FORCE", true)]
-        {
-            let mut node = Node::start("");
-            let a = node.connect();
-            node.open_aof(incomplete);
-            node.server.persistence.schedule_rewrite();
-            node.say(a, shutdown);
-            node.pass(100);
-            let mut executor = Executor::new(node.server, crate::commands::table(), 1);
-            let mut attempt = executor.new_attempt(OwnTask::Save);
-            super::tick(&mut executor, &mut attempt, !crate::shutdown::forbids_rewrite(node.server));
-            assert_eq!(node.server.persistence.running() == Some(Kind::Dump), saves, "{incomplete} {shutdown}");
-        }
-    }
 }

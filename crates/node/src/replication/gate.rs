@@ -14,7 +14,7 @@ use crate::server::{LogLevel, Server};
 use platform::replication_id;
 
 /// Closes the connections whose replies or pushes wait for a commit. Their commands have run, so an error would be wrong too.
-pub(crate) fn abandon_replies(server: &Server) {
+pub fn abandon_replies(server: &Server) {
     let committed = server.journal.committed.get().0;
     let mut connected = server.clients.connected.all();
     connected.retain(|info| info.line.first_after(committed).is_some() && server.kill(info));
@@ -22,7 +22,7 @@ pub(crate) fn abandon_replies(server: &Server) {
 }
 
 /// Passes the roster's standing on to the authority. The executor holds the global lock.
-pub(crate) fn update(executor: &mut Executor<'_>) {
+pub fn update(executor: &mut Executor<'_>) {
     let (server, before) = (executor.server, executor.control().authority);
     let Some(standing) = server.durability.with(|state, at| state.standing(at.now)) else { return };
     let now = server.monotonic_ms();
@@ -51,14 +51,14 @@ pub(crate) fn update(executor: &mut Executor<'_>) {
 }
 
 /// Whether a heartbeat is due. During a planned failover the stream stands still, so that the successor can reach its end.
-pub(crate) fn wants_heartbeat(executor: &mut Executor<'_>) -> bool {
+pub fn wants_heartbeat(executor: &mut Executor<'_>) -> bool {
     let control = executor.control();
     let may_append = !control.is_replica() && control.pauses[PauseReason::Failover as usize].what == Pause::None;
     may_append && executor.server.durability.with(|state, _| state.member.wants_heartbeat()) == Some(true)
 }
 
 /// Appends a heartbeat if one is due. The executor is inside the barrier.
-pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
+pub fn heartbeat(executor: &mut Executor<'_>) {
     if !wants_heartbeat(executor) {
         return;
     }
@@ -73,12 +73,12 @@ pub(crate) fn heartbeat(executor: &mut Executor<'_>) {
 }
 
 /// What a command of the stream announces, if it is such a heartbeat.
-pub(crate) fn announced(args: &Args<'_>) -> Option<Announcement> {
+pub fn announced(args: &Args<'_>) -> Option<Announcement> {
     str::from_utf8(Record::payload_of(RecordKind::Roster, args)?).ok()?.parse().ok()
 }
 
 /// A client begins to sync.
-pub(crate) fn replica_attached(server: &Server, client: u64, name: &str) {
+pub fn replica_attached(server: &Server, client: u64, name: &str) {
     if server.durability.is_on() && server.durability.with(|state, _| state.attach(client)) == Some(false) {
         let text = format!(
             "Durability: replica {name} follows asynchronously and must not be promoted. It is not a Rubellite server with \

@@ -8,12 +8,10 @@
 //! | a primary under `durability replicated` | `gate.rs` |
 //! | holding writes until the Sentinels confirm the role | `watched.rs` |
 //! | `WAIT` and `WAITAOF` | `wait.rs` |
-//! | the link to a primary | `../replica/` |
+//! | the link to a primary | `service/src/replica/` |
 
-#[cfg(test)]
-mod backlog_tests;
 pub mod failover;
-pub(crate) mod gate;
+pub mod gate;
 pub mod primary;
 pub mod role;
 pub mod wait;

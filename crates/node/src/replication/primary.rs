@@ -19,7 +19,7 @@ use crate::run::{Executor, OwnTask};
 use crate::server::{LogLevel, Server};
 
 /// Makes a cut for the replicas that wait for one, unless a snapshot is under way or it is not time yet. The lease has the
-/// world.
+/// global lock.
 pub fn begin_sync(executor: &mut Executor<'_>) {
     let server = executor.server;
     let control = executor.control();
@@ -162,7 +162,7 @@ pub(crate) fn append_get_ack(server: &Server) {
 
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
-pub(crate) fn append_take_over(server: &Server, heir: &[u8], force: bool) {
+pub fn append_take_over(server: &Server, heir: &[u8], force: bool) {
     let mut words = vec![&b"CLUSTER"[..], b"FAILOVER"];
     words.extend(force.then_some(&b"FORCE"[..]));
     words.extend([&b"REPLICAID"[..], heir]);
@@ -264,50 +264,5 @@ impl ReplicationCron {
             server.journal.sleep();
         }
         executor.lease.release();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::background::Sleeper;
-    use journal::ReplId;
-
-    use super::ReplicationCron;
-    use crate::run::Executor;
-    use crate::testing::Node;
-
-    #[test]
-    fn a_monitored_primary_keeps_its_backlog_without_replicas() {
-        for is_monitored in [false, true] {
-            let mut node = Node::start("repl-backlog-ttl 1");
-            let server = node.server;
-            if is_monitored {
-                let sentinel = node.connect();
-                node.say(
-                    sentinel,
-                    &format!("PUBLISH __sentinel__:hello 127.0.0.1,26379,{:040},0,m,127.0.0.1,6379,0", 1),
-                );
-            }
-            server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
-            server.replication.with(|state| state.set_role(&replication::Role::Primary, server.engine.now().0));
-            node.pass_idle(2_000);
-            ReplicationCron::default().tick(&mut Executor::with_wake(
-                server,
-                crate::commands::table(),
-                1,
-                Sleeper::new(),
-            ));
-            assert_eq!(server.journal.is_awake(), is_monitored);
-        }
-    }
-
-    #[test]
-    fn an_empty_line_is_a_sign_of_life() {
-        let mut node = Node::start("");
-        let replica = node.connect();
-        node.send(replica, b"PSYNC ? -1\r\n");
-        node.pass(50_000);
-        node.send(replica, b"\n");
-        assert_eq!(node.server.replication.replicas()[0].lag(node.server.engine.now().0), 0);
     }
 }

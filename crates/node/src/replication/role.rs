@@ -1,5 +1,6 @@
 //! Role changes: a server becomes a replica or a primary, or follows another primary.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -11,12 +12,13 @@ use roster::Standing;
 use session::Flag;
 
 use crate::control::{Control, Role};
+use crate::feature::Event;
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
 
 /// Changes the role. The executor holds the global lock.
-pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
+pub fn change_role(executor: &mut Executor<'_>, role: Role) {
     let server = executor.server;
     let was_replica = executor.control().is_replica();
     let promoted = role == Role::Primary;
@@ -39,9 +41,11 @@ pub(crate) fn change_role(executor: &mut Executor<'_>, role: Role) {
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
         take_log_over(server, &executor.control().config);
     }
-    if let Some(site) = &server.site {
-        site.set_unmergeable(executor.lease.all_shards().filter(|_| promoted).find_map(site::Unmergeable::find));
-    }
+    let lease = RefCell::new(&mut executor.lease);
+    server.notify(Event::RoleChanged {
+        is_primary: promoted,
+        shards: &|visit| lease.borrow_mut().all_shards().for_each(visit),
+    });
     let endpoint = match &role {
         Role::Primary => None,
         Role::Replica { host, port, .. } => Some(config::Endpoint { host: host.clone().into_bytes(), port: *port }),
@@ -120,32 +124,6 @@ pub(crate) fn unblock_all(server: &Server, control: &Control) {
             _ => {
                 server.unblock(&info, Some(error::client::UNBLOCKED_ROLE_CHANGE));
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::background::Sleeper;
-    use engine::lease::Taken;
-
-    use super::*;
-    use crate::run::OwnTask;
-    use crate::testing::Node;
-
-    /// A node of a cluster learns whom it follows while it reads its append-only file. A copy of the primary's data that came then
-    /// would be overwritten by what the rest of the file says.
-    #[test]
-    fn whom_it_follows_does_not_end_the_load_of_its_own_data() {
-        let node = Node::start("");
-        let mut executor = Executor::with_wake(node.server, crate::commands::table(), 1, Sleeper::new());
-        let mut attempt = executor.new_attempt(OwnTask::Load);
-        for recovering in [true, false] {
-            assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
-            executor.publish_control(|control| (control.loading, control.recovering) = (true, recovering));
-            change_role(&mut executor, Role::Replica { host: "127.0.0.1".to_owned(), port: 7000, online: false });
-            assert_eq!(executor.control().loading, recovering);
-            executor.lease.release();
         }
     }
 }

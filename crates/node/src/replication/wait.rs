@@ -6,7 +6,7 @@ use session::{Client, Flag, Waiting};
 use crate::run::Executor;
 
 /// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
-pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
+pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
     let server = executor.server;
     let start = client.out.len();
     match client.waiting {
@@ -34,7 +34,7 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
             }
         }
         Waiting::Sites { stamp, .. } => {
-            let (reached, peers) = server.site.as_ref().map_or((0, 0), |site| site.acknowledged(stamp));
+            let (reached, peers) = server.features.shadows.as_ref().map_or((0, 0), |owner| owner.acknowledged(stamp));
             if reached < peers && !timed_out {
                 return false;
             }

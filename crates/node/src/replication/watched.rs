@@ -1,12 +1,12 @@
-//! Passes what a primary learns from its Sentinels on to the authority. The rules are in [`sentinel::monitored`].
+//! Passes what a primary learns from its Sentinels on to the authority. The rules are in [`authority::monitored`].
 
 use std::sync::atomic::Ordering;
 
+use authority::monitored::{Admission, Verdict};
 use authority::{Evidence, Sentinels};
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
 use platform::disk;
-use sentinel::monitored::{Admission, Verdict};
 
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
@@ -18,14 +18,14 @@ const STALL_MS: i64 = 1_000;
 const HEARTBEAT_MS: i64 = 200;
 
 /// A replica reports that it has data which this primary lacks.
-pub(crate) fn claim(server: &Server) {
+pub fn claim(server: &Server) {
     if server.watched.with(|monitored| monitored.claim(server.sentinel_time())) {
         server.host.log(LogLevel::Warning, log_text::start::STALE);
     }
 }
 
 /// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself.
-pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)>) -> bool {
+pub fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)>) -> bool {
     let (now, history) = (server.sentinel_time(), server.journal.history());
     let admission = server.watched.with(|it| it.admits_sync(now, history, position, || server.has_sentinel_client()));
     if admission == Admission::Claim {
@@ -35,7 +35,7 @@ pub(crate) fn admits_sync(server: &Server, position: Option<(ReplId, ReplOffset)
 }
 
 /// Records who has sent `REPLICAOF`: a Sentinel's order authorizes less than an operator's.
-pub(crate) fn note_order(server: &Server, info: &session::ClientInfo) {
+pub fn note_order(server: &Server, info: &session::ClientInfo) {
     if crate::watched::is_sentinel(info) {
         server.watched.with(|monitored| monitored.ordered_by_sentinel());
     }
@@ -70,7 +70,7 @@ fn beat(executor: &mut Executor<'_>, now: i64, last: i64) {
 }
 
 /// Ten times a second: informs the authority, and keeps the file up to date.
-pub(crate) fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
+pub fn tick(executor: &mut Executor<'_>, wall_time: UnixMillis) {
     check_stall(executor, wall_time);
     let (server, control, now) = (executor.server, executor.control(), executor.server.sentinel_time());
     if control.loading {
@@ -107,109 +107,5 @@ fn save(server: &Server, now: i64, name: Vec<u8>, text: Vec<u8>) {
     let is_news = server.watched.with(|monitored| monitored.written(now, result.is_ok().then_some((name, text))));
     if let (true, Err(why)) = (is_news, result) {
         server.host.log(LogLevel::Warning, &log_text::start::watchers_not_kept(&shown, &why));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::testing::{Node, Peer};
-
-    /// Three Sentinels name the primary at this port, in this epoch.
-    fn hellos(node: &mut Node, sentinel: Peer, port: u16, epoch: u64) {
-        for n in 1..=3 {
-            let hello = format!("127.0.0.1,26379,{n:040},{epoch},m,127.0.0.1,{port},{epoch}");
-            node.say(sentinel, &format!("PUBLISH __sentinel__:hello {hello}"));
-        }
-    }
-
-    /// A primary that has just started without files, a Sentinel's connection and a client's.
-    fn started() -> (Node<'static>, Peer, Peer) {
-        let mut node = Node::start("");
-        assert!(!node.server.recall_sentinels(&node.server.control.load()));
-        let (sentinel, client) = (node.connect(), node.connect());
-        node.say(sentinel, "CLIENT SETNAME sentinel-00000000-cmd");
-        (node, sentinel, client)
-    }
-
-    #[test]
-    fn the_first_write_after_a_stall_waits_for_new_hellos() {
-        let (mut node, sentinel, client) = started();
-        hellos(&mut node, sentinel, 6379, 0);
-        node.pass(100);
-        node.pass_idle(5_000);
-        assert_eq!(node.say(client, "SET k v"), "", "the control thread has not run yet");
-        hellos(&mut node, sentinel, 6379, 0);
-        node.pass(300);
-        assert_eq!(node.heard(client), "", "those hellos were queued during the stall");
-        hellos(&mut node, sentinel, 6379, 0);
-        node.pass(100);
-        assert_eq!(node.heard(client), "+OK\r\n");
-    }
-
-    #[test]
-    fn a_server_without_sentinels_writes_after_a_stall() {
-        let (mut node, _, client) = started();
-        node.pass(100);
-        node.pass_idle(5_000);
-        assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
-    }
-
-    #[test]
-    fn a_hello_that_names_a_newer_primary_stops_writes() {
-        let (mut node, sentinel, client) = started();
-        hellos(&mut node, sentinel, 6379, 0);
-        hellos(&mut node, sentinel, 6380, 1);
-        node.pass(100);
-        assert_eq!(node.say(client, "SET k v"), "");
-        node.say(sentinel, "REPLICAOF 127.0.0.1 6380");
-        assert_eq!(node.server.engine.keys(keyspace::DbIndex(0)), 0);
-    }
-
-    #[test]
-    fn a_new_primary_steps_aside_for_a_replica_with_data_until_it_is_told_otherwise() {
-        let psync = format!("PSYNC {} 500", "a".repeat(40));
-        let previous_release = format!("REPLCONF capa vector-sets capa arrays\r\n{psync}");
-        for request in ["REPLCONF capa newer-data", &psync, &previous_release] {
-            let (mut node, sentinel, client) = started();
-            let [replica, other] = [node.connect(), node.connect()];
-            node.say(replica, request);
-            node.pass(100);
-            assert!(node.say(other, "PSYNC ? -1").starts_with("-NOMASTERLINK"));
-            assert!(node.say(sentinel, "PING").starts_with("-STALE"));
-            assert_eq!(node.say(client, "PING"), "+PONG\r\n");
-            assert_eq!(node.say(client, "SET k v"), "");
-            node.say(other, "REPLICAOF NO ONE");
-            node.say(replica, "REPLCONF capa newer-data");
-            node.pass(100);
-            assert_eq!(node.heard(client), "+OK\r\n");
-            assert_eq!(node.say(sentinel, "PING"), "+PONG\r\n");
-        }
-    }
-
-    #[test]
-    fn a_primary_that_has_started_empty_is_ready_when_no_group_claims_it() {
-        use crate::server::Readiness::{Ready, Undecided, Unready};
-        let mut alone = Node::start("");
-        alone.server.recall_sentinels(&alone.server.control.load());
-        assert_eq!(alone.server.readiness(), Undecided);
-        alone.pass(1_200);
-        assert_eq!(alone.server.readiness(), Ready);
-
-        let (mut node, sentinel, replica) = started();
-        node.pass(1_200);
-        assert!(matches!(node.server.readiness(), Unready(_)), "a Sentinel is connected, and has not named it");
-        hellos(&mut node, sentinel, 6379, 0);
-        assert_eq!(node.server.readiness(), Ready);
-        node.say(replica, "REPLCONF capa newer-data");
-        assert!(matches!(node.server.readiness(), Unready(_)));
-    }
-
-    #[test]
-    fn an_established_primary_ignores_a_claim() {
-        let (mut node, _, client) = started();
-        node.pass(15_000);
-        node.say(client, "REPLCONF capa newer-data");
-        node.pass(100);
-        assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
     }
 }

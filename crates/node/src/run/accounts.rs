@@ -54,14 +54,14 @@ pub(super) struct Cost {
 /// What some calls of one command add to `INFO commandstats` and the latency histogram.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Tally {
-    pub(crate) calls: u64,
-    pub(crate) nanos: u64,
+    pub calls: u64,
+    pub nanos: u64,
     failed: u64,
 }
 
 impl Tally {
     #[inline(always)]
-    pub(crate) fn add_to(self, all: &Counters, id: RowId) {
+    pub fn add_to(self, all: &Counters, id: RowId) {
         let Tally { calls, nanos, failed } = self;
         let counters = &all.commands[id.index()];
         add(&counters.calls, calls);
@@ -164,7 +164,7 @@ impl Executor<'_> {
     }
 
     /// How long the latest command ran, in ns; `None` when that was asked before.
-    pub(crate) fn take_ran(&mut self) -> Option<u64> {
+    pub fn take_ran(&mut self) -> Option<u64> {
         self.op.cost.ran.take()
     }
 
@@ -191,7 +191,7 @@ impl Executor<'_> {
     }
 
     /// Begins a run of commands that follow each other without anything between.
-    pub(crate) fn begin_run(&mut self) {
+    pub fn begin_run(&mut self) {
         self.turn.last_end = None;
     }
 
@@ -292,7 +292,7 @@ impl Executor<'_> {
 
     /// Queues the `MONITOR` line of a command that runs a script. It is sent together with the lines of the script's calls, or by
     /// [`Executor::send_monitored`] if the script never starts.
-    pub(crate) fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
+    pub fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
         if !self.present().monitors.is_empty() {
             self.scripts.withheld.monitored.push(client.db, &client.info.address(), row, args);
         }
@@ -313,7 +313,7 @@ impl Executor<'_> {
     }
 
     /// Sends the queued `MONITOR` lines.
-    pub(crate) fn send_monitored(&mut self) {
+    pub fn send_monitored(&mut self) {
         if self.scripts.withheld.monitored.bytes() > 0 && self.scripts.provisional.is_none() {
             let control = self.control();
             self.send_lines(&control);
@@ -323,31 +323,5 @@ impl Executor<'_> {
     fn send_lines(&mut self, control: &Control) {
         let (now, owed) = (self.server.engine.now_micros(), self.server.clients.owed(self.counters));
         self.scripts.withheld.monitored.send(now, owed, &control.monitors);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::testing::Node;
-
-    #[test]
-    fn a_script_that_declares_no_key_is_charged_to_the_slot_that_it_keeps_to() {
-        let mut node = Node::start("cluster-enabled yes\ncluster-slot-stats-enabled yes");
-        let client = node.connect();
-        node.say(client, "CLUSTER ADDSLOTSRANGE 0 16383");
-        node.pass(60_000);
-        node.say(client, "CLUSTER BUMPEPOCH");
-        assert_eq!(node.say(client, r##"EVAL "#!lua\nreturn redis.call('GET','foo')" 0"##), "$-1\r\n");
-        let stats = node.say(client, "CLUSTER SLOT-STATS SLOTSRANGE 12182 12182");
-        assert!(stats.contains("network-bytes-out\r\n:5\r\n"), "{stats}");
-    }
-
-    #[test]
-    fn keys_expire_between_the_slow_commands_of_a_pipeline() {
-        let mut node = Node::start("");
-        let client = node.connect();
-        node.looks_take(300);
-        node.send(client, b"SET lock a NX PX 200\r\nSET lock b NX PX 200\r\n");
-        assert_eq!(node.heard(client), "+OK\r\n+OK\r\n");
     }
 }

@@ -159,8 +159,8 @@ pub fn judge(
     if how.out_of_memory && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM)) {
         return Refuse(error::common::OOM);
     }
-    if server.site.is_some()
-        && let Some(error) = site::refusal(row, &args)
+    if let Some(owner) = &server.features.shadows
+        && let Some(error) = owner.refusal(row, &args)
     {
         return Refuse(error);
     }
@@ -271,7 +271,7 @@ pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
 fn is_copying_functions(server: &Server, row: &Row) -> bool {
     match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
         Some(1) => true,
-        Some(2) if !row.has(Flags::WRITE) => server.durability.with(|it, _| it.member.roster().is_none()) == Some(true),
+        Some(2) if !row.has(Flags::WRITE) => server.is_founding_group(),
         _ => false,
     }
 }

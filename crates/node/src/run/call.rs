@@ -26,7 +26,7 @@ pub struct Call<'c, 's> {
 
 impl Call<'_, '_> {
     /// Runs `write` on the disk thread. The client gets `OK` or the error when it has ended, inside `EXEC` too.
-    pub(crate) fn reply_after(&mut self, write: impl FnOnce(&Server) -> Done + Send + 'static) {
+    pub fn reply_after(&mut self, write: impl FnOnce(&Server) -> Done + Send + 'static) {
         let (failure, start) = (SaveFailure::default(), self.client.out.len());
         let result = failure.clone();
         let pass = self.executor.server.files.submit(move |server| {

@@ -24,13 +24,13 @@ impl Executor<'_> {
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
             slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
-            site_state: server.site.as_ref().map(|site| site.state_note()),
+            site_state: server.features.shadows.as_ref().map(|owner| owner.save()),
             shards: self.lease.all_shards().collect(),
         }
     }
 
     /// Writes the snapshot file without releasing the global lock.
-    pub(crate) fn save_now(&mut self) -> Result<(), SaveError> {
+    pub fn save_now(&mut self) -> Result<(), SaveError> {
         let server = self.server;
         if let Some(node) = &server.cluster {
             node.aside

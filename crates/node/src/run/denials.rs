@@ -10,7 +10,7 @@ use crate::run::{Executor, Purpose};
 use stats::{Counter, Counters, add};
 
 /// Takes note that a command was denied; the error is that of a command which is not executed.
-pub(crate) fn note(executor: &mut Executor<'_>, client: &Client, row: &Row, args: &Args<'_>, denied: Denied) -> Error {
+pub fn note(executor: &mut Executor<'_>, client: &Client, row: &Row, args: &Args<'_>, denied: Denied) -> Error {
     let control = executor.control();
     let name = control.users.get(client.user).map_or(Vec::new(), |user| user.name.clone());
     let error = denied.error(&name, row);
@@ -19,7 +19,7 @@ pub(crate) fn note(executor: &mut Executor<'_>, client: &Client, row: &Row, args
 }
 
 /// Takes note that somebody did not come in. `verb` is how it was tried.
-pub(crate) fn note_failed_login(executor: &mut Executor<'_>, client: &Client, user: &[u8], verb: &[u8]) {
+pub fn note_failed_login(executor: &mut Executor<'_>, client: &Client, user: &[u8], verb: &[u8]) {
     enter(executor, client, "auth", |counters| &counters.acl_denied_auth, verb.to_vec(), user.to_vec());
 }
 

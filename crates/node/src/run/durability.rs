@@ -33,7 +33,7 @@ impl Executor<'_> {
     }
 
     /// How far held replies may be released.
-    pub(crate) fn progress(&mut self) -> Progress {
+    pub fn progress(&mut self) -> Progress {
         // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
         let is_waived = self.server.persistence.aof.has_failed() && !self.server.durability.relies_on_aof();
         let aof = &self.server.persistence.aof;
@@ -57,7 +57,7 @@ impl Executor<'_> {
     }
 
     /// The offset of the last write to the locked shards. Unlike the end of the journal, heartbeats do not move it.
-    pub(crate) fn last_write(&mut self) -> u64 {
+    pub fn last_write(&mut self) -> u64 {
         self.lease.all_shards().map(|shard| shard.last_offset).max().unwrap_or(0)
     }
 
@@ -99,7 +99,7 @@ impl Executor<'_> {
     }
 
     /// The reply to the request in progress waits for this pass of the disk thread.
-    pub(crate) fn await_files(&mut self, pass: u64) {
+    pub fn await_files(&mut self, pass: u64) {
         self.pending.file_pass = self.pending.file_pass.max(pass);
     }
 
@@ -177,7 +177,7 @@ impl Executor<'_> {
     }
 
     /// Turns `MISCONF` on or off after a write of the AOF.
-    pub(crate) fn follow_aof_fault(&mut self) {
+    pub fn follow_aof_fault(&mut self) {
         let server = self.server;
         if !server.persistence.aof.is_on() {
             return;
@@ -193,7 +193,7 @@ impl Executor<'_> {
 }
 
 /// Flushes the AOF, records the latency and logs a failure. Under `appendfsync always` a failure stops the server.
-pub(crate) fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), AofError> {
+pub fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), AofError> {
     let (latency, always) = (&server.stats.latency, config.aof.appendfsync == AppendFsync::Always);
     let began = latency.is_on().then(|| server.engine.clock().nanos());
     let result = server.persistence.aof.flush(offset, config);

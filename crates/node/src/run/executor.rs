@@ -30,6 +30,8 @@ use super::call::ControlTable;
 use super::pending::Pending;
 use super::script::ScriptState;
 use crate::control::{Change, Control};
+use crate::feature::Event;
+use crate::handle::EXECUTOR_TICKETS;
 use crate::run::eviction::Candidates;
 use crate::server::Server;
 use stats::Counters;
@@ -51,9 +53,9 @@ pub struct Executor<'s> {
     /// Its statistics.
     pub counters: &'s Counters,
     /// The newest control value that it has read.
-    pub(crate) seen: Copied<Control>,
-    pub(crate) op: Operation,
-    pub(crate) scripts: ScriptState,
+    pub seen: Copied<Control>,
+    pub op: Operation,
+    pub scripts: ScriptState,
     /// Work for the end of the event loop iteration.
     pub pending: Pending,
     pub(super) turn: TurnAccount,
@@ -63,12 +65,12 @@ pub struct Executor<'s> {
 
 /// The atomic operation in progress.
 #[derive(Default)]
-pub(crate) struct Operation {
+pub struct Operation {
     pub(crate) purpose: Purpose,
     /// The client whose command runs; 0 if there is none.
     pub(crate) actor: u64,
     /// What `TIME` has returned in this operation, in microseconds.
-    pub(crate) told_time: Option<i64>,
+    pub told_time: Option<i64>,
     /// Memory use was above `maxmemory` at admission, so a script may not start to write.
     pub(super) lacks_memory: bool,
     pub(super) cost: Cost,
@@ -79,11 +81,8 @@ pub(crate) struct Operation {
     /// The request is a read on a primary that cannot commit, and its reply begins here or later.
     pub(super) needs_committed_data: Option<(usize, Reason)>,
     /// An import has met metadata of an active-active site, which this server is not.
-    pub(crate) has_skipped_site_note: bool,
+    pub has_skipped_shadows: bool,
 }
-
-/// Tickets of executors that want to make changes lie above all client ids.
-pub(crate) const EXECUTOR_TICKETS: u64 = 1 << 62;
 
 /// What an executor wants shards or the global lock for on its own account: each has a ticket of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -162,9 +161,8 @@ impl<'s> Executor<'s> {
     }
 
     /// Locks single shards under this executor's number, for as long as its lease holds nothing.
-    pub(crate) fn background(&self) -> Background<'s, Shard> {
-        let engine = &self.server.engine;
-        Background::new(&engine.gate, &engine.shards, ExecutorId(self.me as u16), EXECUTOR_TICKETS + self.me as u64)
+    pub fn background(&self) -> Background<'s, Shard> {
+        self.server.handle().background(self.me)
     }
 
     /// An attempt of this executor's own.
@@ -180,11 +178,11 @@ impl<'s> Executor<'s> {
 
     /// The same, for a look.
     #[inline]
-    pub(crate) fn present(&mut self) -> &Control {
+    pub fn present(&mut self) -> &Control {
         self.seen.get(&self.server.control)
     }
 
-    /// Publishes a changed control value. The command in progress is of class World, so no other operation runs; when its reply
+    /// Publishes a changed control value. The command in progress holds the global lock, so no other operation runs; when its reply
     /// leaves, none that was decided under the old value can still run.
     pub fn publish_control(&mut self, change: impl FnOnce(&mut Control)) {
         let before = self.control();
@@ -194,12 +192,7 @@ impl<'s> Executor<'s> {
         let eased = control.pause < before.pause || control.authority != before.authority;
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
-        if let Some(archive) = &self.server.archive {
-            archive.observe(&before, &control);
-        }
-        if let Some(site) = &self.server.site {
-            crate::sites::follow(site, Some(&before), &control);
-        }
+        self.server.notify(Event::ControlChanged { before: &before, after: &control });
         self.server.control.publish(global, Arc::new(control));
         if eased {
             self.server.recheck();
@@ -207,19 +200,19 @@ impl<'s> Executor<'s> {
     }
 
     /// Gives evidence to the authority. The executor holds the global lock.
-    pub(crate) fn observe(&mut self, evidence: Evidence) {
+    pub fn observe(&mut self, evidence: Evidence) {
         let now = self.server.monotonic_ms();
         self.publish_control(|control| control.authority.observe(now, evidence));
     }
 
     /// Whether this evidence would change the authority.
-    pub(crate) fn is_news(&mut self, evidence: Evidence) -> bool {
+    pub fn is_news(&mut self, evidence: Evidence) -> bool {
         let (now, authority) = (self.server.monotonic_ms(), self.present().authority);
         authority.after(now, evidence) != authority
     }
 
     /// Gives evidence to the authority as soon as the global lock can be had. Commands that start from now on run after that.
-    pub(crate) fn observe_soon(&mut self, evidence: Evidence) {
+    pub fn observe_soon(&mut self, evidence: Evidence) {
         if self.is_news(evidence) {
             let now = self.server.monotonic_ms();
             self.later(Change::new(move |control| control.authority.observe(now, evidence)));

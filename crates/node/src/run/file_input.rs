@@ -60,7 +60,7 @@ impl Executor<'_> {
 
 impl Call<'_, '_> {
     /// What the disk has answered for this command. Inside `EXEC` it is asked now.
-    pub(crate) fn file_input(&mut self) -> FileInput {
+    pub fn file_input(&mut self) -> FileInput {
         if let Some(input) = self.client.file_input.take().and_then(|input| input.result.get().cloned()) {
             return input;
         }

@@ -95,7 +95,7 @@ impl Executor<'_> {
     /// Takes the shards, and those of every blocked client that the commands may serve: when the operation has run, whoever can
     /// be served must be servable under the locks held, or a third client could steal the element in between.
     #[inline(always)]
-    pub(crate) fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
+    pub fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.lease.take(shards, &mut client.attempt);
         let server = self.server;
         if taken == Taken::Yes
@@ -185,24 +185,5 @@ impl Executor<'_> {
             }
         }
         Taken::Yes
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::testing::Node;
-
-    #[test]
-    fn what_comes_from_another_database_serves_those_who_wait_for_several_keys() {
-        for way in ["MOVE q 1", "COPY q q DB 1", "MULTI\r\nSELECT 1\r\nRPUSH q v\r\nEXEC"] {
-            let mut node = Node::with_threads("", 2, 128);
-            let waiter = node.connect();
-            let pusher = node.connect_to(1, "127.0.0.1:7000");
-            node.say(waiter, "SELECT 1");
-            assert_eq!(node.say(waiter, "BLPOP x q 0"), "");
-            node.say(pusher, "RPUSH q v");
-            node.say(pusher, way);
-            assert_eq!(node.heard(waiter), "*2\r\n$1\r\nq\r\n$1\r\nv\r\n", "{way}");
-        }
     }
 }

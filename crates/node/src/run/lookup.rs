@@ -10,7 +10,7 @@ use crate::run::Executor;
 
 impl Executor<'_> {
     /// The command that a request names, if this server has it.
-    pub(crate) fn find(&self, args: &Args<'_>) -> Result<RowId, Error> {
+    pub fn find(&self, args: &Args<'_>) -> Result<RowId, Error> {
         let server = self.server;
         let unknown_sub = || error::common::unknown_subcommand(args.at(0), args.at(1));
         match server.registry.lookup(args) {

@@ -46,8 +46,6 @@ use crate::server::Server;
 mod accounts;
 pub mod admission;
 pub(crate) mod ahead;
-#[cfg(test)]
-mod authority_tests;
 mod blocking;
 pub mod busy;
 pub mod call;
@@ -55,12 +53,10 @@ mod client;
 mod conflicts;
 mod dataset;
 pub mod denials;
-pub(crate) mod durability;
+pub mod durability;
 pub mod eviction;
 mod executor;
 mod fast_path;
-#[cfg(test)]
-mod feed_tests;
 mod fieldsets;
 mod file_input;
 pub mod hooks;
@@ -68,31 +64,26 @@ pub mod limits;
 mod links;
 mod locks;
 mod lookup;
-#[cfg(test)]
-mod parking_tests;
 mod pending;
-pub(crate) mod publication;
+pub mod publication;
 mod reach;
 mod scan;
-pub(crate) mod script;
-pub(crate) mod slot_keys;
-pub(crate) mod subscriptions;
+pub mod script;
+pub mod slot_keys;
+pub mod subscriptions;
 mod throttle;
-mod tracking;
+pub mod tracking;
 pub mod transaction;
 mod unpack;
-#[cfg(test)]
-mod waiting_tests;
 pub(crate) mod write_check;
 
 pub(crate) use self::client::show_command;
-pub(crate) use self::executor::EXECUTOR_TICKETS;
 pub use self::executor::{Executor, OwnTask};
 pub use self::pending::Pending;
 
 /// What an operation runs for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// One command of a client.
     #[default]
     Client,
@@ -139,18 +130,18 @@ pub enum Outcome {
 
 /// A command with all that is known of it. Who performs it has judged it, and holds its shards.
 #[derive(Clone, Copy)]
-pub(crate) struct Ready<'c> {
-    pub(crate) id: RowId,
-    pub(crate) row: &'static Row,
-    pub(crate) args: Args<'c>,
-    pub(crate) bound: Bound,
+pub struct Ready<'c> {
+    pub id: RowId,
+    pub row: &'static Row,
+    pub args: Args<'c>,
+    pub bound: Bound,
 }
 
 pub(crate) type Shards = SmallVec<[ShardId; 8]>;
 
 impl<'s> Executor<'s> {
     /// Begins an operation of several commands; [`Executor::commit`] ends it.
-    pub(crate) fn begin(&mut self, purpose: Purpose) {
+    pub fn begin(&mut self, purpose: Purpose) {
         self.op.purpose = purpose;
         self.op.told_time = None;
         self.scratch.begin();
@@ -167,7 +158,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Whether the command in progress is executed as it stands: our primary has sent it, or a file holds it.
-    pub(crate) fn obeys(&self) -> bool {
+    pub fn obeys(&self) -> bool {
         self.op.purpose.obeys()
     }
 
@@ -320,12 +311,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Works on the keyspace as part of the operation in progress.
-    pub(crate) fn within<R>(
-        &mut self,
-        control: &Control,
-        db: DbIndex,
-        work: impl FnOnce(&mut Operation<'_>) -> R,
-    ) -> R {
+    pub fn within<R>(&mut self, control: &Control, db: DbIndex, work: impl FnOnce(&mut Operation<'_>) -> R) -> R {
         let sink = self.sink(control);
         self.scratch.cover_shards();
         let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
@@ -340,7 +326,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Ends an operation: one append, the events, and those who waited for what it has made ready.
-    pub(crate) fn commit(&mut self, db: DbIndex) -> Committed {
+    pub fn commit(&mut self, db: DbIndex) -> Committed {
         // A command of it may have published another value.
         let control = self.control();
         let sink = self.sink(&control);
@@ -354,7 +340,7 @@ impl<'s> Executor<'s> {
 
     /// Ends the operation of a control command, which has touched no data unless it has said so. A script has read some, and what it
     /// tells must be durable.
-    pub(crate) fn commit_control(&mut self, client: &mut Client, row: &Row) {
+    pub fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let mut committed = self.commit(client.db);
             if row.has(command::row::Flags::PUBSUB) && !self.seen.latest().authority.awaits_commits() {
@@ -398,7 +384,7 @@ impl<'s> Executor<'s> {
 
     /// Whether what a command has answered from `start` on is an error; then it is counted.
     #[inline(always)]
-    pub(crate) fn note_failure(&mut self, client: &Client, start: usize) -> bool {
+    pub fn note_failure(&mut self, client: &Client, start: usize) -> bool {
         let text = client.out.error_at(start);
         if let Some(text) = text {
             self.report_error(stats::code_of(text));
@@ -431,7 +417,7 @@ fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &En
 
 /// Puts the policies of the control value into an operation's view of the keyspace.
 #[inline(always)]
-pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
+pub fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
     let replica = control.is_replica();
     let imports = !replica && control.config.replication.import_mode;
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of

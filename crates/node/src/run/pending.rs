@@ -19,20 +19,20 @@ use crate::frozen::Migration;
 #[derive(Default)]
 pub struct Pending {
     /// Ended waits that are still registered in shards.
-    pub(crate) tombstones: Vec<Arc<WaitEntry>>,
+    pub tombstones: Vec<Arc<WaitEntry>>,
     /// Ended watches that are still registered in shards.
     pub(crate) stale_watches: Vec<WatchSet>,
     /// The AOF is flushed up to this offset.
     pub turn_hold: u64,
     /// The reply in progress depends on slot state that `nodes.conf` must record first.
-    pub(crate) rests_on_nodes: bool,
+    pub rests_on_nodes: bool,
     /// The reply in progress waits for this pass of the disk thread.
     pub(crate) file_pass: u64,
     /// Changes of the control value, which need the global lock.
     pub(super) changes: Vec<Change>,
     pub(super) change_attempt: Attempt,
     /// The `MIGRATE` commands of this thread that wait for their target.
-    pub(crate) migrations: Vec<Arc<Migration>>,
+    pub migrations: Vec<Arc<Migration>>,
     /// Those of them that have not been sent yet.
     pub(crate) uncommitted: Vec<crate::frozen::Uncommitted>,
     pub(crate) migrate_attempt: Attempt,

@@ -16,7 +16,7 @@ const MOST_QUEUED: usize = 32 << 20;
 
 /// What PUBLISH and SPUBLISH send.
 #[derive(Clone, Copy)]
-pub(crate) struct Publication<'m> {
+pub struct Publication<'m> {
     pub channel: &'m [u8],
     pub message: &'m [u8],
     pub is_sharded: bool,
@@ -34,7 +34,7 @@ impl Publication<'_> {
 
     /// Gives it to its subscribers, here and on other nodes, and returns how many they are here. Inside a transaction or a script
     /// it is queued behind the keyspace events so far, and leaves with the commit.
-    pub(crate) fn send(&self, executor: &mut Executor<'_>, from: &Client) -> usize {
+    pub fn send(&self, executor: &mut Executor<'_>, from: &Client) -> usize {
         let Publication { channel, message, is_sharded } = *self;
         let server = executor.server;
         if !executor.commits_later() {
@@ -54,7 +54,7 @@ impl Publication<'_> {
             if executor.scratch.message_bytes() > MOST_QUEUED {
                 send_queued(executor);
             }
-        } else if server.cluster.is_some() || channel == sentinel::HELLO_CHANNEL {
+        } else if server.cluster.is_some() || channel == authority::hello::HELLO_CHANNEL {
             executor.scripts.unsent.push(owned());
         }
         self.audience(server)
@@ -62,7 +62,7 @@ impl Publication<'_> {
 
     /// Gives it to those who are not subscribers of this server.
     fn forward(&self, executor: &mut Executor<'_>, from: &Client) {
-        if self.channel == sentinel::HELLO_CHANNEL && !self.is_sharded {
+        if self.channel == authority::hello::HELLO_CHANNEL && !self.is_sharded {
             let (server, control) = (executor.server, executor.control());
             server.watched.hear(&*server.host, &control, server.sentinel_time(), &from.info, self.message);
         }
@@ -90,7 +90,7 @@ pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
 
 /// Sends the messages and events of the operation in progress before its commit. A transaction does so before it changes its own
 /// subscriptions, so that each message reaches the clients that `PUBLISH` has counted.
-pub(crate) fn send_queued(executor: &mut Executor<'_>) {
+pub fn send_queued(executor: &mut Executor<'_>) {
     if executor.scratch.message_bytes() > 0 && executor.scratch.undo_bytes().is_none() {
         let (server, control) = (executor.server, executor.control());
         let mut hooks = NodeHooks { server, control: &control, counters: executor.counters, actor: executor.op.actor };

@@ -16,6 +16,7 @@ use rdb::encode::Form;
 use structures::number;
 
 use crate::cluster::notes::Note;
+use crate::feature::Event;
 use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
@@ -45,7 +46,7 @@ impl ::cluster::Keys for HeldKeys<'_> {
 
 impl Executor<'_> {
     /// The slots in which there are keys. The lease has the global lock.
-    pub(crate) fn held_slots(&mut self) -> SlotSet {
+    pub fn held_slots(&mut self) -> SlotSet {
         let mut held = SlotSet::new();
         for (at, shard) in self.lease.all_shards().enumerate() {
             let id = keyspace::ShardId(at as u16);
@@ -60,7 +61,7 @@ impl Executor<'_> {
 
     /// Deletes the keys of a slot one by one, with a keyspace notification for each, and journals nothing. The lease has the
     /// global lock.
-    pub(crate) fn drop_slot(&mut self, slot: Slot) {
+    pub fn drop_slot(&mut self, slot: Slot) {
         let control = self.control();
         let map = self.server.engine.map;
         for db in (0..control.env.databases).map(DbIndex) {
@@ -71,7 +72,7 @@ impl Executor<'_> {
             }
             self.delete_keys(&control, db, &names);
         }
-        if self.server.site.is_some() {
+        if self.server.features.shadows.is_some() {
             // Their shadows.
             self.discard_slots(&[slot].into_iter().collect(), false);
         }
@@ -79,7 +80,7 @@ impl Executor<'_> {
 
     /// Deletes the keys of whole slots, those set aside too, and frees them in the background. The keys are visited only if
     /// clients track some or a replica is too old for `CLUSTER FLUSHSLOT`. The lease has the global lock.
-    pub(crate) fn discard_slots(&mut self, slots: &SlotSet, propagates: bool) {
+    pub fn discard_slots(&mut self, slots: &SlotSet, propagates: bool) {
         let server = self.server;
         let Some(node) = &server.cluster else { return };
         let logs = propagates && server.journal.is_awake() && !self.control().is_replica();
@@ -89,9 +90,7 @@ impl Executor<'_> {
         let (mut scratch, mut changes, mut garbage) = (Scratch::default(), Changes::default(), Vec::new());
         scratch.begin();
 
-        if let Some(site) = &server.site {
-            site.forget_slots(slots);
-        }
+        server.notify(Event::SlotsDropped(slots));
         let databases = usize::from(self.control().env.databases);
         let mut by_shard = vec![Vec::new(); server.engine.map.shards()];
         slots.iter().for_each(|slot| by_shard[server.engine.map.of_slot(slot.number()).index()].push(slot.number()));
@@ -161,9 +160,9 @@ impl Executor<'_> {
 
     /// Takes the keys of a slot, which this node has claimed, out of the keyspace: nobody deletes them, they are only not ours
     /// to serve. `logs`: replicas and the append-only file are told (`notes.rs`). The lease has the global lock.
-    pub(crate) fn set_aside(&mut self, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
+    pub fn set_aside(&mut self, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
         let Some(node) = &self.server.cluster else { return 0 };
-        if self.server.site.is_some() {
+        if self.server.features.shadows.is_some() {
             // Keys that were put back later would undo the deletes of the meantime. They come from the other sites instead.
             let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
             let dbs = shard.into_iter().flat_map(|shard| (0..shard.databases() as u16).map(|db| shard.db(DbIndex(db))));
@@ -246,7 +245,7 @@ impl Executor<'_> {
     /// Puts keys that were set aside back, for the slots that are this node's own again, and forgets those of slots that
     /// have keys already. Replicas and the append-only file are told, and a snapshot under way, which would be complete
     /// without them, is given up. The lease has the global lock.
-    pub(crate) fn bring_back(&mut self, is_mine: impl Fn(Slot) -> bool) {
+    pub fn bring_back(&mut self, is_mine: impl Fn(Slot) -> bool) {
         let Some(node) = &self.server.cluster else { return };
         let map = self.server.engine.map;
         let (mut garbage, mut count) = (Vec::new(), 0);
@@ -285,7 +284,7 @@ impl Executor<'_> {
     }
 
     /// Drops everything that is aside, and tells replicas and the append-only file. The lease has the global lock.
-    pub(crate) fn drop_aside(&mut self) {
+    pub fn drop_aside(&mut self) {
         let Some(node) = &self.server.cluster else { return };
         let told = node.aside.told();
         node.aside.drop_slots(&*self.server.host, |_| true);
@@ -302,17 +301,19 @@ impl Executor<'_> {
 
     /// The names of the keys that a slot has in one database. On an active-active site deleted keys are among them until their
     /// tombstones are collected, so that a resharding moves those too. The lease holds the slot's shard.
-    pub(crate) fn slot_names(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
+    pub fn slot_names(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
         let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
         let keys = shard.into_iter().flat_map(move |shard| shard.db(db).slot_views(slot.number()));
-        let deleted =
-            shard.filter(|_| self.server.site.is_some()).into_iter().flat_map(move |it| it.deleted_keys(db, slot));
+        let deleted = shard
+            .filter(|_| self.server.features.shadows.is_some())
+            .into_iter()
+            .flat_map(move |it| it.deleted_keys(db, slot));
         keys.map(|view| view.key()).chain(deleted)
     }
 
     /// How many those are.
-    pub(crate) fn slot_len(&self, db: DbIndex, slot: Slot) -> usize {
-        if self.server.site.is_some() {
+    pub fn slot_len(&self, db: DbIndex, slot: Slot) -> usize {
+        if self.server.features.shadows.is_some() {
             return self.slot_names(db, slot).count();
         }
         let shard = self.lease.shard(self.server.engine.map.of_slot(slot.number()));
@@ -348,121 +349,5 @@ fn log_restore(scratch: &mut Scratch, db: DbIndex, view: &View<'_>) {
     {
         let at = number::int(view.expire().map_or(0, |at| at.0));
         scratch.log(db, &[b"RESTORE", view.key(), at.as_bytes(), &payload, b"ABSTTL", b"REPLACE"], false);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::lease::Taken;
-    use journal::{ReplId, ReplOffset};
-    use replication::stream::Cutter;
-
-    use super::*;
-    use crate::control::Role;
-    use crate::import::Replay;
-    use crate::run::OwnTask;
-    use crate::testing::{Node, args};
-
-    /// Everything of a server, held.
-    fn executor(node: &Node<'static>) -> Executor<'static> {
-        let mut executor = Executor::new(node.server, crate::commands::table(), 1);
-        let mut attempt = executor.new_attempt(OwnTask::InPassing);
-        assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
-        attempt.reset();
-        executor
-    }
-
-    fn aside(node: &Node) -> usize {
-        node.server.cluster.as_ref().map_or(0, |node| node.aside.keys())
-    }
-
-    /// Its new primary has some newer keys of the slot, which says nothing about those that it had itself.
-    #[test]
-    fn who_was_robbed_keeps_its_keys_as_a_replica() {
-        let node = Node::start("cluster-enabled yes");
-        let mut executor = executor(&node);
-        let slot = Slot::of(b"{k}old");
-        Replay::default().execute(&mut executor, args("SET {k}old 1").as_args()).expect("it is set");
-        assert_eq!(executor.set_aside(slot, None, false), 1);
-        let role = Role::Replica { host: "primary".to_owned(), port: 6379, online: true };
-        executor.publish_control(move |control| control.role = role.clone());
-        Replay::default().execute(&mut executor, args("SET {k}new 1").as_args()).expect("it is set");
-        let machine = node.server.cluster.as_ref().expect("it is a node");
-        let now = machine.now();
-        machine.with(|machine, out| machine.add_slots(now, &[slot], out)).expect("the slot is free");
-        assert!(crate::cluster_bus::carry_out(&mut executor));
-        assert!(executor.control().cluster.as_ref().is_some_and(|view| view.is_my_shards(slot)));
-        assert_eq!(aside(&node), 1);
-        executor.lease.release();
-    }
-
-    /// Both are told in the append-only file too, which would set the keys aside again.
-    #[test]
-    fn what_is_aside_goes_with_what_a_command_deletes() {
-        for (command, left) in [("FLUSHDB", 1), ("FLUSHALL", 0), ("CLUSTER RESET", 0)] {
-            let mut node = Node::start("cluster-enabled yes\ncluster-databases 2");
-            let journal = &node.server.journal;
-            journal.wake(ReplId::NONE);
-            let mut at = journal.end();
-            let mut executor = executor(&node);
-            let mut replay = Replay::default();
-            for line in ["SET k 1", "SELECT 1", "SET k 1"] {
-                replay.execute(&mut executor, args(line).as_args()).expect("it is done");
-            }
-            assert_eq!(executor.set_aside(Slot::of(b"k"), None, true), 2);
-            executor.lease.release();
-            assert_eq!(aside(&node), 2);
-            let client = node.connect();
-            assert_eq!(node.say(client, command), "+OK\r\n");
-            assert_eq!(aside(&node), left, "{command}");
-
-            let again = Node::start("cluster-enabled yes\ncluster-databases 2");
-            let mut executor = self::executor(&again);
-            let mut replay = Replay::default();
-            for line in ["SET k 1", "SELECT 1", "SET k 1"] {
-                replay.execute(&mut executor, args(line).as_args()).expect("it is done");
-            }
-            follow(&mut executor, &node, &mut at);
-            assert_eq!(aside(&again), left, "{command}, when it is replayed");
-            executor.lease.release();
-        }
-    }
-
-    /// Lets a server read the stream of another.
-    fn follow(replica: &mut Executor<'_>, primary: &Node, from: &mut ReplOffset) {
-        let chunk = primary.server.journal.read(*from, usize::MAX).expect("it is kept");
-        *from = chunk.end;
-        let mut cutter = Cutter::default();
-        chunk.pieces.iter().for_each(|piece| cutter.feed(piece));
-        let mut replay = Replay::default();
-        while let Some(batch) = cutter.next_batch(1).expect("a good stream") {
-            // There is no RESTORE among the stand-ins.
-            batch
-                .operations()
-                .flat_map(|operation| operation.commands())
-                .for_each(|args| drop(replay.execute(replica, args)));
-        }
-    }
-
-    #[test]
-    fn a_replica_sets_aside_what_its_primary_does() {
-        let nodes = [Node::start("cluster-enabled yes"), Node::start("cluster-enabled yes")];
-        let [mut primary, mut replica] = [executor(&nodes[0]), executor(&nodes[1])];
-        let slot = Slot::of(b"k");
-        for executor in [&mut primary, &mut replica] {
-            Replay::default().execute(executor, args("SET k 1").as_args()).expect("it is set");
-        }
-        let journal = &nodes[0].server.journal;
-        journal.wake(ReplId::NONE);
-        let mut at = journal.end();
-        assert_eq!(primary.set_aside(slot, None, true), 1);
-        follow(&mut replica, &nodes[0], &mut at);
-        assert!(replica.held_slots().is_empty(), "both have the same data");
-        assert_eq!(aside(&nodes[1]), 1, "and neither has lost the key");
-        primary.bring_back(|_| true);
-        assert!(primary.held_slots().contains(slot));
-        follow(&mut replica, &nodes[0], &mut at);
-        assert_eq!(aside(&nodes[1]), 0, "what is deleted from now on must not come back some day");
-        [primary, replica].iter_mut().for_each(|executor| executor.lease.release());
     }
 }

@@ -17,25 +17,25 @@ use crate::server::Server;
 use stats::Counters;
 
 /// The place of a kind in what a client has of each.
-pub(crate) fn index(kind: Kind) -> usize {
+pub fn index(kind: Kind) -> usize {
     kind as usize
 }
 
 /// A client's subscriptions have changed: publishes their number to other threads, and releases spare memory.
-pub(crate) fn note(client: &mut Client, kind: Kind) {
+pub fn note(client: &mut Client, kind: Kind) {
     client.subscriptions[index(kind)].trim();
     client.info.subscriptions[index(kind)].store(client.subscriptions[index(kind)].len() as u32, Ordering::Relaxed);
     client.info.set(Flag::PubSub, client.is_subscribed());
 }
 
 /// What a subscription costs its client.
-pub(crate) fn bytes_of(name: &[u8]) -> usize {
+pub fn bytes_of(name: &[u8]) -> usize {
     name.len() + size_of::<Box<[u8]>>()
 }
 
 /// Gives a client the messages that are on their way to it. No more come for what it has just cancelled, and after the
 /// confirmation none may.
-pub(crate) fn hear_last(executor: &mut Executor<'_>, client: &mut Client) {
+pub fn hear_last(executor: &mut Executor<'_>, client: &mut Client) {
     if !client.is_subscribed() && client.tracks.is_none() {
         return;
     }
@@ -102,7 +102,7 @@ pub(crate) fn hear(executor: &mut Executor<'_>, client: &mut Client, message: &M
 }
 
 /// Tells a client what has become of a subscription.
-pub(crate) fn confirm(client: &mut Client, word: &[u8], name: Option<&[u8]>, kind: Kind) {
+pub fn confirm(client: &mut Client, word: &[u8], name: Option<&[u8]>, kind: Kind) {
     let count = client.subscription_count(kind);
     let start = client.out.len();
     client.out.push(3);
@@ -127,7 +127,7 @@ pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
 }
 
 /// Cancels all subscriptions without a word (RESET, a closed connection).
-pub(crate) fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) {
+pub fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) {
     for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
         for name in client.subscriptions[index(kind)].drain() {
             executor.server.pubsub.unsubscribe(kind, &name, client.info.id);
@@ -156,7 +156,7 @@ pub(crate) fn deliver_shard(server: &Server, by: &Counters, channel: &[u8], mess
 }
 
 /// Ends MONITOR for a client (RESET, a closed connection). The lines under way still come, and are dropped.
-pub(crate) fn leave_monitor(executor: &mut Executor<'_>, client: &mut Client) {
+pub fn leave_monitor(executor: &mut Executor<'_>, client: &mut Client) {
     if client.info.is(Flag::Monitor) {
         client.info.set(Flag::Monitor, false);
         let id = client.id();

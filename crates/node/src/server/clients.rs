@@ -54,7 +54,7 @@ impl Server {
     }
 
     /// Client tracking, for the executor that has these counters.
-    pub(crate) fn tracker(&self, by: &Counters) -> Tracker<'_> {
+    pub fn tracker(&self, by: &Counters) -> Tracker<'_> {
         let Server { clients, engine, control, host, .. } = self;
         Tracker { clients, owed: clients.owed(by), engine, control, host: &**host }
     }
@@ -68,7 +68,7 @@ impl Server {
     }
 
     /// Closes the largest clients until the others are within `maxmemory-clients`.
-    pub(crate) fn evict_clients(&self, by: &Counters) {
+    pub fn evict_clients(&self, by: &Counters) {
         let fits = self.clients.memory.make_room(&self.clients.connected, self.engine.now().0, |info| {
             let who = self.describe(info);
             let is_closed = self.kill(info);

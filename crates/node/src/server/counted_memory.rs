@@ -6,7 +6,7 @@
 //! | The keyspace | In the ledger, by each operation; a client's transaction or script declares growth at its end |
 //! | Normal and Pub/Sub clients | In the ledger, after each of their turns |
 //! | The texts of cached scripts | When the cache changes |
-//! | The replication backlog up to its size, function libraries, a site's change lists | By [`sample`], on each tick |
+//! | The replication backlog up to its size, function libraries, what features declare | By [`sample`], on each tick |
 
 use command::registry::Mode;
 use journal::Backlog;
@@ -61,15 +61,15 @@ pub(super) fn of_journal(server: &Server, journal: Backlog) -> u64 {
 }
 
 /// Updates the owners whose size takes a lock to read.
-pub(crate) fn sample(server: &Server) {
+pub fn sample(server: &Server) {
     let backlog = server.journal.backlog().map_or(0, |backlog| of_journal(server, backlog));
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
-    let site = server.site.as_ref().map_or(0, |site| site.change_list_bytes());
-    server.pressure.set_sampled(backlog + (functions + site) as u64);
+    let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
+    server.pressure.set_sampled(backlog + (functions + features) as u64);
 }
 
 /// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.
-pub(crate) fn check_cgroup_limit(server: &Server, maxmemory: u64) {
+pub fn check_cgroup_limit(server: &Server, maxmemory: u64) {
     let Some(limit) = server.host.memory_limit() else { return };
     if server.registry.mode() != Mode::Server || !server.pressure.are_new_limits(maxmemory, limit) {
         return;

@@ -12,6 +12,7 @@ use platform::disk_monitor::DiskMonitor;
 use session::Message;
 
 use super::Server;
+use crate::feature::Event;
 
 type Job = Box<dyn FnOnce(&Server) + Send>;
 
@@ -23,13 +24,13 @@ pub struct Files {
     /// Times the disk calls of all threads.
     pub monitor: Arc<DiskMonitor>,
     /// How many writes of the ACL file have been requested.
-    pub(crate) acl_version: AtomicU64,
+    pub acl_version: AtomicU64,
     jobs: Mutex<Vec<Job>>,
 }
 
 impl Files {
     /// Has the thread run `job`, after the earlier ones. Returns the pass by which it has. A job must not lock the keyspace.
-    pub(crate) fn submit(&self, job: impl FnOnce(&Server) + Send + 'static) -> u64 {
+    pub fn submit(&self, job: impl FnOnce(&Server) + Send + 'static) -> u64 {
         self.jobs.lock().push(Box::new(job));
         self.thread.request()
     }
@@ -41,25 +42,25 @@ pub struct AofSync {
     /// Its passes.
     pub thread: DiskThread,
     /// `aof_delayed_fsync`.
-    pub(crate) delayed: AtomicU64,
+    pub delayed: AtomicU64,
     is_forced: AtomicBool,
     failure: Mutex<Option<Arc<str>>>,
 }
 
 impl AofSync {
     /// Requests a write and an fsync of the whole journal, whatever `appendfsync` says.
-    pub(crate) fn force(&self) {
+    pub fn force(&self) {
         self.is_forced.store(true, Ordering::SeqCst);
         self.thread.request();
     }
 
     /// Why the last fsync has failed.
-    pub(crate) fn failure(&self) -> Option<Arc<str>> {
+    pub fn failure(&self) -> Option<Arc<str>> {
         self.failure.lock().clone()
     }
 
     /// Records the result of an fsync. Returns whether it differs from the last one.
-    pub(crate) fn set_failure(&self, failure: Option<Arc<str>>) -> bool {
+    pub fn set_failure(&self, failure: Option<Arc<str>>) -> bool {
         std::mem::replace(&mut *self.failure.lock(), failure.clone()) != failure
     }
 }
@@ -74,9 +75,7 @@ impl Server {
                 self.stop(1);
             }
             self.durability.save();
-            if let Some(sentinel) = self.sentinel.get() {
-                sentinel.write_files(self.for_sentinel());
-            }
+            self.notify(Event::WriteFiles);
             let jobs = std::mem::take(&mut *self.files.jobs.lock());
             jobs.into_iter().for_each(|job| job(self));
         });

@@ -67,12 +67,12 @@ impl Server {
     }
 
     /// Whether the data were flushed for a full sync that has not completed. A file that still holds them must not be replaced.
-    pub(crate) fn is_emptied(&self) -> bool {
+    pub fn is_emptied(&self) -> bool {
         self.replication.with(|state| state.is_hollow()) && self.engine.counts().is_empty()
     }
 
     /// Tells the roster's machine in which shard this cluster node is, and which nodes there are.
-    pub(crate) fn enter_shard(&self, state: &mut replication::durability::State, at: roster::Moment) {
+    pub fn enter_shard(&self, state: &mut replication::durability::State, at: roster::Moment) {
         let Some(view) = self.cluster.as_ref().map(|node| node.view()) else { return };
         let mut primaries = std::collections::BTreeMap::<&[u8], usize>::new();
         for node in view.nodes() {
@@ -86,13 +86,18 @@ impl Server {
         state.member.set_cluster(at.now, shard, view.me().id.to_string(), nodes.collect());
     }
 
+    /// Whether `durability replicated` has no roster yet.
+    pub(crate) fn is_founding_group(&self) -> bool {
+        self.durability.with(|it, _| it.member.roster().is_none()) == Some(true)
+    }
+
     /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.
-    pub(crate) fn has_sentinel_client(&self) -> bool {
+    pub fn has_sentinel_client(&self) -> bool {
         self.clients.connected.all().iter().any(|info| watched::is_sentinel(info))
     }
 
     /// The data are loaded. Returns whether writes have to wait for the Sentinels.
-    pub(crate) fn recall_sentinels(&self, control: &Control) -> bool {
+    pub fn recall_sentinels(&self, control: &Control) -> bool {
         let is_untracked = self.journal.history().second.is_none() && control.config.aof.appendonly;
         let is_empty = self.engine.counts().is_empty() || self.persistence.aof.is_unshared();
         self.watched.with(|monitored| monitored.loaded(is_empty, is_untracked));

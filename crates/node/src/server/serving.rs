@@ -1,7 +1,7 @@
 //! The authority's verdict together with its leases, and the readiness that follows from it.
 
+use authority::monitored::Contact;
 use authority::{Lease, Reason, Verdict};
-use sentinel::monitored::Contact;
 
 use super::Server;
 use crate::control::{Control, Role};
@@ -24,8 +24,8 @@ impl Server {
         self.engine.clock().nanos() / 1_000_000
     }
 
-    /// The same time, as [`sentinel::monitored`] counts it.
-    pub(crate) fn sentinel_time(&self) -> i64 {
+    /// The same time, as [`authority::monitored`] counts it.
+    pub fn sentinel_time(&self) -> i64 {
         self.monotonic_ms() as i64
     }
 
@@ -42,7 +42,7 @@ impl Server {
     }
 
     /// What is left of the shortest lease; `None` if the server needs none.
-    pub(crate) fn lease_left_ms(&self, control: &Control) -> Option<u64> {
+    pub fn lease_left_ms(&self, control: &Control) -> Option<u64> {
         let reads = control.authority.awaits_commits().then(|| self.durability.read_lease());
         let deadline = self.write_lease(control).into_iter().chain(reads).map(Lease::deadline).min()?;
         // Leases that do not end have deadlines near the largest number.
@@ -50,7 +50,7 @@ impl Server {
     }
 
     /// What the authority does with a write now.
-    pub(crate) fn verdict(&self, control: &Control) -> Verdict {
+    pub fn verdict(&self, control: &Control) -> Verdict {
         control.authority.verdict(self.lease_has_expired(control))
     }
 

@@ -225,6 +225,3 @@ impl<'s> Worker<'s> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

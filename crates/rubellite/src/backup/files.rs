@@ -9,9 +9,9 @@ use std::path::Path;
 use archive::format::{BaseInfo, ID_FILE, TICKET_FILE};
 use archive::read::Target;
 use archive::{Checksum, Error};
-use node::drive::restore::Restore;
 use runtime::entropy;
 use runtime::files::{create_directory, sync_directory};
+use service::drive::restore::Restore;
 use tempfile::TempDir;
 
 use super::job::Job;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use archive::Error;
-use node::drive::restore::{Dumped, Restore};
+use service::drive::restore::{Dumped, Restore};
 
 use super::job::Job;
 use super::options::Options;

@@ -10,7 +10,7 @@ use archive::time::{BadTime, Local};
 use arguments::Action::{Help, Switch, Value, Words};
 use arguments::{Flag, Server, Table};
 use command::registry::{Mode, Registry};
-use node::drive::restore::{Selection, Ttls};
+use service::drive::restore::{Selection, Ttls};
 
 use super::output::now;
 

@@ -9,7 +9,7 @@ use archive::Error;
 use archive::format::BaseInfo;
 use indicatif::ProgressBar;
 use newtypes::Slot;
-use node::drive::restore::{MovedKey, Restore};
+use service::drive::restore::{MovedKey, Restore};
 use tempfile::TempDir;
 
 use super::job::Job;

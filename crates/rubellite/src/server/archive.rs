@@ -5,11 +5,13 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use archive::Store;
+use archive_driver::{self as threads, Archive};
 use archive_store::Retries;
 use config::Config;
-use node::drive::{archive as threads, assemble};
+use node::persistence::backups::BackupHandle;
 use node::server::Server;
 use runtime::{crash, log};
+use service::drive::assemble;
 
 /// The longest that a shutdown waits for the store.
 const LAST_UPLOAD: Duration = Duration::from_secs(10);
@@ -17,15 +19,14 @@ const LAST_UPLOAD: Duration = Duration::from_secs(10);
 pub struct Running(Option<Threads>);
 
 struct Threads {
-    server: &'static Server,
-    /// The executor of the thread for bases, which only a writer uses.
-    executor: usize,
+    server: BackupHandle<'static>,
+    archive: &'static Archive,
     is_complete: Receiver<bool>,
 }
 
 /// The threads are not joined, because one may be stuck in a request.
 pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Result<Running, String> {
-    let Some(url) = config.archive.url.as_ref().filter(|_| server.archive.is_some()) else { return Ok(Running(None)) };
+    let (Some(url), Some(archive)) = (&config.archive.url, server.features.get()) else { return Ok(Running(None)) };
     let store =
         archive_store::open(&String::from_utf8_lossy(url)).map_err(|error| format!("Invalid archive-url: {error}"))?;
     let store: Arc<dyn Store> = store.into();
@@ -37,12 +38,12 @@ pub fn begin(server: &'static Server, config: &Config, io_threads: usize) -> Res
             .map_err(|error| format!("Fatal: archive-restore-on-start has failed: {error}"))?;
     }
     let (sender, receiver) = mpsc::channel();
-    let (bases, executor) = (store.clone(), io_threads + assemble::ARCHIVE);
-    spawn("archive-bases", move || threads::run_bases(server, executor, &*bases))?;
+    let (bases, server) = (store.clone(), BackupHandle::new(server, io_threads + assemble::ARCHIVE));
+    spawn("archive-bases", move || threads::run_bases(&server, archive, &*bases))?;
     spawn("archive-logs", move || {
-        let _ = sender.send(threads::run_logs(server, &*store));
+        let _ = sender.send(threads::run_logs(&server, archive, &*store));
     })?;
-    Ok(Running(Some(Threads { server, executor, is_complete: receiver })))
+    Ok(Running(Some(Threads { server, archive, is_complete: receiver })))
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
@@ -56,13 +57,13 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String>
 impl Running {
     /// Call it after the server has stopped.
     pub fn finish(self) {
-        let Some(Threads { server, executor, is_complete }) = self.0 else { return };
+        let Some(Threads { server, archive, is_complete }) = self.0 else { return };
         if is_complete.recv_timeout(LAST_UPLOAD) == Ok(true) {
             return;
         }
         log::warning("Archive: exiting although the latest writes are not archived");
-        if threads::needs_snapshot(server) {
-            match threads::save_snapshot(server, executor) {
+        if threads::needs_snapshot(&server, archive) {
+            match threads::save_snapshot(&server) {
                 Ok(()) => log::notice("Archive: saved them in the snapshot file, for the next start"),
                 Err(cause) => log::warning(format!("Archive: cannot save them in the snapshot file: {cause}")),
             }

@@ -7,11 +7,11 @@ use archive::format::{Fork, ID_FILE, TICKET_FILE, Ticket};
 use archive::plan::ShardPlan;
 use archive::{Error, Store};
 use config::Config;
-use node::drive::restore::Restore;
 use node::server::Server;
 use persistence::load::peek;
 use platform::disk;
 use runtime::log;
+use service::drive::restore::Restore;
 
 use super::offline;
 
@@ -56,7 +56,7 @@ pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) ->
         }
         catalog => catalog?,
     };
-    let name = node::archive::shard_name(&control);
+    let name = archive_driver::shard_name(&control);
     let end = |catalog: &Catalog| catalog.shards.get(&name).and_then(|shard| shard.ranges().pop()).map(|it| it.1);
     let latest = end(&catalog);
     loop {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   acceptor (bus port) ─► accepted ─┐                                  ┌─► connect (outgoing link)
-//!   bytes ───────────────► received ─┼─► node::cluster_bus ─► Wire ────┼─► send: frames queued, written as the socket takes them
+//!   bytes ───────────────► received ─┼─► cluster_driver ─► Wire ────┼─► send: frames queued, written as the socket takes them
 //!   connected, closed ──────────────┘                                  └─► close
 //! ```
 //!
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use cluster::LinkId;
 use engine::lease::Attempt;
 use log_text::Complaint;
-use node::cluster_bus;
+use node::cluster_actions::{BusHandle, BusLocks};
 use node::run::Executor;
 use node::server::Server;
 use parking_lot::Mutex;
@@ -74,7 +74,7 @@ impl Names {
 /// The connections of the bus.
 pub struct Bus<'s> {
     server: &'s Server,
-    links: cluster_bus::Bus,
+    pub links: cluster_driver::Bus<'s>,
     sockets: Vec<Option<Socket>>,
     touched: Vec<usize>,
     names: Names,
@@ -90,7 +90,7 @@ struct Wire<'b> {
     names: &'b Names,
 }
 
-impl cluster_bus::Wire for Wire<'_> {
+impl cluster_driver::Wire for Wire<'_> {
     fn connect(&mut self, link: LinkId, ip: IpAddr, port: u16) -> Option<usize> {
         let source = self.server.control.load().config.network.bind_source_addr.as_deref().and_then(resolve::now);
         let tls = if link.is_migration() { keys().for_links() } else { keys().for_bus() };
@@ -127,7 +127,7 @@ impl<'s> Bus<'s> {
     pub fn new(server: &'s Server) -> Self {
         Bus {
             server,
-            links: cluster_bus::Bus::default(),
+            links: cluster_driver::Bus::new(BusHandle::new(server).expect("it is a cluster node")),
             sockets: Vec::new(),
             touched: Vec::new(),
             names: Names::default(),
@@ -143,7 +143,7 @@ impl<'s> Bus<'s> {
     pub fn accepted(&mut self, token: usize, info: &ConnInfo) -> bool {
         let (Some(peer), Some(local)) = (info.peer, info.local) else { return false };
         place(&mut self.sockets, token, Socket::default());
-        self.links.accepted(self.server, token, peer.ip().to_canonical(), local.ip().to_canonical());
+        self.links.accepted(token, peer.ip().to_canonical(), local.ip().to_canonical());
         true
     }
 
@@ -155,7 +155,7 @@ impl<'s> Bus<'s> {
             self.links.refused(token, errno::text(e));
         }
         match result {
-            Ok(()) => self.links.connected(self.server, token),
+            Ok(()) => self.links.connected(token),
             // A certificate problem needs an operator.
             Err(e)
                 if e.kind() == ErrorKind::InvalidData
@@ -171,7 +171,7 @@ impl<'s> Bus<'s> {
     pub fn received(&mut self, token: usize) {
         let Some(socket) = self.socket(token) else { return };
         let mut bytes = std::mem::take(&mut socket.input);
-        self.links.received(self.server, token, &bytes);
+        self.links.received(token, &bytes);
         bytes.clear();
         if let Some(socket) = self.socket(token) {
             socket.input = bytes;
@@ -211,7 +211,7 @@ impl<'s> Bus<'s> {
             }
             socket.sent = left;
             if n > 0 {
-                self.links.sent(self.server, token, n as u64);
+                self.links.sent(token, n as u64);
             }
             if n < offered {
                 return false;
@@ -229,7 +229,7 @@ impl<'s> Bus<'s> {
         if let Some(socket) = self.sockets.get_mut(token) {
             *socket = None;
         }
-        self.links.closed(self.server, token);
+        self.links.closed(token);
     }
 
     /// When a turn is due for the sake of a migration, in ms.
@@ -248,9 +248,9 @@ impl<'s> Bus<'s> {
         let server = self.server;
         let mut wire = Wire { server, io, sockets: &mut self.sockets, touched: &mut self.touched, names: &self.names };
         for (link, addresses) in found {
-            self.links.connect(server, link, addresses, &mut wire);
+            self.links.connect(link, addresses, &mut wire);
         }
-        self.links.turn(executor, attempt, &mut wire);
+        self.links.turn(BusLocks::new(executor, attempt), &mut wire);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The control thread: signals, the clock and the cluster's sockets, for `node::drive::control`.
+//! The control thread: signals, the clock and the cluster's sockets, for `service::drive::control`.
 //!
 //! It has a loop of its own, so that load on the I/O threads never delays it.
 
@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use cluster::Event;
 use engine::ticket::Wake;
-use node::cluster_bus;
-use node::drive::control::ServerCron;
 use node::server::Server;
 use runtime::reactor::Inbox;
 use runtime::signals::Signal;
 use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, signals};
+use service::drive::control::ServerCron;
 
 use super::bus::{Bus, Pulse};
 
@@ -120,7 +119,7 @@ impl Connections for ControlThread<'_> {
 impl Handler for ControlThread<'_> {
     fn received(&mut self, token: usize, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
-        cluster_bus::note_standing(self.server);
+        node::cluster_actions::note_standing(self.server);
         if let Some(bus) = &mut self.bus {
             bus.received(token);
         }
@@ -137,7 +136,7 @@ impl Handler for ControlThread<'_> {
             });
         }
         self.cron.woken();
-        cluster_bus::note_standing(self.server);
+        node::cluster_actions::note_standing(self.server);
         self.drive(io);
     }
 
@@ -156,8 +155,8 @@ impl Handler for ControlThread<'_> {
             self.feel_pulse(monotonic_ms());
         }
         self.cron.defrag();
-        cluster_bus::note_standing(self.server);
-        cluster_bus::note_time(self.server);
+        node::cluster_actions::note_standing(self.server);
+        self.bus.iter().for_each(|bus| bus.links.note_time());
         self.drive(io);
     }
 

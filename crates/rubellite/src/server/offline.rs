@@ -8,10 +8,10 @@ use archive::format::BaseInfo;
 use command::registry::{Mode, Registry};
 use config::Config;
 use newtypes::LogLevel;
-use node::drive::assemble::{self, Parts};
 use node::server::Server;
 use platform::Platform;
 use runtime::{Reactor, entropy, log};
+use service::drive::assemble::{self, Parts};
 
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};

@@ -2,7 +2,7 @@
 //!
 //! | path | response |
 //! |---|---|
-//! | `/metrics` | INFO as metrics ([`node::info::metrics`]); 403 to other hosts while protected mode refuses them |
+//! | `/metrics` | INFO as metrics ([`service::info::metrics`]); 403 to other hosts while protected mode refuses them |
 //! | `/healthz` | 200 as long as the process answers |
 //! | `/readyz` | 200 if the server has joined its group and has its data ([`Server::readiness`]); otherwise 503 with the reason |
 //!
@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use config::Config;
 use console::http::{self, Request, Response, Service};
-use node::info::metrics;
 use node::server::{Readiness, Server};
 use runtime::listen::{self, Listener, TcpOptions};
 use runtime::log;
+use service::info::metrics;
 
 pub const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -12,7 +12,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use node::replica::{self, Follower};
 use node::server::Server;
 use replication::Target;
 use replication::follower::{Line, LinkError, PATIENCE_MS};
@@ -20,6 +19,7 @@ use runtime::dial::Dial;
 use runtime::files::Replacement;
 use runtime::{Stream, clock, errno, files, stream};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use service::replica::{self, Follower};
 use session::ClientInfo;
 
 use super::tls::keys;
@@ -45,7 +45,7 @@ struct Wire<'s> {
 
 /// Runs until the server is over, as executor `me`.
 pub fn run(server: &Server, me: usize) {
-    let mut follower = replica::follower(server, node::commands::table(), me);
+    let mut follower = replica::follower(server, service::commands::table(), me);
     while !server.is_over() {
         server.life.sleep.wait();
         let Some(target) = follower.target() else {

@@ -23,7 +23,6 @@ use std::sync::Arc;
 
 use config::Config;
 use newtypes::LogLevel;
-use node::sentinel::{Driver, SentinelHost};
 use node::server::Server;
 use parking_lot::Mutex;
 use resp::chain::Chain;
@@ -33,7 +32,8 @@ use runtime::dial::{Names, Source};
 use runtime::reactor::MAX_SLICES;
 use runtime::script::{self, End, Running};
 use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, files, log, resolve};
-use sentinel::{Action, Broken, ConnId, Event, Now, REPLY_LIMITS, ScriptEnd, ScriptId, World};
+use sentinel::{Action, Broken, ConnId, Environment, Event, Now, REPLY_LIMITS, ScriptEnd, ScriptId};
+use sentinel_driver::{Driver, SentinelHost};
 
 use super::settings;
 use super::tls::keys;
@@ -72,7 +72,7 @@ impl Driver for Process {
 /// What the machine asks for while it is made.
 pub struct AtStart;
 
-impl World for AtStart {
+impl Environment for AtStart {
     fn resolve(&mut self, name: &[u8]) -> Option<IpAddr> {
         resolve::now(name)
     }
@@ -89,7 +89,7 @@ pub fn now() -> Now {
 
 /// A machine as the lines of its file say.
 pub fn machine(loaded: &config::Loaded) -> Result<sentinel::Sentinel, config::LineError> {
-    let own = node::sentinel::own(&loaded.config);
+    let own = sentinel_driver::own(&loaded.config);
     sentinel::Sentinel::new(&loaded.sentinel, own, runtime::entropy::seed(), now(), &mut AtStart)
 }
 
@@ -175,7 +175,7 @@ impl SentinelThread<'_> {
             Event::ScriptEnded { id, .. } => Some(*id),
             _ => None,
         };
-        self.watch.handle(self.server.for_sentinel(), event);
+        self.watch.handle(&self.server.handle(), event);
         self.work_off(io);
         ended.map(|id| self.scripts.remove(&id));
     }
@@ -363,7 +363,7 @@ impl Handler for SentinelThread<'_> {
     }
 
     fn deadline(&self) -> Option<i64> {
-        Some(clock::unix_ms() + self.watch.due_in_ms(self.server.for_sentinel()) as i64)
+        Some(clock::unix_ms() + self.watch.due_in_ms(&self.server.handle()) as i64)
     }
 
     fn timeout(&mut self, _now: i64, io: &mut dyn Reenter) {

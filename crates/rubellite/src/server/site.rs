@@ -1,4 +1,4 @@
-//! The thread of an active-active site: the sockets and the clock for [`node::site_links`].
+//! The thread of an active-active site: the sockets and the clock for [`site_driver`].
 
 use std::collections::HashMap;
 use std::io::{self, IoSlice};
@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use ::site::{Address, LinkId};
 use node::server::Server;
-use node::site_links::{Network, SiteLinks};
 use parking_lot::Mutex;
 use resp::chain::Chain;
 use runtime::dial::{Names, Source};
 use runtime::reactor::MAX_SLICES;
 use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, errno, resolve};
+use site_driver::{Network, SiteLinks};
 
 use super::tls::keys;
 
@@ -101,7 +101,9 @@ pub fn run(server: &Server, me: usize, reactor: &mut Reactor) -> io::Result<()> 
         connections: HashMap::new(),
         touched: Vec::new(),
     };
-    let Some(site) = SiteLinks::new(server, me, move || waker.notify()) else { return Ok(()) };
+    let Some(site) = SiteLinks::new(server.handle(), &server.features, me, move || waker.notify()) else {
+        return Ok(());
+    };
     reactor.run(&mut SiteThread { server, site, sockets })
 }
 

@@ -12,10 +12,6 @@ use cluster::Cluster;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::process::Supervised;
 use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
-use node::drive::assemble::{self, Parts};
-use node::drive::{disk, flush, snapshot};
-use node::info::report;
-use node::sentinel::{SentinelHost, state_file};
 use node::server::Server;
 use node::users;
 use persistence::load::LoadError;
@@ -24,6 +20,10 @@ use platform::disk::{Disk, NOT_THERE};
 use runtime::accept::Acceptor;
 use runtime::daemon::{PidFile, Supervisor};
 use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files, log, signals, source, title};
+use sentinel_driver::{SentinelHost, state_file};
+use service::drive::assemble::{self, Parts};
+use service::drive::{disk, flush, snapshot};
+use service::info::report;
 
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
@@ -242,15 +242,13 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file);
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
     let parts = Parts { config: config.clone(), declared, registry, threads, shards: assemble::shards_for(threads) };
-    let server = match assemble::assemble(parts, platform) {
+    let mut server = match assemble::assemble(parts, platform) {
         Ok(server) => server,
         Err(why) => {
             log::warning(why);
             return Ok(1);
         }
     };
-    // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
-    let server: &'static Server = Box::leak(Box::new(server));
     let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
     if let Some(machine) = machine {
         let watch = SentinelHost::new(
@@ -260,8 +258,10 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             (*config).clone(),
             sentinel::process(&config, &watcher),
         );
-        let _ = server.sentinel.set(watch);
+        server.features.attach(Arc::new(watch));
     }
+    // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
+    let server: &'static Server = Box::leak(Box::new(server));
     let _ = reported.set(server);
     if let Err(why) = page::begin(server, &config)
         .and_then(|()| console::begin(server, &config))
@@ -307,7 +307,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     in_use::WORKING.release();
     log::finish();
     drop(connections);
-    if let Some(delay) = node::shutdown::again(server) {
+    if let Some(delay) = service::shutdown::again(server) {
         again::begin(delay);
     }
     Ok(server.life.exit_code() as u8)
@@ -403,7 +403,7 @@ fn serve(
                 disk::run_files(server);
             },
         )?;
-        if let Some(watch) = server.sentinel.get() {
+        if let Some(watch) = server.features.get::<SentinelHost>() {
             outside.tell_supervisor("READY=1\n");
             daemon::report_started();
             std::thread::Builder::new().name("sentinel".to_owned()).stack_size(STACK).spawn_scoped(
@@ -434,7 +434,7 @@ fn serve(
                 snapshot::run(server, executor);
             }
         })?;
-        if server.site.is_some() {
+        if site_driver::site(&server.features).is_some() {
             std::thread::Builder::new().name("site".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
                 arm();
                 if let Err(e) = site::run(server, threads + assemble::SITE, &mut watcher) {

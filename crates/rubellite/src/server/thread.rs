@@ -48,7 +48,7 @@ pub struct IoThread<'s, W> {
 impl<'s> IoThread<'s, Worker<'s>> {
     /// The handler of thread `index`.
     pub fn new(server: &'s Server, index: usize) -> Self {
-        IoThread { worker: Worker::new(server, node::commands::table(), index), server, index }
+        IoThread { worker: Worker::new(server, service::commands::table(), index), server, index }
     }
 }
 

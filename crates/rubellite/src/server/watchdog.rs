@@ -1,11 +1,11 @@
-//! The watchdog's thread: runs `node::watchdog` while `watchdog-period` is set, and logs what it finds.
+//! The watchdog's thread: runs `service::watchdog` while `watchdog-period` is set, and logs what it finds.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use node::server::Server;
-use node::watchdog::Watchdog;
 use runtime::{log, trace};
+use service::watchdog::Watchdog;
 
 /// How many samples are taken in one period. A stall is reported after at most one period and two samples.
 const SAMPLES: u32 = 4;

@@ -1,15 +1,16 @@
 //! What is done with a group: monitored, removed, failed over, asked about.
 
+use authority::hello::{MAX_EPOCH, is_runid};
+use newtypes::LogLevel;
+use resp::{Error, error};
+
 use super::{Call, named_group, refuse_control_characters};
 use crate::address::{AddrError, literal};
 use crate::failover::Mode;
-use crate::hello::{MAX_EPOCH, is_runid};
 use crate::instance::HandOver;
 use crate::machine::Sentinel;
 use crate::reset::CreateError;
 use crate::text::text;
-use newtypes::LogLevel;
-use resp::{Error, error};
 
 /// `IS-MASTER-DOWN-BY-ADDR ip port epoch runid`: what others ask, and how they ask for a vote.
 pub(super) fn is_down_by_addr(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {
@@ -94,7 +95,7 @@ pub(super) fn monitor(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<()
     let quorum = u32::try_from(quorum).ok().filter(|n| *n > 0).ok_or(error::sentinel::QUORUM)?;
     let (name, host) = (call.args.at(2), call.args.at(3));
     if literal(host).is_none() {
-        let ip = Some(host).filter(|_| sentinel.names.resolve).and_then(|host| call.world.resolve(host));
+        let ip = Some(host).filter(|_| sentinel.names.resolve).and_then(|host| call.env.resolve(host));
         sentinel.names.learn(host, ip.ok_or(error::sentinel::ADDRESS)?);
     }
     let id = sentinel.add_group(name, host, port, quorum).map_err(|why| match why {

@@ -9,7 +9,7 @@ mod options;
 mod set;
 mod show;
 
-use crate::event::{Outbox, World};
+use crate::event::{Environment, Outbox};
 use crate::instance::GroupId;
 use crate::machine::Sentinel;
 use resp::{Args, Error, Reply, error};
@@ -18,13 +18,19 @@ use resp::{Args, Error, Reply, error};
 struct Call<'a> {
     args: Args<'a>,
     reply: &'a mut Reply,
-    world: &'a mut dyn World,
+    env: &'a mut dyn Environment,
     out: &'a mut Outbox,
 }
 
-pub(crate) fn run(sentinel: &mut Sentinel, args: Args<'_>, reply: &mut Reply, world: &mut dyn World, out: &mut Outbox) {
+pub(crate) fn run(
+    sentinel: &mut Sentinel,
+    args: Args<'_>,
+    reply: &mut Reply,
+    env: &mut dyn Environment,
+    out: &mut Outbox,
+) {
     let mark = reply.mark();
-    let mut call = Call { args, reply, world, out };
+    let mut call = Call { args, reply, env, out };
     if let Err(error) = dispatch(sentinel, &mut call) {
         reply.truncate(mark);
         reply.error(&error);

@@ -92,7 +92,7 @@ fn check_script(sentinel: &Sentinel, call: &mut Call<'_>, path: &[u8], missing: 
     if sentinel.deny_scripts_reconfig {
         return Err(error::sentinel::SCRIPTS_DENIED);
     }
-    if !path.is_empty() && !call.world.is_executable(path) {
+    if !path.is_empty() && !call.env.is_executable(path) {
         return Err(missing);
     }
     Ok(())

@@ -3,14 +3,15 @@
 //! Lines may stand in any order, so they are read in three passes: what concerns all groups, the groups, the rest. An
 //! error names the line as it stands in the file.
 
+use authority::hello::{epoch, is_runid};
+use config::{Line, LineError, Reason};
+
 use crate::address::AddrError;
-use crate::event::World;
-use crate::hello::{epoch, is_runid};
+use crate::event::Environment;
 use crate::instance::{GroupId, Ms};
 use crate::machine::Sentinel;
 use crate::reset::CreateError;
 use crate::text::has_control_characters;
-use config::{Line, LineError, Reason};
 
 const NO_GROUP: Reason = Reason::fixed("No such master with specified name.");
 const TIME: Reason = Reason::fixed("negative or zero time parameter.");
@@ -44,7 +45,7 @@ const FIRST: &[&str] = &[
     "dead-grace-ms",
 ];
 
-pub(crate) fn read(sentinel: &mut Sentinel, lines: &[Line], world: &mut dyn World) -> Result<(), LineError> {
+pub(crate) fn read(sentinel: &mut Sentinel, lines: &[Line], env: &mut dyn Environment) -> Result<(), LineError> {
     for pass in 0..3 {
         for line in lines {
             let words = lowered(line);
@@ -54,7 +55,7 @@ pub(crate) fn read(sentinel: &mut Sentinel, lines: &[Line], world: &mut dyn Worl
                 _ => 2,
             };
             if of_pass == pass {
-                read_line(sentinel, line, world).map_err(|why| line.refuse(why))?;
+                read_line(sentinel, line, env).map_err(|why| line.refuse(why))?;
             }
         }
     }
@@ -67,7 +68,7 @@ fn lowered(line: &Line) -> Vec<(String, &[u8])> {
     line.words.iter().skip(1).map(|word| (lower(word), word.as_slice())).collect()
 }
 
-fn read_line(sentinel: &mut Sentinel, line: &Line, world: &mut dyn World) -> Result<(), Reason> {
+fn read_line(sentinel: &mut Sentinel, line: &Line, env: &mut dyn Environment) -> Result<(), Reason> {
     let words = lowered(line);
     let Some((name, _)) = words.first() else { return Err(UNKNOWN) };
     let values: Vec<&[u8]> = words[1..].iter().map(|(_, value)| *value).collect();
@@ -84,7 +85,7 @@ fn read_line(sentinel: &mut Sentinel, line: &Line, world: &mut dyn World) -> Res
         (_, [group, rest @ ..]) => {
             let id = sentinel.group_named(group).ok_or(NO_GROUP);
             // An unknown statement is worse than an unknown group.
-            read_of_group(sentinel, id, name, rest, world)
+            read_of_group(sentinel, id, name, rest, env)
         }
         _ => Err(UNKNOWN),
     }
@@ -121,7 +122,7 @@ fn read_of_group(
     id: Result<GroupId, Reason>,
     name: &str,
     values: &[&[u8]],
-    world: &mut dyn World,
+    env: &mut dyn Environment,
 ) -> Result<(), Reason> {
     match (name, values) {
         ("down-after-milliseconds", [span]) => sentinel.set_down_after(id?, time(span)?),
@@ -129,14 +130,14 @@ fn read_of_group(
         ("parallel-syncs", [count]) => sentinel.group_mut(id?).parallel_syncs = number(count).ok_or(PARALLEL)?,
         ("notification-script", [path]) => {
             let id = id?;
-            if !world.is_executable(path) {
+            if !env.is_executable(path) {
                 return Err(NOTIFICATION_SCRIPT);
             }
             sentinel.group_mut(id).notification_script = Some(path.to_vec());
         }
         ("client-reconfig-script", [path]) => {
             let id = id?;
-            if !world.is_executable(path) {
+            if !env.is_executable(path) {
                 return Err(RECONFIG_SCRIPT);
             }
             sentinel.group_mut(id).reconfig_script = Some(path.to_vec());

@@ -10,7 +10,7 @@ pub mod server;
 use config::{Mode, Surroundings};
 use newtypes::LogLevel;
 use resp::{Args, Decoder, OwnedArgs, Proto, Reply, Value};
-use sentinel::{Action, Broken, ConnId, ConnKind, Event, Now, Outbox, Own, ScriptEnd, Sentinel, World};
+use sentinel::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, Sentinel};
 use server::Server;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -40,7 +40,7 @@ impl Surroundings for NoFiles {
 
 pub struct Hosts;
 
-impl World for Hosts {
+impl Environment for Hosts {
     fn resolve(&mut self, _: &[u8]) -> Option<IpAddr> {
         None
     }

@@ -1,12 +1,12 @@
-//! The bus of a node of a cluster: `node::cluster_bus` over the simulated network.
+//! The bus of a node of a cluster: `cluster_driver` over the simulated network.
 
 use std::net::IpAddr;
 
 use bytes::Bytes;
 use cluster::LinkId;
-use node::cluster_bus;
-use node::drive::control::ServerCron;
+use node::cluster_actions::{BusHandle, BusLocks};
 use node::server::Server;
+use service::drive::control::ServerCron;
 
 use super::server::{address, pid_of};
 use crate::disk::SimDisk;
@@ -21,7 +21,7 @@ pub(super) struct BusSide<'s> {
     pid: Pid,
     server: &'s Server,
     disk: SimDisk,
-    links: cluster_bus::Bus,
+    links: cluster_driver::Bus<'s>,
 }
 
 /// The sockets, while the universe is at hand. A send always fits, so what is sent has left.
@@ -43,7 +43,7 @@ fn end_of(token: usize) -> (ConnId, usize) {
     (ConnId((token / 2) as u32), token % 2)
 }
 
-impl cluster_bus::Wire for Wire<'_> {
+impl cluster_driver::Wire for Wire<'_> {
     fn connect(&mut self, _: LinkId, ip: IpAddr, port: u16) -> Option<usize> {
         let to = pid_of(ip).filter(|to| to.index() < self.u.net.machines())?;
         Some(token(self.u.connect(self.pid, to, port), CALLER))
@@ -69,45 +69,45 @@ impl cluster_bus::Wire for Wire<'_> {
 impl<'s> BusSide<'s> {
     /// A bus without connections, of a server that is a node.
     pub fn new(pid: Pid, server: &'s Server, disk: SimDisk) -> Self {
-        BusSide { pid, server, disk, links: cluster_bus::Bus::default() }
+        BusSide {
+            pid,
+            server,
+            disk,
+            links: cluster_driver::Bus::new(BusHandle::new(server).expect("it is a cluster node")),
+        }
     }
 
     /// Somebody has connected.
     pub fn accepted(&mut self, conn: ConnId, from: Pid, u: &Universe) {
-        cluster_bus::note_standing(self.server);
-        self.links.accepted(
-            self.server,
-            token(conn, CALLED),
-            address(u.net.source(from)),
-            address(u.net.source(self.pid)),
-        );
+        node::cluster_actions::note_standing(self.server);
+        self.links.accepted(token(conn, CALLED), address(u.net.source(from)), address(u.net.source(self.pid)));
     }
 
     /// A connection that this process wanted stands.
     pub fn connected(&mut self, conn: ConnId) {
-        self.links.connected(self.server, token(conn, CALLER));
+        self.links.connected(token(conn, CALLER));
     }
 
     /// Bytes have come. False when the connection is none of the bus.
     pub fn received(&mut self, conn: ConnId, bytes: &[u8]) -> bool {
         let ends = [token(conn, CALLER), token(conn, CALLED)];
         let Some(token) = ends.into_iter().find(|token| self.links.is_open(*token)) else { return false };
-        cluster_bus::note_standing(self.server);
-        self.links.received(self.server, token, bytes);
+        node::cluster_actions::note_standing(self.server);
+        self.links.received(token, bytes);
         true
     }
 
     /// A connection is gone, or could not be made.
     pub fn closed(&mut self, conn: ConnId) {
         for end in [CALLER, CALLED] {
-            self.links.closed(self.server, token(conn, end));
+            self.links.closed(token(conn, end));
         }
     }
 
     /// It is told the time and how replication stands.
     pub fn look(&self) {
-        cluster_bus::note_standing(self.server);
-        cluster_bus::note_time(self.server);
+        node::cluster_actions::note_standing(self.server);
+        self.links.note_time();
     }
 
     /// When a turn is due for the sake of a migration, on the server's wall clock in ms.
@@ -119,15 +119,15 @@ impl<'s> BusSide<'s> {
     pub fn turn(&mut self, cron: &mut ServerCron<'_>, u: &mut Universe) {
         let is_dark = self.disk.is_dark();
         let mut wire = Wire { u, pid: self.pid, is_dark, sent: Vec::new(), closed: Vec::new() };
-        self.links.turn(&mut cron.executor, &mut cron.cluster_attempt, &mut wire);
+        self.links.turn(BusLocks::new(&mut cron.executor, &mut cron.cluster_attempt), &mut wire);
         let (sent, closed) = (wire.sent, wire.closed);
         for (token, bytes) in sent {
-            self.links.sent(self.server, token, bytes);
+            self.links.sent(token, bytes);
         }
         for token in closed {
             let (conn, end) = end_of(token);
             u.close(conn, end);
-            self.links.closed(self.server, token);
+            self.links.closed(token);
         }
     }
 }

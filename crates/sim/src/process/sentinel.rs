@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   packets ─► replies ─┐                                          ┌─► connect, send, close
-//!                       ├─► node::sentinel::SentinelHost ─► queue ─┤
+//!                       ├─► sentinel_driver::SentinelHost ─► queue ─┤
 //!   timer ──────────────┘        └─► the file, on this machine's   └─► names and scripts, of which there are none
 //!                                    disk, which the next life reads
 //! ```
@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 use config::Mode;
 use engine::Clock as _;
-use node::drive::assemble::{Parts, assemble};
-use node::sentinel::{Driver, SentinelHost, own, state_file};
 use node::server::Server;
 use node::users;
 use platform::disk::NOT_THERE;
 use resp::value::Decoder;
 use resp::{Value, encode};
-use sentinel::{Action, Broken, Event, Now, REPLY_LIMITS, Sentinel, World};
+use sentinel::{Action, Broken, Environment, Event, Now, REPLY_LIMITS, Sentinel};
+use sentinel_driver::{Driver, SentinelHost, own, state_file};
+use service::drive::assemble::{Parts, assemble};
 
 use super::host::{self, CONFIG, Desk, Ended};
 use super::server::{address, pid_of};
@@ -60,7 +60,7 @@ pub(super) struct Watcher<'s> {
 
 struct Surroundings;
 
-impl World for Surroundings {
+impl Environment for Surroundings {
     fn resolve(&mut self, name: &[u8]) -> Option<IpAddr> {
         std::str::from_utf8(name).ok()?.parse().ok()
     }
@@ -102,16 +102,16 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let registry = template.sentinels.clone();
     let declared = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
     let parts = Parts { config: Arc::new(loaded.config.clone()), declared, registry, threads: 1, shards: 1 };
-    let server = assemble(parts, host::platform(desk, disk, clock))?;
-    let _ =
-        server.sentinel.set(SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process)));
+    let mut server = assemble(parts, host::platform(desk, disk, clock))?;
+    let host = SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process));
+    server.features.attach(Arc::new(host));
     Ok(server)
 }
 
 impl<'s> Watcher<'s> {
     /// The connections of a server, if it is a Sentinel that has just started.
     pub fn of(pid: Pid, server: &'s Server, clock: Arc<Clock>) -> Option<Self> {
-        let host = server.sentinel.get()?;
+        let host = server.features.get::<SentinelHost>()?;
         let events = vec![Event::Started];
         let (outward, names) = (BTreeMap::new(), BTreeMap::new());
         Some(Watcher { pid, server, host, clock, outward, names, events, votes: Vec::new() })
@@ -122,9 +122,7 @@ impl<'s> Watcher<'s> {
         if !self.events.is_empty() {
             return 0;
         }
-        (self.clock.micros() / 1000)
-            .saturating_add(self.host.due_in_ms(self.server.for_sentinel()))
-            .saturating_mul(1000)
+        (self.clock.micros() / 1000).saturating_add(self.host.due_in_ms(&self.server.handle())).saturating_mul(1000)
     }
 
     /// It does.
@@ -185,7 +183,7 @@ impl<'s> Watcher<'s> {
                 return;
             }
             let event = self.events.remove(0);
-            self.host.handle(self.server.for_sentinel(), event);
+            self.host.handle(&self.server.handle(), event);
         }
     }
 

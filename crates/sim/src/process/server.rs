@@ -21,17 +21,17 @@ use config::directives::aof::AppendFsync;
 use config::{Endpoint, Mode};
 use journal::{ReplId, ReplOffset};
 use node::control::Role;
-use node::drive::assemble::{self, Parts, assemble};
-use node::drive::control::ServerCron;
-use node::drive::flush;
-use node::drive::snapshot;
-use node::replica::{self, Follower};
 use node::server::Server;
 use node::users;
 use node::worker::NoTurn;
 use persistence::save::Job;
 use replication::follower::LinkError;
 use replication::{LinkStage, Target};
+use service::drive::assemble::{self, Parts, assemble};
+use service::drive::control::ServerCron;
+use service::drive::flush;
+use service::drive::snapshot;
+use service::replica::{self, Follower};
 use session::ClientInfo;
 
 use super::NoFiles;
@@ -174,7 +174,7 @@ impl<'s> ServerProgram<'s> {
             threads: Threads::new(server),
             cron: ServerCron::new(server, background(server, 0), desk.clone()),
             desk,
-            follower: replica::follower(server, node::commands::table(), background(server, assemble::LINK)),
+            follower: replica::follower(server, service::commands::table(), background(server, assemble::LINK)),
             link: Link::Idle,
             tokens: Vec::new(),
             conns: BTreeMap::new(),

@@ -1,12 +1,12 @@
-//! The links of an active-active site: `node::site_links` over the simulated network.
+//! The links of an active-active site: `site_driver` over the simulated network.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use node::server::Server;
-use node::site_links::{Network, SiteLinks};
 use site::{Address, LinkId};
+use site_driver::{Network, SiteLinks};
 
 use super::server::pid_of;
 use crate::disk::SimDisk;
@@ -51,7 +51,8 @@ impl<'s> SiteSide<'s> {
     pub fn of(pid: Pid, server: &'s Server, executor: usize, disk: SimDisk) -> Option<Self> {
         let is_woken = Arc::new(AtomicBool::new(true));
         let flag = is_woken.clone();
-        let site = SiteLinks::new(server, executor, move || flag.store(true, Ordering::Relaxed))?;
+        let site =
+            SiteLinks::new(server.handle(), &server.features, executor, move || flag.store(true, Ordering::Relaxed))?;
         Some(SiteSide { pid, site, disk, conns: BTreeMap::new(), is_woken })
     }
 

@@ -11,11 +11,11 @@ use engine::background::Sleeper;
 use engine::id::ShardId;
 use engine::lease::Taken;
 use keyspace::{DbIndex, Space};
-use node::drive::assemble;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
 use node::worker::NoTurn;
 use node::worker::Worker;
+use service::drive::assemble;
 
 use crate::random::Random;
 use crate::world::Micros;
@@ -41,7 +41,7 @@ impl<'s> Threads<'s> {
     /// A worker for each I/O thread of the server.
     pub fn new(server: &'s Server) -> Self {
         let workers = (0..server.clients.mailboxes.len())
-            .map(|index| Worker::new(server, node::commands::table(), index))
+            .map(|index| Worker::new(server, service::commands::table(), index))
             .collect();
         Threads { server, workers, slow: None }
     }
@@ -91,7 +91,7 @@ impl<'s> Threads<'s> {
         }
         let mut executor = Executor::with_wake(
             self.server,
-            node::commands::table(),
+            service::commands::table(),
             self.workers.len() + assemble::SNAPSHOTS,
             Sleeper::new(),
         );

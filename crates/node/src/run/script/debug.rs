@@ -37,7 +37,7 @@ struct Session {
     is_asked: bool,
 }
 
-pub(crate) fn debug(call: &mut Call<'_, '_>) -> Done {
+pub fn debug(call: &mut Call<'_, '_>) -> Done {
     let is = |word: &[u8]| call.args.at(2).eq_ignore_ascii_case(word);
     let (off, is_sync) = (is(b"no"), is(b"sync"));
     if !off && !is_sync && !is(b"yes") {
@@ -83,7 +83,7 @@ impl Executor<'_> {
 }
 
 /// Runs the EVAL of a client that debugs, as far as it has come.
-pub(crate) fn run(call: &mut Call<'_, '_>, keys: usize) -> Done {
+pub fn run(call: &mut Call<'_, '_>, keys: usize) -> Done {
     let id = call.client.id();
     let Some(mut debugging) = call.executor.pending.debugging.remove(&id) else { return Err(text::SCRIPT_DEBUG) };
     let is_sync = debugging.is_sync;

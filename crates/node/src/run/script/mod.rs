@@ -16,17 +16,13 @@
 //! 3. A script that can no longer be rolled back is final: it runs to its end.
 
 mod clock;
-pub(crate) mod debug;
+pub mod debug;
 mod judge;
 pub(crate) mod keeping;
-#[cfg(test)]
-mod parallel_tests;
 pub(crate) mod provisional;
 pub(crate) mod recent;
-pub(crate) mod rules;
+pub mod rules;
 mod shards;
-#[cfg(test)]
-mod tests;
 pub(crate) mod withheld;
 
 use command::binding::Class;
@@ -57,14 +53,14 @@ const LOG_DELAY_MS: u64 = 1000;
 
 /// The scripting state of one executor.
 #[derive(Default)]
-pub(crate) struct ScriptState {
+pub struct ScriptState {
     /// The interpreter; the running script has taken it.
-    pub(crate) runner: Option<Box<Runner>>,
+    pub runner: Option<Box<Runner>>,
     pub(crate) recent: Recent,
     /// The transaction in progress, while it can be rolled back as a whole.
     pub(super) provisional: Option<Provisional>,
     /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
-    pub(crate) begins_again: bool,
+    pub begins_again: bool,
     /// Messages of the running script that go to other nodes once it can no longer be rolled back.
     pub(super) unsent: Vec<Published>,
     /// What the running script reports once it can no longer run again.
@@ -75,7 +71,7 @@ pub(crate) struct ScriptState {
 
 /// What a script may do, by its flags and by the command that has called it.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Rules {
+pub struct Rules {
     /// It may not write (`no-writes`, EVAL_RO).
     pub(crate) reads_only: bool,
     /// It may write although memory is short (`allow-oom`).
@@ -85,7 +81,7 @@ pub(crate) struct Rules {
 }
 
 /// One run of a script.
-pub(crate) struct Calls<'c, 's> {
+pub struct Calls<'c, 's> {
     executor: &'c mut Executor<'s>,
     meanwhile: &'c mut dyn Meanwhile,
     /// Has the rights of the caller, and a database and an output of its own.
@@ -117,7 +113,7 @@ pub(crate) struct Calls<'c, 's> {
 
 /// Why a script ends before its time; what it has done is taken back.
 #[derive(Debug)]
-pub(crate) enum End {
+pub enum End {
     /// It was killed, or the server ends.
     Killed(Error),
     /// It has touched what others have, and begins again.
@@ -136,7 +132,7 @@ impl Executor<'_> {
 impl<'c, 's> Calls<'c, 's> {
     /// Begins a script, which `caller` has called. The lease has the shards of the keys that were declared.
     #[inline(always)]
-    pub(crate) fn begin(
+    pub fn begin(
         executor: &'c mut Executor<'s>,
         caller: &Client,
         rules: Rules,
@@ -189,7 +185,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     /// Names the slot of the keys that were declared: others may not be touched, unless the script crosses slots.
-    pub(crate) fn stay_in(&mut self, slot: Option<u16>) {
+    pub fn stay_in(&mut self, slot: Option<u16>) {
         self.slot = slot;
     }
 
@@ -214,7 +210,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     /// The script is over: what it has done stays, or is taken back if it was to end before its time.
-    pub(crate) fn finish(&mut self) -> Result<(), End> {
+    pub fn finish(&mut self) -> Result<(), End> {
         if self.executor.scripts.provisional.is_some() {
             return self.finish_provisional();
         }
@@ -269,7 +265,7 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     /// Called every so often while the script computes: others are served if it runs for long.
-    pub(crate) fn look(&mut self) -> Result<(), Ended> {
+    pub fn look(&mut self) -> Result<(), Ended> {
         if self.executor.scripts.provisional.is_some() {
             return self.look_provisional();
         }

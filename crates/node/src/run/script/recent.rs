@@ -17,7 +17,7 @@ use crate::run::Executor;
 const MOST: usize = 8;
 
 /// A script, of which references are counted within one thread.
-pub(crate) struct Known {
+pub struct Known {
     script: Arc<Script>,
     name: [u8; 40],
 }
@@ -56,7 +56,7 @@ pub(crate) enum Program {
 }
 
 impl Program {
-    pub(crate) fn habits(&self) -> &Habits {
+    pub fn habits(&self) -> &Habits {
         match self {
             Program::Script(script) => &script.habits,
             Program::Function(function) => function.habits(),
@@ -74,7 +74,7 @@ impl Executor<'_> {
     }
 
     /// The function that FCALL names.
-    pub(crate) fn find_function(&mut self, name: &[u8]) -> Option<Rc<Function>> {
+    pub fn find_function(&mut self, name: &[u8]) -> Option<Rc<Function>> {
         let (libraries, Recent { functions, generation, .. }) =
             (&self.server.functions.libraries, &mut self.scripts.recent);
         if std::mem::replace(generation, libraries.generation()) != *generation {
@@ -90,7 +90,7 @@ impl Executor<'_> {
     }
 
     /// The script that EVAL or EVALSHA names, if it is known.
-    pub(crate) fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Rc<Known>> {
+    pub fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Rc<Known>> {
         let (all, name) = (&self.server.scripts, args.at(1));
         let by_text = match row.fullname {
             "eval" | "eval_ro" => true,

@@ -14,7 +14,7 @@ use crate::run::write_check::check_write;
 
 /// What a script is called with, so many keys first, and its limits. One that is obeyed has run elsewhere within the limits there.
 #[inline]
-pub(crate) fn arguments<'c>(call: &mut Call<'c, '_>, keys: usize) -> script::Call<'c> {
+pub fn arguments<'c>(call: &mut Call<'c, '_>, keys: usize) -> script::Call<'c> {
     let obeys = call.executor.obeys();
     let config = &call.executor.present().config.scripting;
     let limit = |limit: u64| if obeys { usize::MAX } else { limit as usize };
@@ -27,7 +27,7 @@ pub(crate) fn arguments<'c>(call: &mut Call<'c, '_>, keys: usize) -> script::Cal
 }
 
 /// What a script may do, or why it may not begin.
-pub(crate) fn rules(call: &mut Call<'_, '_>, flags: Flags) -> Result<Rules, Error> {
+pub fn rules(call: &mut Call<'_, '_>, flags: Flags) -> Result<Rules, Error> {
     let executor = &mut *call.executor;
     let control = executor.control();
     let (config, obeys) = (&control.config.replication, executor.obeys());

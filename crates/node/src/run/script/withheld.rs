@@ -54,7 +54,7 @@ impl Withheld {
     }
 
     /// Counts a command.
-    pub(crate) fn count(&mut self, id: RowId, tally: Tally) {
+    pub fn count(&mut self, id: RowId, tally: Tally) {
         self.calls.push((id, tally));
         if self.calls.len() >= FIRST_MERGE.max(2 * self.merged) {
             // Calls whose durations share a bucket of the latency histogram need not be told apart.
@@ -92,7 +92,7 @@ impl Withheld {
 
 impl Executor<'_> {
     /// Runs `report` now, or when the script in progress is known to count. `bytes`: the memory that it holds until then.
-    pub(crate) fn report(&mut self, bytes: usize, report: impl FnOnce(&mut Executor<'_>) + 'static) {
+    pub fn report(&mut self, bytes: usize, report: impl FnOnce(&mut Executor<'_>) + 'static) {
         if !self.scripts.withheld.is_on {
             return report(self);
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use config::Config;
 use node::cluster::NodesFile;
-use node::sentinel::state_file::{Found, read, save};
+use sentinel_driver::state_file::{Found, read, save};
 
 use super::SystemDisk;
 

@@ -3,7 +3,7 @@
 use archive::catalog::Catalog;
 use archive::format::{ID_FILE, ONLY_SHARD, TICKET_FILE};
 use archive::plan::ShardPlan;
-use node::drive::restore::Restore;
+use service::drive::restore::Restore;
 
 use super::store::Faults;
 use super::{Expected, Run};
@@ -137,7 +137,8 @@ impl Run<'_, '_, '_> {
         let (scope, now, store) = (self.scope, self.world.u.now, self.store());
         let index = self.members.iter().position(|member| member.pid == pid).expect("it runs");
         let server = self.members[index].server;
-        self.members[index].logs.turn(scope, now, store, move |logs, store| logs.finish(server, store));
+        let (handle, archive) = super::archive_of(server);
+        self.members[index].logs.turn(scope, now, store, move |logs, store| logs.finish(&handle, archive, store));
         self.observe(index)
     }
 

@@ -13,9 +13,10 @@ use std::thread::Scope;
 
 use archive::catalog::Catalog;
 use archive::plan::Point;
-use node::drive::archive::{Bases, Logs};
-use node::drive::assemble;
+use archive_driver::{Archive, Bases, Logs};
+use node::persistence::backups::BackupHandle;
 use node::server::Server;
+use service::drive::assemble;
 
 use self::model::{Model, Primary, Report};
 use self::store::{Access, Faults, Objects, Task};
@@ -206,9 +207,9 @@ impl<'t> Run<'t, '_, '_> {
             let (server, faults) =
                 (member.server, if at < member.faults.1 { member.faults.0 } else { Faults::default() });
             let mut access = || Access::new(&self.objects, faults, self.random.fork());
-            let executor = server.clients.mailboxes.len() + assemble::ARCHIVE;
-            member.logs.turn(self.scope, at, access(), move |logs, store| _ = logs.step(server, store));
-            member.bases.turn(self.scope, at, access(), move |bases, store| bases.step(server, executor, store));
+            let (handle, archive) = archive_of(server);
+            member.logs.turn(self.scope, at, access(), move |logs, store| _ = logs.step(&handle, archive, store));
+            member.bases.turn(self.scope, at, access(), move |bases, store| bases.step(&handle, archive, store));
             self.observe(index)?;
         }
         self.write();
@@ -229,7 +230,7 @@ impl<'t> Run<'t, '_, '_> {
 
     fn observe(&mut self, index: usize) -> Result<(), String> {
         let Member { pid, server, expected, .. } = self.members[index];
-        let status = server.archive.as_ref().expect("it has archive-url").archiver.status();
+        let status = archive_of(server).1.archiver.status();
         match (expected, &status.timeline) {
             (Expected::Fenced, Some(_)) => return Err("a server whose data are stale has become the writer".to_owned()),
             (Expected::Admitted, None) if self.ask(pid, &["INFO", "archive"]).contains("archive_state:fenced") => {
@@ -247,4 +248,9 @@ impl<'t> Run<'t, '_, '_> {
         self.model.reports.push(report);
         Ok(())
     }
+}
+
+fn archive_of(server: &Server) -> (BackupHandle<'_>, &Archive) {
+    let handle = BackupHandle::new(server, server.clients.mailboxes.len() + assemble::ARCHIVE);
+    (handle, server.features.get().expect("it has archive-url"))
 }

@@ -1,0 +1,281 @@
+//! A data server's side of Sentinel: it keeps a primary from acknowledging writes while it may have been replaced, and a replica from
+//! syncing with a primary that has lost data (`trust.rs`).
+//!
+//! ```text
+//!   while it leads    PUBLISH __sentinel__:hello …  ─► which Sentinels, which name, which epochs ─► sentinels-<port>.conf
+//!
+//!   it restarts       ─┐                ┌─ a majority names this server, and none has voted since ─► writes continue
+//!   it has stalled    ─┼─► writes wait ─┼─ REPLICAOF                                              ─► a replica
+//!   another is named  ─┘                └─ no Sentinel is heard                                   ─► writes continue
+//!
+//!   it has just restarted, and a replica has newer data ─► stale: writes wait, syncs are refused, Sentinels get an error for PING
+//! ```
+//!
+//! Sentinels of every make publish hellos and count that error as no answer, so this works with those of Redis and Valkey too.
+//! Reads are served meanwhile. Nothing expires, so that the server can continue as a replica without a full sync. Where the file
+//! cannot be written, INFO omits `sentinel_guard`, and Sentinels wait for all of `down-after-milliseconds`.
+//!
+//! Redis accepts writes at once, and loses them when a Sentinel turns it into a replica about ten seconds later.
+//!
+//! Times are milliseconds on the monotonic clock.
+
+mod memory;
+mod trust;
+
+use std::net::{IpAddr, SocketAddr};
+
+use journal::{History, ReplId, ReplOffset};
+
+use self::memory::{Memory, Outcome, Watcher};
+use self::trust::Trust;
+pub use self::trust::{Own, Refusal};
+use crate::dataset::Origin;
+use crate::hello::Hello;
+
+/// For how long after its start a primary accepts that a replica has newer data. Later only the Sentinels decide.
+const YOUNG_MS: i64 = 15_000;
+/// How long Sentinels take to reconnect to a restarted server.
+const RECONNECT_MS: i64 = 1_200;
+/// How long PING fails after the last claim. Redis Sentinel does not reconfigure a server that it sees as down.
+const DOWN_MS: i64 = 3_000;
+/// How long writes wait after the last claim, which covers the time from a promotion to this server's reconfiguration.
+const CLAIM_MS: i64 = 20_000;
+/// How long Sentinels get to replace a stale primary. After that it continues, and replicas that still hear hellos accept it.
+const FAILOVER_MS: i64 = 120_000;
+
+/// Whether a primary holds writes back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// It does not.
+    Open,
+    /// It stops holding them now, and logs this line.
+    Released(&'static str),
+    /// It waits for its Sentinels.
+    Waits,
+    /// A replica has newer data.
+    Stale,
+}
+
+/// The answer to a replica that asks for a sync.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admission {
+    /// It may sync.
+    Yes,
+    /// It may not.
+    No,
+    /// It may not, and its offset counts as a [`Monitored::claim`].
+    Claim,
+}
+
+/// Whether a primary that has started with nothing may turn out to have a group, which has the data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contact {
+    /// It has none, or its group accepts it.
+    Settled,
+    /// Sentinels and replicas have not had the time to reconnect.
+    Possible,
+    /// A Sentinel is connected and has sent no hello, or a replica has newer data.
+    Unconfirmed,
+}
+
+/// What a data server knows of the Sentinels that monitor it.
+#[derive(Default, Debug)]
+pub struct Monitored {
+    memory: Memory,
+    trust: Trust,
+    origin: Origin,
+    /// When this process began to serve as a primary that no command has confirmed.
+    started: Option<i64>,
+    /// The first and the last claim of a replica to have newer data.
+    claims: Option<(i64, i64)>,
+    /// The guard has been seen raised, so its absence means that a command has lifted it.
+    is_holding: bool,
+}
+
+impl Monitored {
+    /// Adds the fields that Sentinels and replicas read to INFO.
+    pub fn info(&self, put: &mut dyn FnMut(&str, String)) {
+        if self.claims.is_some() {
+            put("sentinel_guard", "stale".to_owned());
+        } else if self.memory.is_kept() {
+            put("sentinel_guard", if self.memory.waits() { "waits" } else { "ready" }.to_owned());
+        }
+        for (index, (id, watcher)) in self.memory.watchers.iter().enumerate() {
+            let route = watcher.route.map(|(ip, laddr)| format!(",ip={ip},laddr={laddr}")).unwrap_or_default();
+            put(&format!("sentinel_watcher{index}"), format!("id={}{route}", String::from_utf8_lossy(id)));
+        }
+        put("master_repl_origin", self.origin.name().to_owned());
+    }
+
+    /// Whether Sentinels are known to monitor this server.
+    pub fn has_sentinels(&self) -> bool {
+        self.memory.last_heard().is_some()
+    }
+
+    /// This replica has loaded an AOF that goes on past its recorded position.
+    pub fn loaded_unverified(&mut self) {
+        self.origin = Origin::Unverified;
+    }
+
+    /// This primary has loaded an AOF that was cut or edited. It has lost its replication ID, but not because it never recorded one.
+    pub fn loaded_altered(&mut self) {
+        self.origin = Origin::Loaded;
+    }
+
+    /// The server has loaded its files. `is_empty`: see [`Origin::Empty`]. `is_untracked`: from an AOF without a replication ID.
+    pub fn loaded(&mut self, is_empty: bool, is_untracked: bool) {
+        self.origin = match self.origin {
+            _ if is_empty => Origin::Empty,
+            Origin::Loaded => Origin::Loaded,
+            _ if is_untracked => Origin::Untracked,
+            Origin::Unverified => Origin::Unverified,
+            _ => Origin::Loaded,
+        };
+    }
+
+    /// The server starts to serve, with the name and text of its file if there is one. Returns whether writes have to wait.
+    pub fn start(&mut self, now: i64, is_primary: bool, file: Option<(Vec<u8>, Vec<u8>)>) -> bool {
+        self.started = is_primary.then_some(now);
+        if let Some((name, text)) = file {
+            self.memory.load(now, name, text, is_primary);
+        }
+        self.is_holding = self.memory.waits();
+        self.is_holding
+    }
+
+    /// The link to a primary is up, so the data have that primary's replication ID.
+    pub fn synced(&mut self) {
+        self.trust = Trust::default();
+        if matches!(self.origin, Origin::Untracked | Origin::Unverified) {
+            self.origin = Origin::Loaded;
+        }
+    }
+
+    /// `REPLICAOF` has confirmed the current role.
+    pub fn role_confirmed(&mut self, now: i64) {
+        self.release(now, None);
+        self.started = None;
+    }
+
+    /// The server has a new role, or another primary.
+    pub fn role_changed(&mut self, now: i64) {
+        self.role_confirmed(now);
+        self.trust = Trust::ordered(now);
+    }
+
+    /// A Sentinel has published a hello over this route.
+    pub fn sentinel_seen(&mut self, now: i64, hello: &Hello<'_>, route: Option<(IpAddr, SocketAddr)>) {
+        let last = self.memory.last_heard().unwrap_or(now);
+        self.trust.note_hello(now - last);
+        self.memory.note_watcher(hello.runid, Watcher { heard: now, route });
+    }
+
+    /// This primary has received a hello, which `names_this` server's address or not. Returns true if it learns that it was replaced.
+    pub fn hello(&mut self, now: i64, hello: &Hello<'_>, names_this: bool) -> bool {
+        let is_replaced = !names_this && self.memory.is_replaced_by(now, hello);
+        if !is_replaced {
+            self.memory.hear(now, hello, names_this);
+        }
+        is_replaced
+    }
+
+    /// A replica reports that it has data which this primary lacks. Returns true if that makes the primary stale.
+    pub fn claim(&mut self, now: i64) -> bool {
+        let is_first = self.claims.is_none() && self.is_young(now);
+        self.claims = self.claims.map(|(first, _)| (first, now)).or(is_first.then_some((now, now)));
+        is_first
+    }
+
+    /// Whether a replica may sync. `position` is that of a replica that does not verify its primary itself, as Redis and Valkey do not.
+    pub fn admits_sync(
+        &self,
+        now: i64,
+        history: History,
+        position: Option<(ReplId, ReplOffset)>,
+        has_sentinel_client: impl FnOnce() -> bool,
+    ) -> Admission {
+        let is_stale = self.claims.is_some();
+        let is_ahead = position.is_some_and(|(id, offset)| match history.second {
+            _ if offset.0 == 0 || history.covers(&id, offset) => false,
+            Some((former, _)) => id == former,
+            None => self.origin == Origin::Empty,
+        });
+        let is_suspect = is_ahead && (is_stale || self.is_young(now));
+        if is_suspect && (is_stale || self.has_sentinels() || has_sentinel_client()) {
+            return Admission::Claim;
+        }
+        let has_just_started = self.started.is_some_and(|started| now - started < RECONNECT_MS);
+        if is_stale || is_suspect && has_just_started { Admission::No } else { Admission::Yes }
+    }
+
+    /// A primary that has lost its disk has also lost its list of Sentinels, so it cannot wait for them. It can only refrain from
+    /// reporting that it is ready.
+    pub fn contact(&self, now: i64, has_sentinel_client: impl FnOnce() -> bool) -> Contact {
+        let age = self.started.filter(|_| self.origin == Origin::Empty).map(|started| now - started);
+        match age {
+            _ if self.claims.is_some() => Contact::Unconfirmed,
+            Some(0..RECONNECT_MS) => Contact::Possible,
+            Some(0..YOUNG_MS) if !self.has_sentinels() && has_sentinel_client() => Contact::Unconfirmed,
+            _ => Contact::Settled,
+        }
+    }
+
+    /// The process has stalled. All reports of one stall have the same `stall`. Returns true if that starts a wait for the Sentinels.
+    pub fn stalled(&mut self, now: i64, stall: i64) -> bool {
+        self.memory.wait_after_stall(now, stall)
+    }
+
+    /// Whether a stall of the process would make writes wait.
+    pub fn watches_for_stalls(&self, now: i64) -> bool {
+        self.memory.is_monitored(now) || self.memory.waits()
+    }
+
+    /// Decides whether writes wait. `is_guarded`: they do at present. `None` if there is nothing to decide.
+    pub fn tick(&mut self, now: i64, is_replica: bool, is_guarded: bool) -> Option<Verdict> {
+        if self.memory.is_blank() && self.claims.is_none() && !is_guarded {
+            return None;
+        }
+        if is_replica {
+            self.memory.forget_groups();
+        }
+        if is_replica || self.is_holding && !is_guarded {
+            self.role_confirmed(now);
+        }
+        let outcome = match self.claims {
+            Some((first, last)) => (now - last >= CLAIM_MS || now - first >= FAILOVER_MS).then_some(Outcome::Silence),
+            None => self.memory.outcome(now),
+        };
+        if let Some(outcome) = outcome {
+            self.release(now, Some(outcome));
+            let is_confirmed = outcome == Outcome::Confirmed;
+            let line = if is_confirmed { log_text::start::CONFIRMED } else { log_text::start::UNGUARDED };
+            return Some(Verdict::Released(line));
+        }
+        let verdict = match self.claims {
+            Some((_, last)) if now - last < DOWN_MS => Verdict::Stale,
+            claims if claims.is_some() || self.memory.waits() => Verdict::Waits,
+            _ => Verdict::Open,
+        };
+        self.is_holding = verdict != Verdict::Open && is_guarded;
+        Some(verdict)
+    }
+
+    /// The name and text of the file, if it has to be written.
+    pub fn unwritten(&mut self, now: i64, name: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.memory.unwritten(now, name)
+    }
+
+    /// The file was written, or with `None` could not be. Returns whether a failure is to be logged.
+    pub fn written(&mut self, now: i64, file: Option<(Vec<u8>, Vec<u8>)>) -> bool {
+        self.memory.note_written(now, file)
+    }
+
+    fn is_young(&self, now: i64) -> bool {
+        self.started.is_some_and(|started| now - started < YOUNG_MS)
+    }
+
+    fn release(&mut self, now: i64, outcome: Option<Outcome>) {
+        self.memory.stop_waiting(now, outcome);
+        (self.claims, self.is_holding) = (None, false);
+    }
+}

@@ -1,0 +1,319 @@
+//! Decides whether a replica under Sentinel accepts a full sync from the server at its primary's address.
+//!
+//! ```text
+//!   INFO before PSYNC ─┬─ it has this replica's data, or there are none ─────────► sync
+//!                      ├─ REPLICAOF named it, and it was already running then ───► sync
+//!                      └─ it has less, or other data ─► refuse, and retry ─┬─ a Sentinel promotes a replica
+//!                                                                          ├─ REPLICAOF is repeated ─► sync
+//!                                                                          └─ hellos continue for two minutes ─► sync
+//! ```
+//!
+//! Rubellite's Sentinels read `master_sync_refused` and either fail over or repeat `REPLICAOF`, and send no hellos meanwhile. The
+//! time limit is for those of Redis and Valkey, which fail over only if the primary declares itself stale.
+//!
+//! A Sentinel's `REPLICAOF` may arrive long after it was sent, and is meant for the group's primary. So it never authorizes another
+//! deployment's server, and one that has recently started empty only when it is repeated after a refusal.
+//!
+//! If the primary forbids INFO, the decision is made at `+FULLRESYNC`, where any other replication ID is refused.
+
+use crate::compare::Loss;
+use journal::{History, ReplId, ReplOffset};
+use log_text::replica as text;
+
+use super::{FAILOVER_MS, Monitored};
+use crate::dataset::{Dataset, Origin};
+
+/// A replica without keys avoids another deployment's primary only while it has heard its own Sentinels this recently.
+const RECENT_MS: i64 = 30_000;
+/// How often a primary that forbids INFO is asked for a sync that may be refused again. Each attempt may cost it a snapshot.
+const RETRY_MS: i64 = 5_000;
+/// The most that one hello adds to the waiting time, so that a stall or a partition does not end it.
+const HELLO_GAP_MS: i64 = 5_000;
+
+/// Why a full sync is refused.
+#[derive(Debug)]
+pub struct Refusal {
+    /// The reason to log.
+    pub why: &'static str,
+    /// The primary is to be told that it is stale.
+    pub claims: bool,
+}
+
+/// The replica that judges a primary.
+#[derive(Clone, Copy)]
+pub struct Own {
+    /// Its replication IDs.
+    pub history: History,
+    /// Its offset.
+    pub end: u64,
+    /// How many bytes before that offset change no data, and need not be on the primary.
+    pub ignored_bytes: u64,
+    /// Its number of keys.
+    pub keys: u64,
+    /// How long ago its last link received data, if it has had one.
+    pub age_ms: Option<i64>,
+    /// Its `replica-priority` is not 0.
+    pub is_electable: bool,
+}
+
+/// The state of the decision. It is reset when a link is established, and by `REPLICAOF`.
+#[derive(Default, Debug)]
+pub(super) struct Trust {
+    /// When `REPLICAOF` was received, and the run ID that answered first after that.
+    order: Option<(i64, Option<Vec<u8>>)>,
+    /// The order came from a Sentinel.
+    is_sentinels: bool,
+    /// The order names the process that was refused before it.
+    overrules: bool,
+    /// When a full sync was first refused, or last refused after PSYNC.
+    refused: Option<i64>,
+    /// For how long hellos have arrived since the first refusal.
+    waited_ms: i64,
+    /// The run ID of the process that was refused last.
+    refused_runid: Option<Vec<u8>>,
+}
+
+impl Trust {
+    /// After `REPLICAOF`.
+    pub fn ordered(now: i64) -> Trust {
+        Trust { order: Some((now, None)), ..Trust::default() }
+    }
+
+    /// A hello has arrived `gap_ms` after the previous one.
+    pub fn note_hello(&mut self, gap_ms: i64) {
+        if self.refused.is_some() {
+            self.waited_ms += gap_ms.min(HELLO_GAP_MS);
+        }
+    }
+}
+
+impl Monitored {
+    /// `REPLICAOF` names the current primary again. That overrules the last refusal, and authorizes no later process.
+    pub fn order_repeated(&mut self, now: i64) {
+        let refused = self.trust.refused_runid.take();
+        self.trust = Trust { overrules: refused.is_some(), order: Some((now, refused)), ..Trust::default() };
+    }
+
+    /// The last `REPLICAOF` came from a Sentinel, not from an operator.
+    pub fn ordered_by_sentinel(&mut self) {
+        self.trust.is_sentinels = true;
+    }
+
+    /// Whether a full sync has been refused since the link was last established.
+    pub fn distrusts_primary(&self) -> bool {
+        self.trust.refused.is_some()
+    }
+
+    /// Whether this replica has to judge its primary.
+    pub fn verifies_primary(&self, has_sentinel_client: impl FnOnce() -> bool) -> bool {
+        match self.trust.refused {
+            Some(_) => self.trust.waited_ms < FAILOVER_MS,
+            None => self.memory.last_heard().is_some() || has_sentinel_client(),
+        }
+    }
+
+    /// Judges the primary by its INFO.
+    pub fn judge(&mut self, now: i64, own: Own, primary: &Dataset) -> Result<(), Refusal> {
+        let is_ordered = self.trust.order.as_mut().is_some_and(|(at, runid)| {
+            let was_running = primary.uptime_ms.is_none_or(|uptime| uptime + 1_000 >= now - *at);
+            if runid.is_none() && was_running {
+                runid.clone_from(&primary.runid);
+            }
+            *runid == primary.runid
+        });
+        let dataset = self.dataset(own);
+        let is_ours = primary.watchers.iter().any(|watcher| self.memory.watchers.contains_key(&watcher.id));
+        let is_related = primary.history.iter().any(|id| dataset.history.contains(id));
+        let is_recent = self.memory.last_heard().is_some_and(|heard| now - heard < RECENT_MS);
+        let is_foreign = !is_ours && !is_related && !primary.watchers.is_empty() && is_recent;
+        let has_started_over = primary.origin == Origin::Empty
+            && primary.history.len() == 1
+            && primary.uptime_ms.is_some_and(|uptime| uptime < FAILOVER_MS);
+        let is_misdirected = self.trust.is_sentinels && (is_foreign || has_started_over && !self.trust.overrules);
+        if is_ordered && !is_misdirected {
+            return Ok(());
+        }
+        // Offsets continue through failovers, of which a server remembers only the last.
+        let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
+        // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
+        let predates = own.age_ms.is_some_and(|age| primary.is_older_than(age));
+        let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
+        let (why, is_restart) = match primary.lacks(&dataset) {
+            _ if is_foreign => (text::PRIMARY_FOREIGN, false),
+            Some(Loss::Behind) if primary.fork >= Some(own.end.saturating_sub(own.ignored_bytes)) => return Ok(()),
+            Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
+            Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
+            // Counting keys is a guess. The Sentinels know whether this server started empty before it wrote its AOF.
+            None if is_ours && !is_related && own.keys > 0 => (text::PRIMARY_UNRELATED, false),
+            _ => return Ok(()),
+        };
+        self.trust.refused.get_or_insert(now);
+        self.trust.refused_runid.clone_from(&primary.runid);
+        Err(Refusal { why, claims: is_restart && own.is_electable })
+    }
+
+    /// Whether a primary that forbids INFO may be asked for a sync now.
+    pub fn may_ask(&self, now: i64) -> Result<(), Refusal> {
+        let is_due = self.trust.refused.is_none_or(|last| now - last >= RETRY_MS);
+        if is_due { Ok(()) } else { Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false }) }
+    }
+
+    /// Judges a primary that forbids INFO by the position of its snapshot.
+    pub fn judge_position(&mut self, now: i64, own: Own, id: ReplId, offset: ReplOffset) -> Result<(), Refusal> {
+        let is_newer = self.dataset(own).history.iter().any(|known| known == id.as_bytes()) && offset.0 >= own.end;
+        if own.keys == 0 || is_newer || self.trust.order.is_some() {
+            return Ok(());
+        }
+        self.trust.refused = Some(now);
+        Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false })
+    }
+
+    fn dataset(&self, own: Own) -> Dataset {
+        let ids = [own.history.id].into_iter().chain(own.history.second.map(|(id, _)| id));
+        Dataset {
+            history: ids.map(|id| id.as_bytes().to_vec()).collect(),
+            fork: own.history.second.map(|(_, fork)| fork.0),
+            end: own.end,
+            keys: own.keys,
+            origin: self.origin,
+            ..Dataset::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dataset::Watcher;
+    use crate::hello::Hello;
+
+    fn id(digit: &str) -> ReplId {
+        ReplId::parse(digit.repeat(40).as_bytes()).expect("an id")
+    }
+
+    fn hello(replica: &mut Monitored, now: i64) {
+        let text = format!("127.0.0.1,26379,{:040},0,m,127.0.0.1,7000,0", 1);
+        replica.sentinel_seen(now, &Hello::parse(text.as_bytes()).expect("a hello"), None);
+    }
+
+    /// A replica that has heard a Sentinel at time 0, with a key, at offset 900 of history `a`.
+    fn replica() -> (Monitored, Own) {
+        let mut replica = Monitored::default();
+        assert!(!replica.verifies_primary(|| false));
+        hello(&mut replica, 0);
+        (
+            replica,
+            Own {
+                history: History::new(id("a")),
+                end: 900,
+                ignored_bytes: 0,
+                keys: 1,
+                age_ms: None,
+                is_electable: true,
+            },
+        )
+    }
+
+    fn empty_primary(runid: &str) -> Dataset {
+        let history = vec![id("b").as_bytes().to_vec()];
+        Dataset { runid: Some(runid.into()), uptime_ms: Some(0), history, ..Dataset::default() }
+    }
+
+    #[test]
+    fn an_empty_primary_is_refused_until_the_sentinels_have_had_their_time() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
+        assert!(replica.distrusts_primary() && replica.verifies_primary(|| false));
+        hello(&mut replica, 10 * FAILOVER_MS);
+        assert!(replica.verifies_primary(|| false), "no hello has arrived meanwhile");
+        (0..FAILOVER_MS).step_by(2_000).for_each(|at| hello(&mut replica, 10 * FAILOVER_MS + at));
+        assert!(!replica.verifies_primary(|| true));
+    }
+
+    #[test]
+    fn a_primary_that_lacks_only_hellos_is_accepted() {
+        let (mut replica, own) = replica();
+        let history = ["b", "a"].map(|it| id(it).as_bytes().to_vec()).into();
+        let primary = Dataset { history, fork: Some(400), end: 400, ..empty_primary("x") };
+        assert!(replica.judge(0, Own { ignored_bytes: 499, ..own }, &primary).is_err());
+        assert!(replica.judge(0, Own { ignored_bytes: 500, ..own }, &primary).is_ok());
+    }
+
+    #[test]
+    fn a_stranger_is_refused_without_being_told_that_it_is_stale() {
+        let claims = |age_ms, primary: &Dataset| {
+            let (mut replica, own) = replica();
+            replica.judge(RECENT_MS, Own { age_ms, ..own }, primary).expect_err("it lacks the data").claims
+        };
+        let watchers = vec![Watcher { id: b"theirs".to_vec(), route: None }];
+        assert!(!claims(None, &Dataset { watchers, ..empty_primary("x") }), "other Sentinels monitor it");
+        let older = Dataset { uptime_ms: Some(5_000), ..empty_primary("x") };
+        assert!(!claims(Some(0), &older), "it ran beside the primary");
+        assert!(claims(Some(0), &empty_primary("x")));
+    }
+
+    #[test]
+    fn replicaof_authorizes_only_the_process_that_was_running() {
+        let (mut replica, own) = replica();
+        replica.role_changed(0);
+        assert!(replica.judge(0, own, &empty_primary("x")).is_ok());
+        assert!(replica.judge(0, own, &empty_primary("y")).is_err());
+        replica.role_changed(0);
+        assert!(replica.judge(5_000, own, &empty_primary("x")).is_err());
+    }
+
+    #[test]
+    fn a_repeated_replicaof_authorizes_only_the_process_that_was_refused() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &empty_primary("y")).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &empty_primary("y")).is_ok());
+    }
+
+    #[test]
+    fn a_sentinels_order_authorizes_an_empty_primary_only_after_a_refusal() {
+        let (mut replica, own) = replica();
+        replica.role_changed(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_err_and(|refusal| refusal.claims));
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &empty_primary("x")).is_ok());
+    }
+
+    #[test]
+    fn only_an_operator_can_authorize_another_deployments_primary() {
+        let (mut replica, own) = replica();
+        let watchers = vec![Watcher { id: b"theirs".to_vec(), route: None }];
+        let foreign = Dataset { watchers, ..empty_primary("x") };
+        assert!(replica.judge(0, own, &foreign).is_err());
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &foreign).is_err());
+        replica.order_repeated(0);
+        assert!(replica.judge(0, own, &foreign).is_ok());
+    }
+
+    #[test]
+    fn the_sentinels_decide_about_a_member_whose_aof_has_no_replication_id() {
+        let (mut replica, own) = replica();
+        let redis = Dataset { origin: Origin::Untracked, keys: 1, ..empty_primary("x") };
+        assert!(replica.judge(0, own, &redis).is_ok());
+        let watchers = vec![Watcher { id: format!("{:040}", 1).into_bytes(), route: None }];
+        let member = Dataset { watchers, ..redis };
+        assert!(replica.judge(0, own, &member).is_err_and(|refusal| !refusal.claims));
+        replica.order_repeated(0);
+        replica.ordered_by_sentinel();
+        assert!(replica.judge(0, own, &member).is_ok());
+    }
+
+    #[test]
+    fn without_info_only_a_later_position_of_the_same_history_is_accepted() {
+        let (mut replica, own) = replica();
+        assert!(replica.judge_position(0, own, id("a"), ReplOffset(5_000)).is_ok());
+        assert!(replica.judge_position(0, own, id("b"), ReplOffset(5_000)).is_err());
+        assert!(replica.may_ask(0).is_err());
+    }
+}

@@ -1,0 +1,232 @@
+//! Connects the roster's machine to the cluster's, and makes this node a witness for all shards.
+//!
+//! ```text
+//!   <group> request <Request>  ─►  the witness's file  ─►  <group> record <Record>
+//! ```
+
+use std::sync::Arc;
+
+use cluster::{NodeId, Participation, View};
+use node::cluster::ClusterNode;
+use node::cluster_actions::BusHandle;
+use parking_lot::Mutex;
+use platform::LogLevel;
+use replication::durability::WitnessFile;
+use roster::{GroupId, Promotion, Record, Request, Witnesses};
+
+/// The protocol repeats requests that are dropped.
+const MOST_WAITING: usize = 4096;
+
+/// See the head of this file.
+#[derive(Default)]
+pub(super) struct Witness {
+    /// Shared with the disk thread, which has it while `is_busy`.
+    memory: Arc<Mutex<Memory>>,
+    /// Requests that wait for the disk thread to finish.
+    waiting: Vec<(NodeId, GroupId, Request)>,
+    /// The view that the roster's machine was last told of.
+    view: Option<Arc<View>>,
+    /// Added to the time in a poll, so that the answer to a poll of an earlier process is not taken for a recent one.
+    salt: Option<u64>,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// Read when the first request comes.
+    loaded: Option<(WitnessFile, Witnesses)>,
+    is_busy: bool,
+    /// Answers that have become durable.
+    answers: Vec<(NodeId, GroupId, Record)>,
+    has_failed: bool,
+}
+
+impl Witness {
+    /// Passes on what either machine has for the other.
+    pub fn exchange(&mut self, server: &BusHandle<'_>, node: &ClusterNode) {
+        let (messages, candidacy) = node.with(|it, _| (it.take_durability_messages(), it.take_candidacy()));
+        let view = node.view();
+        let (me, group) = (view.me().id, GroupId::named(view.me().shard.as_bytes()));
+        let (mut requests, mut records, mut polls) = (Vec::new(), Vec::new(), Vec::new());
+        for (sender, message) in messages {
+            match parse(&message) {
+                Some((of, Message::Request(request))) => requests.push((sender, of, request)),
+                Some((of, Message::Record(record))) if of == group => records.push((sender, record)),
+                Some((of, Message::Poll(stamp))) => polls.push((sender, of, stamp)),
+                Some((of, Message::Polled(stamp, record))) if of == group => {
+                    self.polled(server, sender, stamp, &record)
+                }
+                _ => {}
+            }
+        }
+        let mut outgoing = Vec::new();
+        loop {
+            for (asker, of, record) in self.answer(server, &view, std::mem::take(&mut requests)) {
+                match asker == me {
+                    true => records.push((me, record)),
+                    false => outgoing.push((asker, format!("{of} record {record}"))),
+                }
+            }
+            let asked = server.durability.with(|state, at| {
+                let is_known = self.view.as_ref().is_some_and(|known| Arc::ptr_eq(known, &view));
+                if !is_known && (state.member.is_on() || state.member.stored().roster.is_some()) {
+                    server.enter_shard(state, at);
+                    self.view = Some(view.clone());
+                }
+                records.drain(..).for_each(|(witness, record)| state.member.hear(at, witness.as_str(), &record));
+                // Another thread may have moved the machine to another shard since `view` was read.
+                if state.member.shard() == Some(group) && !state.is_saving() {
+                    state.member.take_requests()
+                } else {
+                    Vec::new()
+                }
+            });
+            for (name, request) in asked.into_iter().flatten() {
+                match NodeId::parse(name.as_bytes()) {
+                    Some(to) if to != me => outgoing.push((to, format!("{group} request {request}"))),
+                    _ => requests.push((me, group, request)),
+                }
+            }
+            if requests.is_empty() {
+                break;
+            }
+        }
+        self.poll(server, &view, polls, &mut outgoing);
+        let is_deposed = server.control.load().authority.is_deposed();
+        let part = server.durability.with(|state, at| {
+            match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
+                Some(Promotion::Refused(reason)) => {
+                    server.host.log(LogLevel::Warning, &format!("Durability: takeover refused: {}", reason.text()));
+                }
+                Some(Promotion::Now | Promotion::Pending) | None => {}
+            }
+            Participation {
+                is_active: state.member.roster().is_some(),
+                is_member: state.member.is_member(),
+                is_deposed,
+            }
+        });
+        let now = node.now();
+        node.with(|machine, out| {
+            machine.participate(now, part.unwrap_or_default(), out);
+            outgoing.iter().for_each(|(to, message)| machine.send_durability(now, to, message.as_bytes(), out));
+        });
+    }
+
+    /// Answers the polls with which leaders renew their read leases, and sends this server's own if they are due. A poll that finds
+    /// the records in use is not answered; the next follows soon.
+    fn poll(
+        &mut self,
+        server: &BusHandle<'_>,
+        view: &View,
+        mut polls: Vec<(NodeId, GroupId, u64)>,
+        outgoing: &mut Vec<(NodeId, String)>,
+    ) {
+        let due = server.durability.with(|state, at| {
+            let roster = state.take_poll(at.now).then(|| state.member.roster().cloned()).flatten()?;
+            Some((at.now, roster))
+        });
+        let me = view.me().id;
+        if let Some((now, roster)) = due.flatten() {
+            let stamp = now.wrapping_add(*self.salt.get_or_insert_with(|| server.host.entropy()));
+            for to in roster.witnesses.iter().filter_map(|seat| NodeId::parse(seat.name.as_bytes())) {
+                match to == me {
+                    true => polls.push((me, roster.group, stamp)),
+                    false => outgoing.push((to, format!("{} poll {stamp}", roster.group))),
+                }
+            }
+        }
+        for (asker, of, stamp) in polls {
+            let record = self.memory.lock().loaded.as_ref().and_then(|(_, all)| all.get(&of.to_string()).cloned());
+            match record {
+                Some(record) if asker == me => self.polled(server, me, stamp, &record),
+                Some(record) => outgoing.push((asker, format!("{of} polled {stamp} {record}"))),
+                None => {}
+            }
+        }
+    }
+
+    /// A witness has answered a poll.
+    fn polled(&self, server: &BusHandle<'_>, witness: NodeId, stamp: u64, record: &Record) {
+        let asked_at = self.salt.map(|salt| stamp.wrapping_sub(salt)).filter(|at| *at <= server.monotonic_ms());
+        if let Some(asked_at) = asked_at {
+            server.durability.with(|state, _| state.polled(witness.as_str(), asked_at, record));
+        }
+    }
+
+    /// Applies requests. Returns the answers, to these or earlier ones, that are durable.
+    fn answer(
+        &mut self,
+        server: &BusHandle<'_>,
+        view: &View,
+        requests: Vec<(NodeId, GroupId, Request)>,
+    ) -> Vec<(NodeId, GroupId, Record)> {
+        self.waiting.extend(requests);
+        self.waiting.drain(..self.waiting.len().saturating_sub(MOST_WAITING));
+        let mut memory = self.memory.lock();
+        let mut durable = std::mem::take(&mut memory.answers);
+        if self.waiting.is_empty() || memory.is_busy {
+            return durable;
+        }
+        let shared = self.memory.clone();
+        let Some((file, mut witnesses)) = memory.loaded.take() else {
+            memory.is_busy = true;
+            server.submit(move |server| {
+                let file = WitnessFile::beside(&server.node.file.path());
+                let witnesses = file.load(server.disk, server.host);
+                *shared.lock() = Memory { loaded: Some((file, witnesses)), ..Memory::default() };
+            });
+            return durable;
+        };
+        let is_shard =
+            |group: &str| view.nodes().iter().any(|it| GroupId::named(it.shard.as_bytes()).to_string() == group);
+        witnesses.prune(2 * view.nodes().len() + 16, is_shard);
+        let apply = |(asker, of, request): (NodeId, GroupId, Request)| {
+            (asker, of, witnesses.answer(&of.to_string(), Some(&request)).clone())
+        };
+        let mut answers: Vec<_> = self.waiting.drain(..).map(apply).collect();
+        let Some(bytes) = witnesses.unsaved() else {
+            memory.loaded = Some((file, witnesses));
+            durable.append(&mut answers);
+            return durable;
+        };
+        memory.is_busy = true;
+        let had_failed = memory.has_failed;
+        server.submit(move |server| {
+            let result = file.save(server.disk, &bytes);
+            match &result {
+                Ok(()) => witnesses.saved(),
+                Err(_) => answers.clear(),
+            }
+            if let (Err(error), false) = (&result, had_failed) {
+                let text = format!("Durability: cannot write the witness file, so this node has no vote: {error}");
+                server.host.log(LogLevel::Warning, &text);
+            }
+            *shared.lock() =
+                Memory { loaded: Some((file, witnesses)), is_busy: false, answers, has_failed: result.is_err() };
+        });
+        durable
+    }
+}
+
+enum Message {
+    Request(Request),
+    Record(Record),
+    /// Asks for the record, with a stamp that the answer repeats. Earlier releases ignore it.
+    Poll(u64),
+    Polled(u64, Record),
+}
+
+fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
+    let (group, rest) = std::str::from_utf8(message).ok()?.split_once(' ')?;
+    let message = match rest.split_once(' ')? {
+        ("request", text) => Message::Request(text.parse().ok()?),
+        ("record", text) => Message::Record(text.parse().ok()?),
+        ("poll", stamp) => Message::Poll(stamp.parse().ok()?),
+        ("polled", text) => {
+            let (stamp, record) = text.split_once(' ')?;
+            Message::Polled(stamp.parse().ok()?, record.parse().ok()?)
+        }
+        _ => return None,
+    };
+    Some((group.parse().ok()?, message))
+}

@@ -1,0 +1,259 @@
+//! Applies the decisions of the cluster's state machine to the role, the keys and the clients. Crate `cluster-driver` runs its links.
+
+mod barrier;
+mod handle;
+
+use std::sync::Arc;
+
+use ::cluster::{Action, Due, Event, Hold, Loaded, Report, SlotSet, Task, View};
+use command::registry::Lookup;
+use command::row::Flags;
+use journal::History;
+use keyspace::UnixMillis;
+use session::{Flag, Message};
+
+pub use self::barrier::Wait;
+pub use self::handle::{BusHandle, BusLocks};
+use crate::cluster::notes::Note;
+use crate::cluster::{ClusterNode, route};
+use crate::control::{Control, Pause, PauseReason, Role, UnsavedSlots};
+use crate::replication::role::change_role;
+use crate::run::Executor;
+use crate::run::subscriptions::deliver_shard;
+use crate::server::{LogLevel, Server};
+use platform::replication_id;
+
+/// Carries out what the cluster's machine has asked for, up to the first action for which the lease would need the
+/// global lock and has not got it. True when nothing is left; else the control thread is to be woken, which gets it.
+pub fn carry_out(executor: &mut Executor<'_>) -> bool {
+    let server = executor.server;
+    let Some(node) = &server.cluster else { return true };
+    node.drain(executor.lease.global().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
+}
+
+fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
+    let server = executor.server;
+    let now = server.engine.now();
+    let disk = &*server.files.thread;
+    if changes_data(&action) {
+        disk.add_fence(node.promise_pass(), server.journal.end().0);
+    }
+    match action {
+        Action::SaveConfig { .. } => executor.await_files(node.config_changed(disk, now, Due::Promise)),
+        Action::ConfigChanged { by } => executor.await_files(node.config_changed(disk, now, by)),
+        Action::RefreshConfig => node.refresh_config(disk),
+        Action::Log { level, text } => {
+            server.host.log(level, &text);
+        }
+        Action::DeliverPublish { channel, message, sharded } => {
+            match sharded {
+                true => deliver_shard(server, executor.counters, &channel, &message, 0),
+                false => crate::run::hooks::publish(server, executor.counters, &channel, &message, 0),
+            };
+        }
+        Action::ViewChanged(view) => take_view(executor, node, view),
+        Action::Follow { ip, port, resync } => {
+            if resync {
+                server.durability.with(|state, at| state.member.discard_copy(at.now));
+                // Nobody knows this name: the primary cannot but send everything.
+                server.journal.set_history(History::new(replication_id(&*server.host)));
+                server.replication.with(|state| state.set_hollow(true));
+            }
+            let host = String::from_utf8_lossy(&ip).into_owned();
+            change_role(executor, Role::Replica { host, port, online: false });
+        }
+        Action::Lead => {
+            if executor.control().is_replica() {
+                change_role(executor, Role::Primary);
+            }
+            server.replication.with(|state| state.set_hollow(false));
+            let view = node.view();
+            executor.bring_back(|slot| view.is_mine(slot));
+            let held = executor.held_slots();
+            node.with(|machine, out| machine.adopt(node.now(), &held, out));
+        }
+        Action::PauseWrites { until } => {
+            executor.publish_control(|control| control.begin_pause(PauseReason::Failover, Pause::Writes, until));
+            let offset = server.journal.end().0;
+            node.tell(Event::WritesPaused { offset });
+        }
+        Action::Unpause => executor.publish_control(|control| control.end_pause(PauseReason::Failover)),
+        Action::DropSlotKeys { slots } => executor.discard_slots(&slots, true),
+        Action::Migration(Task::Propagate(record)) => executor.propagate_note(&Note::Migration(Box::new(record))),
+        Action::SetAside { slots, owner } => {
+            for slot in slots.iter() {
+                let keys = executor.set_aside(slot, owner, true);
+                if keys > 0 {
+                    server.host.log(LogLevel::Notice, &log_text::cluster_node::dirty_slot(slot.number()));
+                    server.host.log(LogLevel::Warning, &log_text::cluster_node::set_aside(slot.number(), keys));
+                }
+            }
+        }
+        Action::FlushAll => flush_all(executor),
+        Action::DropShardChannels { slots } => {
+            let lost = server.pubsub.take_shard_channels(|name| slots.contains(::cluster::Slot::of(name)));
+            for (channel, who) in lost {
+                let channel = channel.clone();
+                server.clients.mailboxes[who.thread].post(Message::ShardLost { client: who.client, channel });
+            }
+        }
+        Action::Connect { .. }
+        | Action::ConnectName { .. }
+        | Action::Close { .. }
+        | Action::Send { .. }
+        | Action::Migration(_) => {}
+    }
+}
+
+/// Whether the AOF and replicas must not see the action's effects before `nodes.conf` has its cause.
+fn changes_data(action: &Action) -> bool {
+    use Action::{DropSlotKeys, FlushAll, Follow, Lead, Migration, SetAside};
+    matches!(action, Follow { .. } | Lead | DropSlotKeys { .. } | SetAside { .. } | FlushAll | Migration(_))
+}
+
+/// The slots of `view` that `nodes.conf` may not show as this node's yet.
+fn unsaved_slots(server: &Server, node: &ClusterNode, control: &Control, view: &View) -> Option<Arc<UnsavedSlots>> {
+    let (disk, pass) = (&server.files.thread, node.promise_pass());
+    let before = control.cluster.as_ref().filter(|_| pass > disk.done())?;
+    let mut slots = view.slots_of(view.my_index()).difference(&before.slots_of(before.my_index()));
+    if slots.is_empty() {
+        return control.unsaved_slots.clone();
+    }
+    if let Some(earlier) = control.unsaved_slots.as_deref().and_then(UnsavedSlots::get) {
+        slots.unite(earlier);
+    }
+    Some(Arc::new(UnsavedSlots { slots, pass, disk: disk.clone() }))
+}
+
+/// A replica leaves its shard, by `CLUSTER RESET` or `CLUSTER REPLICATE NO ONE`, and becomes an empty primary.
+fn flush_all(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let keys = server.engine.counts().values().map(|tally| tally.keys as u64).sum();
+    server.durability.with(|state, at| state.member.discard_copy(at.now));
+    server.persistence.cancel_flushed();
+    crate::import::flush(executor);
+    server.report_migration(Report::Flushed { slots: None });
+    server.journal.set_history(History::new(replication_id(&*server.host)));
+    server.disconnect_replicas();
+    // Only a primary may append to the journal, and the AOF must not bring the keys back.
+    if executor.control().is_replica() {
+        change_role(executor, Role::Primary);
+    }
+    executor.drop_aside();
+    executor.propagate_flush(keys);
+}
+
+fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
+    let server = executor.server;
+    let before = executor.control().cluster.clone();
+    let unsaved = unsaved_slots(server, node, &executor.control(), &view);
+    executor.publish_control(|control| (control.cluster, control.unsaved_slots) = (Some(view.clone()), unsaved));
+    if before.is_none_or(|before| before.jobs() != view.jobs()) {
+        follow_migrations(executor, &view);
+    }
+    node.view_installed();
+    // What a replica writes into its journal, its primary has not written: keys come back when it leads.
+    if node.aside.slots() > 0 && !executor.control().is_replica() {
+        executor.bring_back(|slot| view.is_mine(slot));
+    }
+    node.stats.keep(|slot| view.is_my_shards(slot));
+    for info in server.clients.connected.all() {
+        if !info.is(Flag::Blocked) {
+            continue;
+        }
+        let Some(entry) = info.wait.lock().clone() else { continue };
+        let Some(key) = entry.keys.awaited().first() else { continue };
+        let writes = match server.registry.lookup(&entry.args.as_args()) {
+            Lookup::Found(id) => server.registry.row(id).has(Flags::WRITE),
+            _ => true,
+        };
+        let waits =
+            route::Blocked { key, read_only: info.is(Flag::ReadOnly), writes, asker: crate::cluster::asker(&info) };
+        if let Some(error) = route::blocked(&view, &waits) {
+            server.unblock(&info, Some(error));
+        }
+    }
+}
+
+/// Hides the slots that are being imported, protects paused ones, and lets the clients that wait for them try again.
+fn follow_migrations(executor: &mut Executor<'_>, view: &View) {
+    let (mut importing, mut paused) = (SlotSet::new(), SlotSet::new());
+    for job in view.jobs() {
+        if job.import.is_some() {
+            importing.unite(&job.slots);
+        } else if job.hold > Some(Hold::Throttled) {
+            paused.unite(&job.slots);
+        }
+    }
+    for (id, shard) in (0..).map(keyspace::ShardId).zip(executor.lease.all_shards()) {
+        shard.set_migrating(id, &importing, &paused);
+    }
+    executor.server.recheck();
+}
+
+/// The data are loaded: tells the machine in which slots there are keys. The lease has the global lock.
+fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
+    let server = executor.server;
+    let Some(node) = &server.cluster else { return };
+    let is_primary = !executor.control().is_replica();
+    // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.
+    let offset = match server.journal.history().second {
+        Some((_, saved)) if is_primary && !executor.control().config.aof.appendonly => saved.0,
+        _ => loaded_offset,
+    };
+    if is_primary && node.aside.slots() > 0 {
+        let view = node.view();
+        executor.bring_back(|slot| view.is_mine(slot));
+    }
+    let held = executor.held_slots();
+    let saved_at = UnixMillis(server.persistence.loading.figures().saved_at.saturating_mul(1000));
+    let saved_at = (!executor.control().config.aof.appendonly).then_some(saved_at);
+    let now = node.now();
+    node.with(|machine, out| {
+        machine.handle(now, Event::Replication(standing(server)), out);
+        machine.loaded(now, Loaded { offset, slots: &held, saved_at }, out);
+        if is_primary {
+            machine.adopt(now, &held, out);
+        }
+    });
+    carry_out(executor);
+}
+
+/// How replication stands, as the machine wants to know it.
+pub fn standing(server: &Server) -> ::cluster::Replication {
+    use ::cluster::{PrimaryLink, Replication};
+    let (link, hollow) = server.replication.with(|state| (state.link(), state.is_hollow()));
+    let control = server.control.load();
+    let loads = link.stage == replication::LinkStage::Sync && (control.loading || control.async_loading);
+    let link = match link.stage {
+        replication::LinkStage::Connected => PrimaryLink::Up { heard: UnixMillis(link.last_io) },
+        // Silence counts from its beginning, not from the moment in which the link was given up for it.
+        _ if link.fresh_until > 0 => PrimaryLink::Down { since: UnixMillis(link.fresh_until) },
+        _ => PrimaryLink::Down { since: UnixMillis(link.down_since) },
+    };
+    // Whoever has no version of the data has no offset, whatever the journal was at.
+    let end = if hollow { 0 } else { server.journal.end().0 };
+    let data_offset = match end.saturating_sub(server.replication.keepalive_bytes()) {
+        // A primary's offset stays 0 until it has a replica, so a first full sync can bring keys at offset 0.
+        0 if !hollow => u64::from(server.engine.counts().values().any(|tally| tally.keys > 0)),
+        offset => offset,
+    };
+    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow }
+}
+
+/// Reports that to the state machine. It must precede the machine's other events.
+pub fn note_standing(server: &Server) {
+    if let Some(node) = &server.cluster {
+        node.tell(Event::Replication(standing(server)));
+    }
+}
+
+/// The periodic work for keys that were set aside.
+pub fn tick_aside(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let Some(node) = &server.cluster else { return };
+    let durable = || server.persistence.aof.durable_offset();
+    if node.aside.tick(&executor.control(), server.engine.now(), &*server.host, durable) {
+        server.persistence.jobs.submit(persistence::save::Job::SetAside);
+    }
+}

@@ -1,0 +1,97 @@
+//! How a feature attaches to the core, which does not know its type.
+//!
+//! The core reports each [`Event`] to every [`Feature`], and the feature acts through a [`Handle`]. Its control commands and its
+//! `INFO` section find it by type, with [`Features::get`]. No data command causes an event: keys are followed through the keyspace's
+//! change feed.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use ::cluster::SlotSet;
+use command::row::Row;
+use keyspace::shadow::Note;
+use keyspace::{Shard, Space, UnixMillis};
+use resp::args::Args;
+use resp::error::Error;
+use value::Limits;
+
+use crate::control::Control;
+use crate::handle::Handle;
+
+/// Calls its argument with each shard, all of which are locked.
+pub type ForEachShard<'a> = &'a dyn Fn(&mut dyn FnMut(&mut Shard));
+
+/// What happens to a server. Only [`Event::Loaded`] and [`Event::WriteFiles`] may wait for the disk.
+#[derive(Clone, Copy)]
+pub enum Event<'a> {
+    /// The data are loaded at startup, and no client has written yet. Under the global lock.
+    Loaded { from_aof: bool },
+    /// A new configuration, role, slot map or pause is about to be published. Under the global lock.
+    ControlChanged { before: &'a Control, after: &'a Control },
+    /// The server is promoted, or follows another primary, with these data. [`Event::ControlChanged`] follows under the same lock.
+    RoleChanged { is_primary: bool, shards: ForEachShard<'a> },
+    /// The keys of these slots are about to be discarded. Under the global lock.
+    SlotsDropped(&'a SlotSet),
+    /// The target of a `MIGRATE` has its keys before this offset of its history. They are deleted next.
+    KeysMigrated { history: &'a str, offset: u64 },
+    /// Ten times a second, on the control thread.
+    Tick,
+    /// A pass of the thread for state files, which [`Handle::disk_thread`] requests.
+    WriteFiles,
+    /// The server has stopped, and its threads are to end. It can be repeated.
+    Stopping,
+}
+
+/// The state of an optional subsystem, shared by all threads.
+pub trait Feature: Any + Send + Sync {
+    /// Runs on the thread that has caused the event. It must not lock the keyspace.
+    fn on_event(&self, server: &Handle<'_>, event: Event<'_>);
+
+    /// Its bytes that count against `maxmemory`. They are sampled on each tick.
+    fn counted_memory(&self) -> usize {
+        0
+    }
+}
+
+/// The time by which a key's deadline is judged.
+pub type ExpiryClock = Box<dyn Fn(&[u8]) -> UnixMillis>;
+
+/// The owner of the keyspace's shadows: metadata beside each key, which snapshots and the journal carry and the core does not interpret.
+pub trait ShadowOwner: Send + Sync {
+    /// The error for a command whose effect shadows cannot describe.
+    fn refusal(&self, row: &Row, args: &Args<'_>) -> Option<Error>;
+    /// The state that a snapshot stores with the shadows.
+    fn save(&self) -> Vec<u8>;
+    /// The data were replaced by a snapshot with this state, or flushed.
+    fn restore(&self, state: Option<&[u8]>);
+    /// Applies a journal record.
+    fn apply(&self, space: &mut Space<'_>, note: &Note<'_>, limits: &Limits);
+    /// The clock of active expiry, and the latest time that it returns.
+    fn expiry_clock(&self, now: UnixMillis) -> (UnixMillis, ExpiryClock);
+    /// How many peers have the writes up to `stamp`, and how many peers there are.
+    fn acknowledged(&self, stamp: u64) -> (usize, usize);
+}
+
+/// The features of a server. They are attached before it is shared.
+#[derive(Default)]
+pub struct Features {
+    all: Vec<Arc<dyn Feature>>,
+    /// `None` if keys have no shadows.
+    pub shadows: Option<Arc<dyn ShadowOwner>>,
+}
+
+impl Features {
+    /// Adds a feature. Features receive an event in the order of these calls.
+    pub fn attach(&mut self, feature: Arc<dyn Feature>) {
+        self.all.push(feature);
+    }
+
+    /// The feature of this type, if it is attached.
+    pub fn get<T: Feature>(&self) -> Option<&T> {
+        self.iter().find_map(|feature| (feature as &dyn Any).downcast_ref())
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &dyn Feature> {
+        self.all.iter().map(|feature| &**feature)
+    }
+}

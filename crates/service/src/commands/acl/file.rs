@@ -1,0 +1,40 @@
+//! ACL LOAD and SAVE.
+
+use std::sync::atomic::Ordering;
+
+use node::server::LogLevel;
+use platform::disk;
+use resp::error;
+
+use crate::commands::{Call, Done};
+
+pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
+    let control = call.executor.control();
+    let path = &control.config.security.aclfile;
+    if path.is_empty() {
+        return Err(error::acl::NO_ACL_FILE);
+    }
+    let words = super::words(call.executor);
+    let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
+    let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
+    super::replace(call, users);
+    call.client.out.ok();
+    Ok(())
+}
+
+pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
+    let control = call.executor.control();
+    let path = &control.config.security.aclfile;
+    if path.is_empty() {
+        return Err(error::acl::NO_ACL_FILE);
+    }
+    let (path, lines) = (disk::path(path).to_owned(), ::acl::acl_lines(&control.users));
+    call.executor.server.files.acl_version.fetch_add(1, Ordering::Relaxed);
+    call.reply_after(move |server| {
+        disk::write_file(&*server.disk, &path, &mut |write| lines.iter().all(|line| write(line))).map_err(|why| {
+            server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));
+            error::acl::SAVE_FAILED
+        })
+    });
+    Ok(())
+}

@@ -1,0 +1,267 @@
+//! CONFIG: what is configured, at run time.
+//!
+//! CONFIG SET makes a whole new [`Config`], lets it take effect outside (sockets, log, limits of the
+//! process: [`Process::config_changed`](platform::Process::config_changed)), and publishes it while nothing else runs. When
+//! any of its directives fails, the former value simply stays: either all are set or none.
+
+use std::sync::Arc;
+
+use config::{Config, Effect, Origin, Reason, Refusal, SetError};
+use node::control::Control;
+use node::persistence::{config_file, moves, saving};
+use node::run::Executor;
+use node::server::LogLevel;
+use resp::error;
+
+use super::{Call, ControlBinding, Done, free, global};
+
+pub(super) const TABLE: &[ControlBinding] = &[
+    free("config|get", get),
+    global("config|set", set),
+    free("config|rewrite", rewrite),
+    free("config|resetstat", resetstat),
+    free("config|help", super::help::help),
+];
+
+fn get(call: &mut Call<'_, '_>) -> Done {
+    let patterns: Vec<&[u8]> = call.args.from(2).iter().collect();
+    let shown = config::get(&call.executor.control().config, &patterns);
+    call.client.out.map(shown.len());
+    for (name, value) in shown {
+        call.client.out.bulk(&name);
+        call.client.out.bulk(&value);
+    }
+    Ok(())
+}
+
+fn set(call: &mut Call<'_, '_>) -> Done {
+    if call.args.len() % 2 == 1 {
+        return Err(error::common::SYNTAX);
+    }
+    let control = call.executor.control();
+    let pairs: Vec<(&[u8], &[u8])> =
+        (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
+    let origin = Origin { local: call.client.info.is_local(), loading: control.loading || control.async_loading };
+    let mut update = config::set(&control.config, &pairs, origin).map_err(|e| match e {
+        SetError::Loading => error::common::loading(node::control::PRODUCT),
+        SetError::Refused(refusal) => refusal.error(),
+    })?;
+    let server = call.executor.server;
+    crate::takeover::check_config(server, &control.config, &update.config)?;
+    let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy(&why).into_owned()));
+    let _blocking = update.touches("dir").then(|| moves::leave_directory(server));
+    let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
+    if changed.is_ok()
+        && let Err((name, reason)) = moves::follow(server, &control.config, &update.config, checked)
+    {
+        // It was in effect a moment ago.
+        let _ = server.host.config_changed(&update.config, &mut Config::clone(&control.config), &update.changed);
+        let directive = update.changed.iter().find(|directive| directive.name == name);
+        changed = Err((directive.expect("it was changed"), reason));
+    }
+    if let Err((directive, reason)) = changed {
+        server.host.log(LogLevel::Warning, &log_text::config::set_failed(directive.name));
+        return Err(Refusal::to_apply(directive, reason).error());
+    }
+    let in_vain: Vec<&str> =
+        update.changed.iter().filter(|directive| matches!(directive.effect, Effect::None(_))).map(|d| d.name).collect();
+    if !in_vain.is_empty() {
+        server.host.log(LogLevel::Notice, &log_text::config::in_vain(&in_vain));
+    }
+    let mut pending = config::pending_restart(&server.startup_config, &update.config);
+    pending.retain(|name| update.touches(name));
+    if !pending.is_empty() {
+        server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
+    }
+    let config = Arc::new(update.config);
+    crate::takeover::configure(call.executor, &config);
+    call.executor.publish_control(|control| *control = control.with_config(config.clone()));
+    crate::takeover::apply(call.executor);
+    for directive in update.changed {
+        take(call.executor, directive.effect, &config);
+    }
+    if moves::changes_aof(&control.config, &config) {
+        call.executor.await_files(server.files.submit(|server| server.persistence.aof.catch_up()));
+    }
+    if let Some(node) = &server.cluster {
+        node.with(|machine, out| machine.configure(node.now(), node::cluster::settings(&config), out));
+        node::cluster_actions::carry_out(call.executor);
+    }
+    server.stats.configure(&config);
+    server.clients.memory.configure(&config);
+    let most_tracked = config.clients.tracking_table_max_keys;
+    if most_tracked > 0 && server.engine.tracked().keys() as u64 > most_tracked {
+        call.executor.drop_tracked(most_tracked);
+    }
+    // Timeouts and limits of clients are looked at again.
+    server.recheck();
+    call.client.out.ok();
+    Ok(())
+}
+
+/// Lets an effect happen that is the node's own; what it touches outside has happened before ([`Process::config_changed`]).
+/// The operation has the global lock.
+///
+/// [`Process::config_changed`]: platform::Process::config_changed
+fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
+    let server = executor.server;
+    match effect {
+        Effect::AppendOnly => {
+            if !config.aof.appendonly {
+                return server.persistence.stop_rewrites();
+            }
+            // What had happened to the former append-only file says nothing of the new one.
+            server.aof_sync.set_failure(None);
+            executor.publish_control(|control| (control.aof_failed, control.aof_unsynced) = (None, None));
+            // An append-only file is worth nothing before it has a base.
+            if executor.in_exec() || saving::begin_rewrite(executor).is_err() {
+                server.host.log(LogLevel::Notice, log_text::aof::SCHEDULED);
+                server.persistence.schedule_rewrite();
+            }
+        }
+        Effect::Password => executor.publish_control(|control| {
+            let password = config.security.requirepass.as_deref();
+            control.users = Arc::new(control.users.with_default_password(password));
+        }),
+        // What a smaller backlog does not hold is gone for replicas that come from now on.
+        Effect::Backlog => server.journal.set_backlog_size(config.replication.repl_backlog_size),
+        Effect::Guard => {
+            if config.replication.sentinel_guard_ms == 0 {
+                executor.observe(authority::Evidence::RoleConfirmed);
+            }
+        }
+        Effect::Read
+        | Effect::Restart
+        | Effect::None(_)
+        | Effect::Listeners
+        | Effect::Tls
+        | Effect::Keepalive
+        | Effect::ZeroCopy
+        | Effect::Descriptors
+        | Effect::Directory
+        | Effect::Log
+        | Effect::CrashReports
+        | Effect::Watchdog
+        | Effect::Title
+        | Effect::AofGarbage => {}
+    }
+}
+
+fn rewrite(call: &mut Call<'_, '_>) -> Done {
+    rewrite_file(call, false)
+}
+
+/// Writes the configuration into its file; what has its default only where the file names it already, or `every` directive.
+pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
+    let (server, control) = (call.executor.server, Control::clone(&call.executor.control()));
+    if server.host.process().config_file.is_none() {
+        return Err(error::config::NO_FILE);
+    }
+    server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
+    call.reply_after(move |server| config_file::rewrite(server, &control, every));
+    Ok(())
+}
+
+fn resetstat(call: &mut Call<'_, '_>) -> Done {
+    call.executor.server.reset_stats();
+    call.client.out.ok();
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{CONFIG_FILE, Node};
+
+    #[test]
+    fn what_is_set_is_shown() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        assert_eq!(node.say(a, "CONFIG GET hz"), "*2\r\n$2\r\nhz\r\n$2\r\n10\r\n");
+        assert_eq!(node.say(a, "CONFIG SET hz 20 maxmemory 100mb"), "+OK\r\n");
+        assert_eq!(node.say(a, "CONFIG GET maxmemory"), "*2\r\n$9\r\nmaxmemory\r\n$9\r\n104857600\r\n");
+        assert_eq!(node.say(a, "CONFIG SET hz"), "-ERR wrong number of arguments for 'config|set' command\r\n");
+        assert_eq!(node.say(a, "CONFIG SET hz 10 maxmemory"), "-ERR syntax error\r\n");
+        assert!(node.say(a, "CONFIG SET nope 1").starts_with("-ERR Unknown option or number of arguments"));
+        assert_eq!(node.say(a, "CONFIG GET hz"), "*2\r\n$2\r\nhz\r\n$2\r\n20\r\n");
+    }
+
+    #[test]
+    fn a_change_that_needs_a_restart_is_logged_and_listed() {
+        let mut node = Node::start("threads 1");
+        let a = node.connect();
+        for (change, pending, lines) in [
+            ("hz 20", "", 0),
+            ("threads 4", "threads", 1),
+            ("io-threads 2", "threads,io-threads", 2),
+            ("threads 1", "io-threads", 2),
+        ] {
+            assert_eq!(node.say(a, &format!("CONFIG SET {change}")), "+OK\r\n");
+            assert!(
+                node.say(a, "INFO server").contains(&format!("\r\nconfig_pending_restart:{pending}\r\n")),
+                "{change}"
+            );
+            assert_eq!(node.notes.log.lock().iter().filter(|line| line.contains("after a restart")).count(), lines);
+        }
+    }
+
+    #[test]
+    fn what_cannot_take_effect_is_not_set() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        *node.notes.refuse.lock() = Some("port");
+        assert_eq!(
+            node.say(a, "CONFIG SET hz 20 port 1"),
+            "-ERR CONFIG SET failed (possibly related to argument 'port') - Unable to listen on this port. Check server \
+             logs.\r\n"
+        );
+        assert_eq!(node.say(a, "CONFIG GET hz"), "*2\r\n$2\r\nhz\r\n$2\r\n10\r\n");
+    }
+
+    #[test]
+    fn a_password_shuts_out_who_comes_later() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        assert_eq!(node.say(a, "CONFIG SET requirepass sesame"), "+OK\r\n");
+        assert_eq!(node.say(a, "PING"), "+PONG\r\n", "who was in stays in");
+        let b = node.connect();
+        assert_eq!(node.say(b, "PING"), "-NOAUTH Authentication required.\r\n");
+        assert_eq!(node.say(b, "AUTH sesame"), "+OK\r\n");
+        assert_eq!(node.say(b, "PING"), "+PONG\r\n");
+    }
+
+    #[test]
+    fn the_file_is_written_again() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        assert_eq!(node.say(a, "CONFIG REWRITE"), "-ERR The server is running without a config file\r\n");
+        node.disk.put(CONFIG_FILE, b"hz 10\n");
+        node.say(a, "CONFIG SET hz 30");
+        assert_eq!(node.say(a, "CONFIG REWRITE"), "+OK\r\n");
+        assert!(node.disk.get(CONFIG_FILE).unwrap().starts_with(b"hz 30\n"));
+    }
+
+    #[test]
+    fn an_idle_client_is_closed_when_a_timeout_is_set() {
+        let mut node = Node::start("");
+        let (a, b) = (node.connect(), node.connect());
+        node.say(b, "SUBSCRIBE news");
+        let c = node.connect();
+        node.pass(10_000);
+        node.say(c, "CONFIG SET timeout 5");
+        node.pass(100);
+        assert!(node.is_closing(a));
+        assert!(!node.is_closing(b), "a subscriber may be silent");
+        assert!(!node.is_closing(c));
+    }
+
+    #[test]
+    fn statistics_begin_anew() {
+        let mut node = Node::start("");
+        let a = node.connect();
+        node.say(a, "GET");
+        assert_eq!(node.server.stats.totals().errors, 1);
+        node.say(a, "CONFIG RESETSTAT");
+        assert_eq!(node.server.stats.totals().errors, 0);
+        assert!(node.server.stats.error_codes().is_empty());
+    }
+}

@@ -1,0 +1,131 @@
+//! DURABILITY, and the handshake `REPLCONF durability`.
+
+use std::str::FromStr;
+
+use resp::error::{self, Error};
+use roster::{Greeting, Record};
+
+use super::{Call, ControlBinding, Done, free, global};
+use crate::takeover;
+
+pub(super) const TABLE: &[ControlBinding] = &[
+    global("durability|force", force),
+    free("durability|help", super::help::help),
+    free("durability|status", status),
+    free("durability|witness", witness),
+];
+
+pub(super) fn parse<T: FromStr>(text: &[u8]) -> Result<T, Error> {
+    std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or(error::replication::DURABILITY_MESSAGE)
+}
+
+fn loading() -> Error {
+    error::common::loading(node::control::PRODUCT)
+}
+
+pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
+    let (server, client) = (call.executor.server, call.client.id());
+    let greeting: Greeting = parse(call.args.at(2))?;
+    let answer = server.durability.with(|state, at| {
+        server.enter_shard(state, at);
+        state.greet(at, client, &greeting)
+    });
+    call.client.out.bulk(answer.ok_or_else(loading)?.to_string().as_bytes());
+    Ok(())
+}
+
+fn force(call: &mut Call<'_, '_>) -> Done {
+    let server = call.executor.server;
+    if !server.durability.is_on() {
+        return Err(error::replication::DURABILITY_OFF);
+    }
+    if server.replication.with(|state| state.is_failing_over()) {
+        return Err(error::replication::FAILOVER_RUNNING);
+    }
+    let unix_ms = u64::try_from(server.engine.now().0).unwrap_or(0);
+    server.durability.with(|state, at| {
+        server.enter_shard(state, at);
+        state.member.force(at, unix_ms);
+    });
+    call.executor.observe(authority::Evidence::RoleConfirmed);
+    takeover::apply(call.executor);
+    call.client.out.ok();
+    Ok(())
+}
+
+fn status(call: &mut Call<'_, '_>) -> Done {
+    let server = call.executor.server;
+    let status = server.durability.with(|state, at| state.status(at)).ok_or_else(loading)?;
+    let (out, roster) = (&mut call.client.out, status.roster.as_ref());
+    let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
+    out.map(9);
+    for (name, text) in [
+        ("state", Some(status.standing.name().to_owned())),
+        ("reason", status.reason.map(|reason| reason.text().to_owned())),
+        ("copy", Some(status.copy.to_string())),
+        ("primary", roster.map(|roster| roster.primary.to_string())),
+    ] {
+        out.bulk(name.as_bytes());
+        match text {
+            Some(text) => out.bulk(text.as_bytes()),
+            None => out.null(),
+        }
+    }
+    let (generation, version, timeout) =
+        roster.map_or((0, 0, 0), |it| (it.generation, it.version, it.timeout_ms.into()));
+    for (name, value) in [("generation", generation), ("version", version), ("timeout", timeout)] {
+        out.bulk(name.as_bytes());
+        out.integer(number(value));
+    }
+    out.bulk(b"members");
+    out.array(status.members.len());
+    for (copy, offset) in &status.members {
+        out.map(2);
+        out.bulk(b"copy");
+        out.bulk(copy.to_string().as_bytes());
+        out.bulk(b"offset");
+        match if *copy == status.copy { Some(server.journal.end().0) } else { *offset } {
+            Some(offset) => out.integer(number(offset)),
+            None => out.null(),
+        }
+    }
+    out.bulk(b"witnesses");
+    out.array(status.witnesses.len());
+    for (seat, is_up) in &status.witnesses {
+        out.map(3);
+        for word in ["name", &seat.name, "id", &seat.id.to_string(), "status", if *is_up { "up" } else { "down" }] {
+            out.bulk(word.as_bytes());
+        }
+    }
+    Ok(())
+}
+
+/// A Sentinel shows its record, and is given this server's state and the next request for it.
+fn witness(call: &mut Call<'_, '_>) -> Done {
+    let server = call.executor.server;
+    if server.cluster.is_some() {
+        return Err(error::replication::WITNESS_IN_CLUSTER);
+    }
+    let (name, sentinels, record): (String, u16, Record) =
+        (parse(call.args.at(2))?, parse(call.args.at(3))?, parse(call.args.at(4))?);
+    if !roster::is_name(&name) {
+        return Err(error::replication::DURABILITY_MESSAGE);
+    }
+    let answer = server.durability.with(|state, at| {
+        state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
+        (state.member.standing(at.now).name(), state.member.is_member(), state.member.take_request(&name))
+    });
+    let (state, is_member, request) = answer.unwrap_or(("loading", false, None));
+    if request.is_some() && server.durability.with(|state, _| state.is_saving()) == Some(true) {
+        call.executor.await_files(server.files.thread.request());
+    }
+    let out = &mut call.client.out;
+    out.array(3);
+    out.bulk(state.as_bytes());
+    out.integer(is_member.into());
+    match request {
+        Some(request) => out.bulk(request.to_string().as_bytes()),
+        None => out.null(),
+    }
+    Ok(())
+}

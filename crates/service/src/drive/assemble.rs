@@ -1,0 +1,83 @@
+//! A server is put together: of its configuration, and of what its files say.
+
+use std::sync::Arc;
+
+use acl::Declared;
+use command::registry::{Mode, Registry};
+use config::Config;
+use node::cluster::ClusterNode;
+use node::control::{Control, Role};
+use node::server::Server;
+use node::users;
+use persistence::load::LoadError;
+use platform::Platform;
+
+use super::recover;
+use crate::commands;
+
+/// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
+pub const LINK: usize = 2;
+/// The thread that loads at the start, and then writes snapshots.
+pub const SNAPSHOTS: usize = 3;
+/// The thread that takes the archive's bases.
+pub const ARCHIVE: usize = 4;
+/// The thread for the links of an active-active site, which other servers do not have.
+pub const SITE: usize = 5;
+/// How many there are without it.
+const EXECUTORS: usize = 5;
+
+/// What is known of a server before there is one.
+pub struct Parts {
+    /// As its process has taken it.
+    pub config: Arc<Config>,
+    /// The users that it declares.
+    pub declared: Vec<Declared>,
+    /// Its commands; they say whether it is a Sentinel.
+    pub registry: Registry,
+    /// How many threads serve clients.
+    pub threads: usize,
+    /// Into how many shards the keyspace is divided: a power of two, normally [`shards_for`] the threads.
+    pub shards: usize,
+}
+
+/// One shard for one thread, so that a turn takes one lock; else many for each thread, so that they seldom meet, even in
+/// commands of ten keys. A shard without keys takes about a kilobyte.
+pub fn shards_for(threads: usize) -> usize {
+    if threads == 1 { 1 } else { (threads * 64).next_power_of_two().min(keyspace::ShardMap::MOST) }
+}
+
+/// Puts a server together. It has no data yet. The error is for the log.
+pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
+    let Parts { config, declared, registry, threads, shards } = parts;
+    let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
+    let has_data = registry.mode() == Mode::Server;
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
+    let users = users::at_start(&config, &declared, &registry, &platform)?;
+    let mut control = Control::new(config.clone(), Arc::new(users));
+    (control.loading, control.recovering) = (has_data, has_data);
+    if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
+        let host = String::from_utf8_lossy(&primary.host).into_owned();
+        control.role = Role::Replica { host, port: primary.port, online: false };
+    }
+    control.cluster = member.as_ref().map(ClusterNode::view);
+    let executors = threads + EXECUTORS + usize::from(config.site.name.is_some());
+    let mut server = crate::features::attach(control, shards, &platform, |control| {
+        Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
+    });
+    server.cluster = member;
+    server.files.monitor = monitor;
+    Ok(server)
+}
+
+/// Loads what there is, and lets those go on who wait for data. `executor` is this thread's alone.
+pub fn recover(server: &Server, executor: usize) -> Result<(), LoadError> {
+    let offset = recover::recover(server, commands::table(), executor)?;
+    server.recheck();
+    if let Some(node) = &server.cluster {
+        node.announce_data(offset);
+        server.host.wake_control();
+    }
+    // The link to a primary begins only now.
+    server.replication.wake_link();
+    Ok(())
+}

@@ -1,0 +1,12 @@
+//! What makes a server run, besides its clients: how it is put together, what it does by the clock, how it writes snapshots.
+//! The program and the simulation drive it alike.
+
+pub mod assemble;
+pub mod control;
+pub mod cron;
+pub mod disk;
+pub mod flush;
+mod pause;
+mod recover;
+pub mod restore;
+pub mod snapshot;

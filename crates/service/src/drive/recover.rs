@@ -1,0 +1,79 @@
+//! Loading at startup. Clients connect meanwhile, and get `LOADING` until `Control::loading` is cleared.
+
+use authority::{Evidence, Verdict};
+use engine::background::Sleeper;
+use node::feature::Event;
+use node::import::{Files, Loading};
+use node::run::Executor;
+use node::run::call::ControlTable;
+use node::server::{LogLevel, Server};
+use persistence::load::{LoadError, Reader, Recovery, peek};
+use roster::Standing;
+
+/// Loads what the working directory holds, and opens the data to clients. `executor` is this thread's alone.
+///
+/// Returns the replication offset of the loaded data. Keys that expire afterwards move the journal, but add no data.
+pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Result<u64, LoadError> {
+    let sleeper = Sleeper::new();
+    let mut executor = Executor::with_wake(server, controls, executor, sleeper.clone());
+    let from_aof = peek::has_aof(&*server.disk, &executor.control().config);
+    if let Some(node) = &server.cluster {
+        let former_ports = node.ask(|machine| machine.former_ports().to_vec());
+        server.durability.follow_port_change(&server.control.load().config, &former_ports);
+    }
+    let (recovery, has_whole_aof) = {
+        let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
+        let mut reader = Reader::new(&loading, &mut files);
+        (reader.recover(), reader.found_whole_aof())
+    };
+    let recovery = recovery.inspect_err(|error| {
+        use LoadError::{Base, Corrupt, OpenAof, Truncated};
+        if matches!(error, Base { .. } | Corrupt { .. } | Truncated { .. } | OpenAof { error: None, .. }) {
+            server.durability.withdraw_proof(&server.control.load().config);
+        }
+    })?;
+    if server.features.shadows.is_some()
+        && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)
+    {
+        return Err(LoadError::Unmergeable { db: db.0, key, what });
+    }
+    if executor.op.has_skipped_shadows && server.persistence.aof.is_on() {
+        // The metadata would not describe later writes, should this server become a site again.
+        server.persistence.schedule_rewrite();
+    }
+    let offset = server.journal.end().0;
+    server.notify(Event::Loaded { from_aof });
+    match recovery {
+        Recovery::Clean => {}
+        Recovery::Unverified => server.watched.with(|monitored| monitored.loaded_unverified()),
+        Recovery::Altered => server.watched.with(|monitored| monitored.loaded_altered()),
+    }
+    if let Some(node) = &server.cluster {
+        node.finish_loading_imports();
+        node::cluster_actions::carry_out(&mut executor);
+        node.aside.load(&executor.control(), &server.engine, &*server.disk, &*server.host);
+    }
+    let has_sentinels = server.recall_sentinels(&executor.control());
+    let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
+    server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);
+    server.durability.with(|state, at| server.enter_shard(state, at));
+    server.write_files();
+    let (now, guard_ms) = (server.monotonic_ms(), executor.control().config.replication.sentinel_guard_ms);
+    executor.publish_control(|control| {
+        (control.loading, control.recovering) = (false, false);
+        if server.durability.is_on() && !control.is_replica() {
+            control.authority.observe(now, Evidence::Roster(Standing::TakingOver));
+        }
+        control.authority.observe(now, Evidence::Loaded { guard_ms, has_sentinels });
+    });
+    if executor.control().authority.awaits_confirmation() {
+        let line = if matches!(executor.control().authority.on_writes(), Verdict::Hold(_)) {
+            log_text::start::WAITS_FOR_SENTINELS
+        } else {
+            &log_text::start::guarded(guard_ms)
+        };
+        server.host.log(LogLevel::Notice, line);
+    }
+    executor.lease.release();
+    Ok(offset)
+}

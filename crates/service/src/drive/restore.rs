@@ -1,0 +1,215 @@
+//! Restores one shard of an archive into a server that has no clients and no threads. Nothing expires meanwhile.
+
+mod selection;
+
+use ::archive::format::BaseInfo;
+use ::archive::read::Target;
+use ::cluster::Slot;
+use aof::{Item, Place, Scanner};
+use engine::lease::Taken;
+use keyspace::shadow::{Layer, Note, Shadow};
+use keyspace::{DbIndex, Shard, Space, View};
+use node::import::{Loading, Replay, inherit_origin};
+use node::run::{Executor, OwnTask};
+use node::server::Server;
+use persistence::load::{Loader, Options, Refused};
+use rdb::encode::Form;
+use resp::args::{Args, OwnedArgs};
+
+pub use self::selection::{Dumped, Selection, Ttls};
+use crate::commands;
+
+/// A key that belongs to another shard's data.
+pub struct MovedKey {
+    db: DbIndex,
+    name: Vec<u8>,
+    /// The `RESTORE` that creates it, or on an active-active site the notes that create its shadow.
+    commands: Vec<OwnedArgs>,
+}
+
+/// Holds the server's global lock for as long as it lives.
+pub struct Restore<'s> {
+    executor: Executor<'s>,
+    /// Until the snapshot has ended.
+    loader: Option<Loader>,
+    replay: Replay,
+    scanner: Scanner,
+    /// The commands of a transaction whose `EXEC` has not come yet.
+    transaction: Vec<OwnedArgs>,
+}
+
+impl<'s> Restore<'s> {
+    /// Starts with a server that has just been assembled.
+    pub fn new(server: &'s Server) -> Self {
+        let mut executor = Executor::new(server, commands::table(), 0);
+        let mut attempt = executor.new_attempt(OwnTask::Load);
+        while executor.lease.take_global_lock(&mut attempt) != Taken::Yes {}
+        let loader = Loader::new(&Loading(server), Options { keep_expired: true, ..Options::default() });
+        Restore {
+            executor,
+            loader: Some(loader),
+            replay: Replay::default(),
+            scanner: Scanner::new(0),
+            transaction: Vec::new(),
+        }
+    }
+
+    /// Checks that the snapshot is complete.
+    pub fn end_snapshot(&mut self) -> Result<(), String> {
+        let Some(loader) = self.loader.take() else { return Ok(()) };
+        let summary = loader.finish(&Loading(self.executor.server), &mut self.executor.lease.space(DbIndex(0)));
+        let summary = summary.map_err(|error| error.to_string())?;
+        if let Some(site) = &self.executor.server.features.shadows {
+            site.restore(summary.site_state.as_deref());
+        }
+        inherit_origin(&mut self.executor, summary.writer);
+        Ok(())
+    }
+
+    /// The offset after the last operation that was applied.
+    pub fn offset(&self) -> u64 {
+        self.scanner.good_up_to()
+    }
+
+    /// Makes the saved file record this position, from which a server can continue the archive without a new base.
+    pub fn set_position(&self, position: &::archive::format::Fork) {
+        if let Some(id) = journal::ReplId::parse(position.id.as_bytes()) {
+            let (history, offset) = (journal::History::new(id), journal::ReplOffset(position.offset));
+            self.executor.server.journal.restart(history, offset, Some(self.replay.db()));
+        }
+    }
+
+    /// The number of keys.
+    pub fn keys(&mut self) -> u64 {
+        let count = |shard: &mut Shard| {
+            let visible = shard.present().filter(|(db, _)| Layer::of(*db, shard.databases()) == Layer::Keys);
+            visible.map(|(_, keys)| keys.len() as u64).sum::<u64>()
+        };
+        self.executor.lease.all_shards().map(count).sum()
+    }
+
+    /// Deletes the keys of a slot. Returns them if they are `wanted`.
+    pub fn remove_slot(&mut self, slot: Slot, wanted: bool) -> Result<Vec<MovedKey>, String> {
+        let (mut moved, mut removals) = (Vec::new(), Vec::new());
+        let map = self.executor.server.engine.map;
+        let Some(shard) = self.executor.lease.shard_mut(map.of_slot(slot.number())) else { return Ok(moved) };
+        for (db, keys) in shard.present() {
+            for view in keys.slot_views(slot.number()) {
+                let name = view.key();
+                match Layer::of(db, shard.databases()) {
+                    Layer::Keys => {
+                        removals.push((db, OwnedArgs::from_slices(&[b"DEL", name])));
+                        if wanted {
+                            moved.push(MovedKey { db, name: name.to_vec(), commands: vec![restore_command(&view)?] });
+                        }
+                    }
+                    Layer::Shadows(db) => {
+                        removals.push((db, note_command(&Note::removal(name))));
+                        if wanted {
+                            let commands =
+                                Shadow(view.payload()).notes(name).iter().map(|it| note_command(it)).collect();
+                            moved.push(MovedKey { db, name: name.to_vec(), commands });
+                        }
+                    }
+                    Layer::Indexes => {}
+                }
+            }
+        }
+        for (db, command) in removals {
+            self.select(db.0)?;
+            self.execute(command.as_args())?;
+        }
+        Ok(moved)
+    }
+
+    /// Adds a key, unless it exists: during `MIGRATE` the source's value counts. On an active-active site a key that has a shadow
+    /// exists, even if it is deleted. That is why [`Restore::remove_slot`] returns the shadows after the keys.
+    pub fn add(&mut self, key: &MovedKey) -> Result<(), String> {
+        let has_shadow = |space: Space<'_>| space.shadow(&space.key(&key.name)).is_some();
+        if self.executor.server.features.shadows.is_some() && has_shadow(self.executor.lease.space(key.db)) {
+            return Ok(());
+        }
+        self.select(key.db.0)?;
+        key.commands.iter().try_for_each(|command| match self.replay.execute(&mut self.executor, command.as_args()) {
+            Err(Refused::Failed(error)) if error.starts_with(b"BUSYKEY") => Ok(()),
+            result => result.map_err(|refusal| refused(command.as_args(), refusal)),
+        })
+    }
+
+    /// Writes the data to the server's `dbfilename`.
+    pub fn save(&mut self) -> Result<(), String> {
+        let server = self.executor.server;
+        server.persistence.save_now(&mut self.executor.dataset()).map_err(|error| error.to_string())
+    }
+
+    fn select(&mut self, db: u16) -> Result<(), String> {
+        self.execute(OwnedArgs::from_slices(&[b"SELECT", db.to_string().as_bytes()]).as_args())
+    }
+
+    fn execute(&mut self, args: Args<'_>) -> Result<(), String> {
+        self.replay.execute(&mut self.executor, args).map_err(|refusal| refused(args, refusal))
+    }
+}
+
+impl Drop for Restore<'_> {
+    fn drop(&mut self) {
+        self.executor.lease.release();
+    }
+}
+
+fn dump(view: &View<'_>) -> Result<Vec<u8>, String> {
+    let (form, mut payload) = (Form { version: rdb::Version::REDIS_8_8, compress: true }, Vec::new());
+    rdb::dump::write_for(form, &mut payload, value::extension::Subject::stored(view.key()), view.payload())
+        .map_err(|_| format!("cannot serialize the key {}", view.key().escape_ascii()))?;
+    Ok(payload)
+}
+
+fn restore_command(view: &View<'_>) -> Result<OwnedArgs, String> {
+    let expiry = view.expire().map_or(0, |at| at.0).to_string();
+    Ok(OwnedArgs::from_slices(&[b"RESTORE", view.key(), expiry.as_bytes(), &dump(view)?[..], b"ABSTTL"]))
+}
+
+fn note_command(note: &[u8]) -> OwnedArgs {
+    OwnedArgs::from_slices(&journal::Record::command(note))
+}
+
+fn refused(args: Args<'_>, refusal: Refused) -> String {
+    let (Refused::Unknown(error) | Refused::Failed(error)) = refusal;
+    format!("cannot replay {}: {}", args.get(0).unwrap_or_default().escape_ascii(), error.escape_ascii())
+}
+
+impl Target for Restore<'_> {
+    fn snapshot(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let (server, Some(loader)) = (self.executor.server, &mut self.loader) else { return Ok(()) };
+        let fed = loader.feed(&Loading(server), &mut self.executor.lease.space(DbIndex(0)), bytes);
+        fed.map_err(|error| error.to_string())
+    }
+
+    fn begin_stream(&mut self, info: &BaseInfo, offset: u64) -> Result<(), String> {
+        self.end_snapshot()?;
+        self.scanner = Scanner::new(offset);
+        self.select(info.stream_db)
+    }
+
+    fn stream(&mut self, bytes: &[u8]) -> Result<(), String> {
+        let Restore { executor, replay, scanner, transaction, .. } = self;
+        scanner.feed(bytes);
+        loop {
+            let offset = scanner.good_up_to();
+            let mut execute = |args: Args<'_>| {
+                replay
+                    .execute(executor, args)
+                    .map_err(|refusal| format!("at offset {offset}: {}", refused(args, refusal)))
+            };
+            match scanner.next().map_err(|_| format!("the stream has no valid command at offset {offset}"))? {
+                Some(Item::Command(args, Place::Alone)) => execute(args)?,
+                Some(Item::Command(args, Place::Inside)) => transaction.push(args.to_owned_args()),
+                Some(Item::Command(_, Place::Closes)) => {
+                    transaction.drain(..).try_for_each(|it| execute(it.as_args()))?
+                }
+                Some(Item::Command(_, Place::Opens) | Item::Annotation(_)) => {}
+                None => return Ok(()),
+            }
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! `# Sites`: active-active replication. Only a server with `site-name` has this section.
+
+use site::PeerReport;
+
+use super::Page;
+
+pub(super) fn write(page: &mut Page<'_>) {
+    let Some(report) = site_driver::site(&page.server.features).map(|site| site.report()) else { return };
+    page.field("site_name", report.name);
+    page.field("site_unsettled", report.unsettled);
+    page.field("site_tombstones", report.tombstones);
+    page.field("site_memory", report.memory);
+    page.field("site_full_exchanges", report.full_exchanges);
+    for PeerReport { name, down, lag_ms, pending } in report.peers {
+        let (link, reason) = down.map_or(("up", String::new()), |reason| ("down", format!(",reason={reason}")));
+        page.field(&format!("site_peer_{name}"), format_args!("link={link},lag_ms={lag_ms},pending={pending}{reason}"));
+    }
+}

@@ -1,0 +1,32 @@
+//! One complete server without I/O: the core (crate `node`) with its features, control commands, `INFO` and background work.
+//!
+//! Each module uses only those above it in this table, which `cargo xtask tidy` checks.
+//!
+//! | Module | Responsibility |
+//! |---|---|
+//! | [`features`] | What is attached to the core |
+//! | [`sync_checks`] | What a cluster node checks at both ends of a replication link |
+//! | [`defrag`] | Active defragmentation: when it runs, and for how long |
+//! | [`replica`] | Applies what the primary sends |
+//! | [`takeover`] | Timers and promotions of `durability replicated` |
+//! | [`shutdown`] | The steps of a shutdown |
+//! | [`watchdog`] | Reports stalls |
+//! | [`info`] | `INFO` and the metrics |
+//! | [`commands`](crate::commands) | The control commands |
+//! | [`drive`] | Assembles a server, loads its data, and runs its background work |
+//! | [`testing`] | A server with a fake platform, for tests |
+#![forbid(unsafe_code)]
+
+pub mod commands;
+pub mod defrag;
+pub mod drive;
+pub mod features;
+pub mod info;
+pub mod replica;
+pub mod shutdown;
+pub mod sync_checks;
+pub mod takeover;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+pub mod watchdog;

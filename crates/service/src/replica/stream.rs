@@ -1,0 +1,217 @@
+//! Applies the primary's command stream, and decides what a failed command means (`propagation-error-behavior`).
+//!
+//! ```text
+//!   SET a │ MULTI INCR b INCR c EXEC │ HSET d │ PUBLISH … │ SET e │ SET f
+//!   └───────────────── one run ────────────┘   alone      └─ one run ─┘
+//! ```
+//!
+//! A *run* of plain data commands takes its shards once, prefetches its keys, and has one journal append and one commit. Operations are
+//! applied alone where a run could be noticed or would get in the way: while clients are blocked on keys of its shards, which must be
+//! served after each operation, and while its shards are contended.
+
+use ::cluster::Slot;
+use command::registry::RowId;
+use config::directives::replication::PropagationErrorBehavior as Behavior;
+use engine::lease::Taken;
+use journal::{History, Journal};
+use node::cluster::route;
+use node::control::{Control, Pause, PauseReason};
+use node::import::{self, Event, Refused, Renamed, Resolved, Source};
+use node::replication::gate;
+use node::run::Executor;
+use node::run::busy::Nobody;
+use node::server::LogLevel;
+use platform::process::Crash;
+use platform::replication_id;
+use replication::follower::LinkError;
+use replication::stream::Batch;
+use resp::args::Args;
+use smallvec::SmallVec;
+use stats::add;
+
+use super::Applier;
+
+/// After a run could not be used, this many operations are applied alone.
+const UNITS_ALONE: usize = 256;
+
+impl Applier<'_> {
+    /// Returns whether the primary asks for an acknowledgement.
+    pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
+        let mut asks = false;
+        while batch.size() > 0 {
+            let (resolved, operations) = match self.lock_run(batch) {
+                Some(run) => run,
+                None => (self.lock_first(batch)?, 1),
+            };
+            if !self.apply_locked(batch, &resolved, operations)? {
+                break;
+            }
+            asks |=
+                operations == 1 && resolved.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
+            drop(resolved);
+            batch.take(operations);
+        }
+        Ok(asks)
+    }
+
+    /// Locks the run at the start of the batch, if there is one, and returns it with its number of operations.
+    fn lock_run<'b>(&mut self, batch: &'b Batch) -> Option<(Resolved<'b>, usize)> {
+        if self.operations_alone > 0 || batch.operations().len() < 2 {
+            self.operations_alone = self.operations_alone.saturating_sub(1);
+            return None;
+        }
+        let mut run = Resolved::with_capacity(Source::Primary, batch.operations().len());
+        let operations = batch.operations().take_while(|operation| run.join(self.server, operation.commands())).count();
+        if operations < 2 {
+            return None;
+        }
+        match run.lock(&mut self.executor, &mut self.client) {
+            Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
+                self.client.attempt.reset();
+                run.prefetch(&mut self.executor, &self.client, &mut self.hashes);
+                return Some((run, operations));
+            }
+            Taken::Parked => self.sleep(),
+            Taken::Yes | Taken::Again => {}
+        }
+        self.operations_alone = UNITS_ALONE;
+        None
+    }
+
+    /// Locks the first operation of the batch.
+    fn lock_first<'b>(&mut self, batch: &'b Batch) -> Result<Resolved<'b>, LinkError> {
+        let commands = batch.operations().take(1).flat_map(|operation| operation.commands());
+        let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), commands);
+        if let Some(why) = obstacle(self.executor.present(), &resolved, &self.server.journal) {
+            add(&self.executor.counters.unexpected_errors, 1);
+            return Err(LinkError::Refused(why));
+        }
+        self.wait_for(|executor, client| resolved.lock(executor, client));
+        Ok(resolved)
+    }
+
+    /// Applies and journals the first `operations` of the batch. Returns false if clients are paused.
+    fn apply_locked(&mut self, batch: &Batch, resolved: &Resolved<'_>, operations: usize) -> Result<bool, LinkError> {
+        let server = self.server;
+        self.check_current()?;
+        let control = self.executor.control();
+        if control.pauses[PauseReason::Client as usize].what != Pause::None {
+            self.executor.lease.release();
+            return Ok(false);
+        }
+        let (mut refusal, mut size, mut next) = (None, 0, 0);
+        let mut ends = SmallVec::<[_; 32]>::new();
+        resolved.begin(&mut self.executor);
+        for operation in batch.operations().take(operations) {
+            let (commands, mut slot) = (next..next + operation.commands().len(), None);
+            (next, size) = (commands.end, size + operation.size());
+            resolved.run_part(
+                commands,
+                &mut self.executor,
+                &mut self.client,
+                &mut Nobody,
+                |executor, event| match event {
+                    Event::Ran(id, args) if control.config.cluster.slot_stats_enabled => {
+                        charge(executor, id, &args, &mut slot)
+                    }
+                    Event::Ran(..) => {}
+                    Event::Refused(args, refused) => {
+                        let why = note_failure(executor, &control, args.at(0), &refused);
+                        refusal = refusal.take().or(why);
+                    }
+                },
+            );
+            ends.push((size, Some(self.client.db)));
+            if refusal.is_some() {
+                break;
+            }
+        }
+        let (_, end) = server.journal.append_verbatim(&batch.bytes(ends.len()), &ends);
+        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
+        let is_keepalive = resolved.commands().all(|args| changes_no_data(&args));
+        let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
+        server.replication.set_keepalive_bytes(keepalive);
+        resolved.commit(&mut self.executor, &mut self.client);
+        if is_keepalive && let Some(roster) = resolved.commands().find_map(|args| gate::announced(&args)) {
+            server.durability.with(|state, at| state.member.announced(at, &roster));
+        }
+        if self.executor.lease.global().is_some() || refusal.is_some() {
+            self.executor.lease.release();
+        }
+        if let Some(why) = refusal {
+            // The data have diverged from the primary's history, so no server may continue from here.
+            self.lock_globally()?;
+            server.journal.set_history(History::new(replication_id(&*server.host)));
+            server.disconnect_replicas();
+            self.executor.lease.release();
+            return Err(LinkError::Refused(why));
+        }
+        Ok(true)
+    }
+}
+
+fn is(args: &Args<'_>, at: usize, word: &[u8]) -> bool {
+    args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word))
+}
+
+fn changes_no_data(args: &Args<'_>) -> bool {
+    [&b"ping"[..], b"replconf", b"select", b"publish"].iter().any(|name| is(args, 0, name))
+}
+
+/// Why the link ends before this operation, while the data are still the primary's.
+fn obstacle(control: &Control, resolved: &Resolved<'_>, journal: &Journal) -> Option<String> {
+    // The commands after a failed SELECT would go to the wrong database.
+    let mut selected = resolved.commands().filter(|args| is(args, 0, b"select")).filter_map(|args| args.get(1));
+    if let Some(db) = selected.find(|db| import::database(control, db).is_none()) {
+        return Some(log_text::replica::no_database(&db.escape_ascii().to_string()));
+    }
+    if control.config.replication.propagation_error_behavior != Behavior::Stop {
+        return None;
+    }
+    let record =
+        resolved.bad_record().map(|bad| log_text::replica::stops_before_record(&bad.to_string(), journal.end().0));
+    record.or_else(|| Some(log_text::replica::stops_before(&resolved.unknown()?.at(0).escape_ascii().to_string())))
+}
+
+/// Adds a command to the statistics of its slot. `EXEC` counts for the slot of its transaction.
+fn charge(executor: &mut Executor<'_>, id: RowId, args: &Args<'_>, slot: &mut Option<Slot>) {
+    let Some(node) = &executor.server.cluster else { return };
+    let row = executor.server.registry.row(id);
+    let is_exec = row.name() == "exec";
+    if !is_exec {
+        *slot = route::slot_of(row, args).ok().flatten().and_then(Slot::new).or(*slot);
+    }
+    if let Some(slot) = slot.filter(|_| is_exec || row.has_keys()) {
+        node.stats.request(slot, args, is_exec);
+        node.stats.of(slot).add_time(executor.take_ran().unwrap_or(0));
+    }
+}
+
+/// Records a command that has had no effect. Returns why that ends the link, if it does. A writable replica may differ anyway.
+fn note_failure(executor: &Executor<'_>, control: &Control, name: &[u8], refused: &Refused) -> Option<String> {
+    let (server, config) = (executor.server, &control.config.replication);
+    let name = name.escape_ascii().to_string().to_lowercase();
+    let reply = match refused {
+        // Only a record makes a PING fail.
+        Refused::Unknown(error) if name == "ping" => {
+            format!("-{} at offset {}", String::from_utf8_lossy(error), server.journal.end().0)
+        }
+        Refused::Unknown(_) => "unknown command".to_owned(),
+        Refused::Failed(error) => format!("-{}", String::from_utf8_lossy(error)),
+    };
+    add(&executor.counters.unexpected_errors, 1);
+    server.durability.with(|state, at| state.diverge(at));
+    match config.propagation_error_behavior {
+        Behavior::Stop if config.replica_read_only => return Some(log_text::replica::stops_behind(&name, &reply)),
+        Behavior::Panic | Behavior::PanicOnReplicas if config.replica_read_only => {
+            server.host.log(LogLevel::Warning, &log_text::replica::command_failed(&name, &reply));
+            server.host.log(LogLevel::Warning, &log_text::replica::panicked(&name));
+            server.host.crash(Crash::Assertion);
+        }
+        _ => {}
+    }
+    if server.replication.with(|state| state.command_missed(&name)) {
+        server.host.log(LogLevel::Warning, &log_text::replica::command_failed(&name, &reply));
+    }
+    None
+}

@@ -1,0 +1,75 @@
+//! The checks that a cluster node makes at both ends of a replication link, before any data is replaced.
+//!
+//! The rules are in the `cluster` crate (`upstream.rs`, `recovery.rs`); this file feeds them from the handshake.
+
+use ::cluster::{Event, View, ViewNode};
+use authority::dataset::Dataset;
+use authority::{Reason, compare};
+use node::cluster_actions::standing;
+use node::server::Server;
+use replication::Announced;
+use resp::error::{self, Error};
+use session::ClientInfo;
+
+/// What a replica asks its primary before PSYNC. An ACL may forbid either.
+pub const PROBES: [&[&str]; 2] = [&["CLUSTER", "MYID"], &["INFO", "server", "persistence", "replication", "keyspace"]];
+
+/// Checks the replies to [`PROBES`]. The error is for the log. Of a primary that `leads` under a roster only the ID is checked.
+///
+/// `+FULLRESYNC` has the offset too, but may come seconds later, and meanwhile an empty primary accepts writes.
+pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool) -> Result<(), String> {
+    let (Some(node), [id, info]) = (&server.cluster, replies) else { return Ok(()) };
+    let verdict = node.with(|machine, out| machine.verify_primary(node.now(), id.as_deref(), out));
+    server.host.wake_control();
+    verdict?;
+    let info = info.as_deref().unwrap_or_default();
+    let primary = Dataset::parse(info);
+    let has_line = |start: &[u8]| info.split(|byte| *byte == b'\n').any(|line| line.starts_with(start));
+    if leads || !has_line(b"role:master") || !has_line(b"master_repl_offset:") {
+        return Ok(());
+    }
+    // With the uptime, an outdated replica may replace a primary that has just started.
+    check_offset(server, compare::position(primary.end, primary.keys > 0), primary.comparable_uptime_ms())
+}
+
+/// Checks the offset that `+FULLRESYNC` announces, where 0 does not mean that there are no keys. The error is for the log.
+pub fn verify_full_sync(server: &Server, offset: u64) -> Result<(), String> {
+    check_offset(server, compare::position(offset, true), None)
+}
+
+/// Checks whether a primary at this offset may replace the data.
+fn check_offset(server: &Server, offset: u64, uptime_ms: Option<i64>) -> Result<(), String> {
+    let Some(node) = &server.cluster else { return Ok(()) };
+    let (now, standing) = (node.now(), standing(server));
+    let verdict = node.with(|machine, out| {
+        machine.handle(now, Event::Replication(standing), out);
+        machine.verify_full_sync(now, offset, uptime_ms, out)
+    });
+    server.host.wake_control();
+    verdict
+}
+
+/// Checks whether this node may send its data to a replica. Redis and Valkey replicas retry after these errors and keep theirs.
+pub fn may_serve_replica(server: &Server, info: &ClientInfo, announced: &Announced) -> Result<(), Error> {
+    let Some(node) = &server.cluster else { return Ok(()) };
+    let view = node.view();
+    if server.control.load().authority.applies(Reason::ClusterRecovering) {
+        return Err(error::cluster::SYNC_WHILE_RECOVERING);
+    }
+    // A replica that verifies whom it has reached may know of a new primary before this node does.
+    if !announced.verifies_primary && belongs_elsewhere(&view, info, announced) {
+        return Err(error::cluster::SYNC_OF_OTHER_SHARD);
+    }
+    Ok(())
+}
+
+/// Whether a replica belongs to another cluster or shard, and has reached this node at its primary's old address.
+fn belongs_elsewhere(view: &View, info: &ClientInfo, announced: &Announced) -> bool {
+    let ip = info.addr.map(|addr| addr.ip().to_canonical().to_string()).unwrap_or_default();
+    let is_caller = |node: &&ViewNode| match announced.node_id {
+        Some(id) => *node.id.as_bytes() == id,
+        None => announced.port != 0 && node.ip == ip.as_bytes() && [node.port, node.tls_port].contains(&announced.port),
+    };
+    let caller = view.nodes().iter().find(is_caller);
+    announced.is_unknown_node || caller.is_some_and(|node| !node.is_primary && node.shard != view.me().shard)
+}

@@ -1,0 +1,177 @@
+//! The control thread's part in `durability replicated`: timers, heartbeats, the standing, and promotions that the witnesses have
+//! agreed to.
+
+use std::sync::atomic::Ordering;
+
+use authority::{Evidence, Verdict};
+use command::registry::RowId;
+use config::directives::replication::Durability;
+use engine::lease::{Attempt, Taken};
+use node::cluster_actions::carry_out;
+use node::control::Role;
+use node::persistence::config_file;
+use node::replication::gate;
+use node::replication::role::change_role;
+use node::run::{Executor, OwnTask, hooks};
+use node::server::{LogLevel, Server};
+use resp::error::{self, Error};
+use roster::{Promotion, Reason, Standing};
+use session::{Flag, Message};
+
+/// A command wants this server to be the primary. Returns false if the role is to change later, when the witnesses have agreed.
+pub(crate) fn request(server: &Server, is_planned: bool) -> Result<bool, Error> {
+    match server.durability.with(|state, at| state.member.take_over(at, is_planned)) {
+        None | Some(Promotion::Now) => Ok(true),
+        Some(Promotion::Pending) => {
+            server.host.log(LogLevel::Notice, "Durability: asking the witnesses to make this server the primary");
+            Ok(false)
+        }
+        Some(Promotion::Refused(reason)) => Err(error::replication::cannot_take_over(reason.text())),
+    }
+}
+
+/// The periodic work.
+pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
+    let (server, control) = (executor.server, executor.control());
+    let (aof, is_on) = (&server.persistence.aof, server.durability.is_on());
+    let is_settled = !control.loading && server.cluster.as_ref().is_none_or(|node| !node.data_arrived());
+    let may_found = is_settled && control.authority.on_writes() == Verdict::Open;
+    let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
+    let is_sound = works && aof.trouble(&control.config).is_none();
+    if is_on && !control.is_replica() {
+        excuse_unserved_replicas(server);
+    }
+    server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
+    if is_on {
+        let is_overdue = server.durability.with(|state, at| state.member.is_overdue(at.now)) == Some(true);
+        if is_overdue && server.clients.held() > 0 {
+            server.host.log(LogLevel::Warning, "Durability: closing the connections that wait for a commit");
+            gate::abandon_replies(server);
+        }
+        // A decision of the witnesses can commit what CLUSTER SETSLOT waits for.
+        server.clients.acknowledged();
+    }
+    work(executor, attempt);
+}
+
+/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's disk.
+fn excuse_unserved_replicas(server: &Server) {
+    let (aof, written) = (&server.persistence.aof, server.journal.written.get());
+    let waits_for_aof = aof.is_on() && !aof.has_failed() && written < server.journal.end();
+    let waits_for_state_file = server.durability.with(|state, _| state.is_saving()) == Some(true);
+    for replica in server.replication.replicas() {
+        if !replica.take_served() || waits_for_state_file || waits_for_aof && replica.acked() >= written.0 {
+            server.durability.with(|state, _| state.excuse(replica.id()));
+        }
+        // An idle thread has to show that it is not busy.
+        server.clients.mailboxes[replica.info().thread].post(Message::Progress);
+    }
+}
+
+/// Does what is due.
+pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
+    let server = executor.server;
+    let is_standalone = server.cluster.is_none();
+    let Some((has_won, standing, summons)) = server.durability.with(|state, at| {
+        let summons = is_standalone && (state.member.take_summons(at.now) | state.take_poll(at.now));
+        (state.member.has_won(), state.standing(at.now), summons)
+    }) else {
+        return attempt.reset();
+    };
+    if summons {
+        summon_sentinels(executor);
+    }
+    let has_changed = has_won || executor.is_news(Evidence::Roster(standing));
+    if !has_changed && !gate::wants_heartbeat(executor) {
+        return attempt.reset();
+    }
+    if !has_changed && !attempt.is_queued() && !server.engine.gate.global_lock_wanted() {
+        let mut in_passing = executor.new_attempt(OwnTask::InPassing);
+        if executor.lease.enter(&mut in_passing) == Taken::Yes {
+            gate::heartbeat(executor);
+            return executor.lease.release();
+        }
+    }
+    if executor.lease.take_global_lock(attempt) == Taken::Yes {
+        apply(executor);
+        executor.lease.release();
+        attempt.reset();
+    }
+}
+
+/// Asks the Sentinels to call with `DURABILITY WITNESS`.
+pub(crate) fn summon_sentinels(executor: &Executor<'_>) {
+    hooks::publish(executor.server, executor.counters, authority::hello::HELLO_CHANNEL, authority::hello::SUMMONS, 0);
+}
+
+/// Brings the role and the authority in line with the roster. The executor holds the global lock.
+pub(crate) fn apply(executor: &mut Executor<'_>) {
+    if executor.server.durability.with(|state, _| state.member.has_won()) == Some(true) {
+        promote(executor);
+    }
+    gate::update(executor);
+}
+
+fn promote(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    if let Some(node) = &server.cluster {
+        // An action that is still queued may make this node the replica of another winner.
+        carry_out(executor);
+        if server.durability.with(|state, _| state.member.has_won()) == Some(true) {
+            node.with(|machine, out| machine.promote(node.now(), out));
+            carry_out(executor);
+        }
+        return;
+    }
+    change_role(executor, Role::Primary);
+    server.host.log(LogLevel::Notice, &log_text::replica::promoted("the durability roster"));
+    if server.durability.with(|state, _| std::mem::take(&mut state.rewrites_config)) == Some(true) {
+        // The failure is logged.
+        server.files.submit(|server| _ = config_file::rewrite(server, &server.control.load(), false));
+    }
+    // A primary that hands over has been waiting in PSYNC FAILOVER.
+    let psync = server.registry.by_fullname(b"psync");
+    for info in server.clients.connected.all() {
+        if info.is(Flag::Blocked) && psync == Some(RowId(info.last_command.load(Ordering::Relaxed) as u16)) {
+            server.unblock(&info, Some(error::client::UNBLOCKED_ROLE_CHANGE));
+        }
+    }
+}
+
+/// Whether `CONFIG SET` may make this change.
+pub(crate) fn check_config(server: &Server, old: &config::Config, new: &config::Config) -> Result<(), Error> {
+    let turns_off =
+        old.replication.durability == Durability::Replicated && new.replication.durability == Durability::Async;
+    let refusal = server.durability.with(|state, at| match &state.member {
+        _ if !turns_off => None,
+        member if !member.may_turn_off() => Some(error::replication::DURABILITY_STAYS),
+        member if member.leads() && !member.has_witness_majority(at.now) => {
+            Some(error::replication::cannot_commit(Reason::NoMajority.text()))
+        }
+        _ => None,
+    });
+    refusal.flatten().map_or(Ok(()), Err)
+}
+
+/// `CONFIG SET` is about to publish this configuration. The executor holds the global lock.
+pub(crate) fn configure(executor: &mut Executor<'_>, config: &config::Config) {
+    let (server, control) = (executor.server, executor.control());
+    let was_on = server.durability.is_on();
+    server.durability.configure(config, || {
+        if control.authority.awaits_commits() {
+            gate::abandon_replies(server);
+        }
+    });
+    let has_entered = !was_on && server.durability.is_on();
+    if has_entered && server.cluster.is_none() {
+        summon_sentinels(executor);
+    }
+    let is_online = matches!(control.role, Role::Replica { online: true, .. });
+    if is_online && (has_entered || server.durability.with(|state, _| state.needs_full_sync()) == Some(true)) {
+        // The next link begins with the handshake.
+        server.replication.close_link();
+    }
+    if has_entered && !control.is_replica() {
+        executor.observe(Evidence::Roster(Standing::TakingOver));
+    }
+}

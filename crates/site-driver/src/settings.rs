@@ -1,0 +1,54 @@
+//! Keeps an active-active [`Site`] in step with the control value.
+
+use std::sync::Arc;
+
+use cluster::View;
+use config::{Config, Endpoint};
+use node::control::Control;
+use site::{Address, BySlot, Layout, Role, Settings, Site};
+
+/// `control` is about to replace `before`, under the global lock.
+pub(crate) fn follow(site: &Site, before: Option<&Control>, control: &Control) {
+    if before.is_none_or(|before| before.config.site != control.config.site) {
+        site.configure(settings(&control.config));
+    }
+    let leads = |control: &Control| !control.is_replica() && !control.loading;
+    let state = |control: &Control| (leads(control), control.cluster.as_ref().map(Arc::as_ptr));
+    if before.map(state) != Some(state(control)) {
+        let layout = |view: &View| layout(view, control.config.tls.replication);
+        site.set_layout(leads(control).then(|| control.cluster.as_deref().map_or_else(Layout::standalone, layout)));
+    }
+}
+
+fn address(host: &[u8], port: u16) -> Address {
+    Address { host: String::from_utf8_lossy(host).into_owned(), port }
+}
+
+fn settings(Config { site, .. }: &Config) -> Settings {
+    let addresses = |all: &[Endpoint]| all.iter().map(|it| address(&it.host, it.port)).collect();
+    Settings {
+        peers: site.peers.iter().map(|peer| (peer.name.clone(), addresses(&peer.addresses))).collect(),
+        login: site.auth.iter().flat_map(|password| site.user.iter().chain([password])).cloned().collect(),
+        settle_ms: u64::from(site.settle_time) * 1000,
+    }
+}
+
+fn layout(view: &View, tls: bool) -> Layout {
+    let mine = view.ranges().into_iter().filter(|(_, _, owner)| Some(*owner) == view.my_primary());
+    let mut roles = BySlot::of_ranges(mine.map(|(first, last, _)| (first, last, Role::Stable)), Role::Elsewhere);
+    let mut open: Vec<_> = view.open_slots().map(|(slot, ..)| (slot, slot, true)).collect();
+    open.sort_unstable();
+    roles = roles.zip(&BySlot::of_ranges(open, false), |role, is_open| match role {
+        _ if !is_open => role,
+        Role::Stable => Role::Migrating,
+        _ => Role::Importing,
+    });
+    // The keys of an atomic import are hidden until it has ended.
+    for job in view.jobs().iter().filter(|job| job.import.is_some()) {
+        let hidden = BySlot::of_ranges(job.slots.ranges().into_iter().map(|(first, last)| (first, last, true)), false);
+        roles = roles.zip(&hidden, |role, is_hidden| if is_hidden { Role::Elsewhere } else { role });
+    }
+    let primaries = view.nodes().iter().filter(|node| node.is_primary && node.has_address());
+    let primaries = primaries.map(|node| address(view.endpoint(node, false), node.port_for(tls)));
+    Layout { roles, primaries: primaries.filter(|it| !matches!(&*it.host, "" | "?")).collect() }
+}
