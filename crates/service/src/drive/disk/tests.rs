@@ -144,9 +144,9 @@ fn replies_on_a_new_slot_wait_for_nodes_conf() {
     node.say(admin, "CLUSTER ADDSLOTS 15495");
     for _ in 0..50 {
         node.pass(100);
+        let mut bus = Bus::new(BusHandle::new(node.server).unwrap());
         bus.note_time();
-        Bus::new(BusHandle::new(node.server).unwrap())
-            .turn(BusLocks::new(&mut cron.executor, &mut cron.cluster_attempt), &mut Packets::default());
+        bus.turn(BusLocks::new(&mut cron.executor, &mut cron.cluster_attempt), &mut Packets::default());
     }
     let id = node.say(admin, "CLUSTER MYID").lines().nth(1).unwrap().to_owned();
     node.stall_files(true);
@@ -191,7 +191,7 @@ fn the_bus_goes_on_with_the_old_epoch_until_nodes_conf_has_the_new_one() {
         node.say(admin, &format!("CLUSTER MEET 127.0.0.1 700{token}"));
         for step in 0..6 {
             node.pass(100);
-            note_time(server);
+            bus.note_time();
             if step == 3 {
                 bus.connected(token);
             }
