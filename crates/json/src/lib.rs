@@ -18,6 +18,7 @@ mod model;
 mod parse;
 mod path;
 mod print;
+pub mod read;
 mod store;
 mod table;
 

@@ -122,6 +122,23 @@ fn plain_differing_bits(a: &[u64], b: &[u64]) -> u32 {
     a.iter().zip(b).map(|(a, b)| (a ^ b).count_ones()).sum()
 }
 
+/// Runs `work` compiled for AVX2, if the processor has it. Only code that is inlined into `work` is affected.
+#[inline]
+pub fn vectorized<R>(work: impl FnOnce() -> R) -> R {
+    #[cfg(target_arch = "x86_64")]
+    {
+        #[target_feature(enable = "avx2")]
+        fn wide<R>(work: impl FnOnce() -> R) -> R {
+            work()
+        }
+        if is_x86_feature_detected!("avx2") {
+            // SAFETY: The processor has it.
+            return unsafe { wide(work) };
+        }
+    }
+    work()
+}
+
 /// Asks for memory that will be read soon.
 #[inline]
 pub fn prefetch<T>(place: &[T]) {

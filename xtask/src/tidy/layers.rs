@@ -47,7 +47,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// The crates that each add data types and their commands.
-pub const FAMILIES: &[&str] = &["json", "sketches", "timeseries"];
+pub const FAMILIES: &[&str] = &["json", "search-index", "search-engine", "sketches", "timeseries"];
 
 /// Edges that the order allows and the design does not.
 const STRANGERS: &[&[&str]] = &[&["replication", "cluster", "sentinel"], &["node", "runtime"], &["node", "proxy"]];

@@ -1,0 +1,86 @@
+//! The ways in which a query names terms or tags.
+
+use memchr::memmem;
+
+#[derive(Debug)]
+pub enum Pattern {
+    Exact(Vec<u8>),
+    Stemmed {
+        word: Vec<u8>,
+        stem: Vec<u8>,
+    },
+    Prefix(Vec<u8>),
+    Suffix(Vec<u8>),
+    Infix(Vec<u8>),
+    /// With `*`, `?` and backslash escapes.
+    Wildcard(Vec<u8>),
+    /// Within a Levenshtein distance of 1 to 3.
+    Fuzzy(Vec<u8>, usize),
+}
+
+impl Pattern {
+    /// What every match starts with.
+    pub fn prefix(&self) -> &[u8] {
+        match self {
+            Pattern::Prefix(text) => text,
+            Pattern::Wildcard(text) => text.split(|byte| b"*?\\".contains(byte)).next().unwrap_or_default(),
+            _ => &[],
+        }
+    }
+
+    /// An upper bound on the work of [`Pattern::matches`], in the units of a budget.
+    pub fn cost(&self, term: &[u8]) -> usize {
+        match self {
+            Pattern::Wildcard(text) => 2 + text.len() * term.len() / 16,
+            Pattern::Fuzzy(_, distance) => (2 + term.len() / 8) << distance,
+            _ => 2 + term.len() / 16,
+        }
+    }
+
+    /// The other forms of a stemmed word are looked up instead.
+    pub fn matches(&self, term: &[u8]) -> bool {
+        match self {
+            Pattern::Exact(word) | Pattern::Stemmed { word, .. } => term == word,
+            Pattern::Prefix(text) => term.starts_with(text),
+            Pattern::Suffix(text) => term.ends_with(text),
+            Pattern::Infix(text) => memmem::find(term, text).is_some(),
+            Pattern::Wildcard(text) => matches_wildcard(text, term),
+            Pattern::Fuzzy(word, distance) => is_within_edits(word, term, *distance),
+        }
+    }
+}
+
+/// The first UTF-8 character, and the rest.
+fn split_char(text: &[u8]) -> (&[u8], &[u8]) {
+    text.split_at(text.first().map_or(0, |byte| (byte.leading_ones() as usize).clamp(1, text.len())))
+}
+
+fn matches_wildcard(mut pattern: &[u8], mut text: &[u8]) -> bool {
+    let mut last_star = None;
+    while let Some(next) = text.first() {
+        (pattern, text) = match (pattern, last_star) {
+            ([b'*', rest @ ..], _) => *last_star.insert((rest, text)),
+            ([b'?', rest @ ..], _) => (rest, split_char(text).1),
+            ([b'\\', byte, rest @ ..], _) if byte == next => (rest, &text[1..]),
+            ([byte, rest @ ..], _) if byte == next && *byte != b'\\' => (rest, &text[1..]),
+            (_, Some((rest, tried))) => *last_star.insert((rest, split_char(tried).1)),
+            (_, None) => return false,
+        };
+    }
+    pattern.iter().all(|byte| *byte == b'*')
+}
+
+/// Tries each edit at the first difference: at most 27 paths, of which most end at once.
+fn is_within_edits(mut a: &[u8], mut b: &[u8], edits: usize) -> bool {
+    if edits == 0 {
+        return a == b;
+    }
+    while !a.is_empty() || !b.is_empty() {
+        let ((a_first, a_rest), (b_first, b_rest)) = (split_char(a), split_char(b));
+        if a_first != b_first {
+            return [(a_rest, b_rest), (a_rest, b), (a, b_rest)].iter().any(|(a, b)| is_within_edits(a, b, edits - 1));
+        }
+        (a, b) = (a_rest, b_rest);
+    }
+    true
+}

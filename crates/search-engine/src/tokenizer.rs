@@ -1,0 +1,75 @@
+//! Splits text into terms. ASCII punctuation other than `_` and white space separate terms, unless a backslash precedes them.
+
+#[inline]
+pub fn is_word_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
+}
+
+/// Appends the word at the start of `text` without its escapes, and returns the bytes consumed.
+#[inline]
+pub fn read_word(text: &[u8], word: &mut Vec<u8>) -> usize {
+    let mut at = 0;
+    loop {
+        let plain = text[at..].iter().take_while(|byte| is_word_byte(**byte)).count();
+        word.extend_from_slice(&text[at..at + plain]);
+        at += plain;
+        let [b'\\', escaped, ..] = text[at..] else { return at };
+        word.push(escaped);
+        at += 2;
+    }
+}
+
+/// Visits each term in lower case.
+pub fn for_each_term(mut text: &[u8], mut visit: impl FnMut(&[u8])) {
+    let mut word = Vec::with_capacity(32);
+    while !text.is_empty() {
+        text = &text[read_word(text, &mut word).max(1)..];
+        if !word.is_empty() {
+            word = fold_case(word);
+            visit(&word);
+            word.clear();
+        }
+    }
+}
+
+/// Lower case, character by character, so that a prefix folds as it does within the word. Invalid UTF-8 is folded as ASCII.
+#[inline]
+pub fn fold_case(mut text: Vec<u8>) -> Vec<u8> {
+    if !text.is_ascii()
+        && let Ok(text) = str::from_utf8(&text)
+    {
+        let letters = text.chars().flat_map(char::to_lowercase);
+        return letters.map(|letter| if letter == 'ς' { 'σ' } else { letter }).collect::<String>().into_bytes();
+    }
+    text.make_ascii_lowercase();
+    text
+}
+
+/// The length of the text before the first unescaped `quote`.
+pub fn quoted_len(text: &[u8], quote: u8) -> Option<usize> {
+    let mut at = 0;
+    while *text.get(at)? != quote {
+        at += if text[at] == b'\\' { 2 } else { 1 };
+    }
+    Some(at)
+}
+
+/// Removes the backslashes before punctuation and white space.
+pub fn unescape(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    while let Some(byte) = text.split_off_first() {
+        let is_escape = *byte == b'\\' && text.first().is_some_and(|next| !is_word_byte(*next));
+        plain.extend(if is_escape { text.split_off_first() } else { Some(byte) });
+    }
+    plain
+}
+
+#[rustfmt::skip]
+pub fn is_default_stop_word(term: &[u8]) -> bool {
+    matches!(
+        term,
+        b"a" | b"an" | b"and" | b"are" | b"as" | b"at" | b"be" | b"but" | b"by" | b"for" | b"if" | b"in" | b"into" | b"is"
+            | b"it" | b"no" | b"not" | b"of" | b"on" | b"or" | b"such" | b"that" | b"the" | b"their" | b"then" | b"there"
+            | b"these" | b"they" | b"this" | b"to" | b"was" | b"will" | b"with"
+    )
+}

@@ -1,0 +1,6 @@
+//! Tests of the library through its public interface, with a map in place of the keyspace.
+
+mod limits;
+mod queries;
+mod scan;
+mod store;

@@ -1,0 +1,183 @@
+//! Random queries on every version of a randomly changed index give what a scan of that version's documents gives.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use structures::random::Random;
+
+use crate::store::{Store, hash};
+
+const SCHEMA: &str = "SCHEMA a TEXT b TEXT NOSTEM t TAG INDEXMISSING n NUMERIC g GEO id NUMERIC \
+    v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2";
+/// With their stems.
+const WORDS: [(&str, &str); 7] = [
+    ("fox", "fox"),
+    ("foxes", "fox"),
+    ("run", "run"),
+    ("running", "run"),
+    ("runs", "run"),
+    ("red", "red"),
+    ("box", "box"),
+];
+const KEYS: usize = 400;
+const NOW_MS: i64 = 100;
+
+/// The fields that have not expired.
+type Fields = BTreeMap<&'static str, String>;
+type Test = Box<dyn Fn(&Fields) -> bool>;
+
+fn word(random: &mut Random) -> &'static str {
+    WORDS[random.below(WORDS.len())].0
+}
+
+fn stem(word: &str) -> &'static str {
+    WORDS.iter().find(|entry| entry.0 == word).unwrap().1
+}
+
+/// From the vector `00`.
+fn distance(vector: &str) -> usize {
+    vector.bytes().map(|byte| usize::from(byte - b'0').pow(2)).sum()
+}
+
+fn write(random: &mut Random, store: &mut Store, model: &mut BTreeMap<usize, Fields>, removal_percent: usize) {
+    let key = random.below(KEYS);
+    let old = model.remove(&key).unwrap_or_default();
+    if random.below(100) < removal_percent {
+        return store.remove(key);
+    }
+    let mut list = |separator| Vec::from_iter((0..=random.below(4)).map(|_| word(random))).join(separator);
+    let mut fields = Fields::from([("a", list(" ")), ("b", list(" ")), ("t", list(","))]);
+    fields
+        .insert("n", if random.below(30) == 0 { "invalid".into() } else { (random.below(40) as i64 - 20).to_string() });
+    fields.insert("g", format!("7,{}", random.below(20)));
+    fields.insert("v", format!("{:02}", random.below(100)));
+    fields.extend(old.into_iter().filter(|_| random.below(2) == 0));
+    fields.retain(|_, _| random.below(8) > 0);
+    fields.insert("id", key.to_string());
+    let is_valid = !fields.values().any(|value| value == "invalid");
+    let mut hash = hash(&String::from_iter(fields.iter().map(|(name, value)| format!("{name} `{value}` "))));
+    let mut deadline = || [NOW_MS - 1, NOW_MS].get(random.below(20)).copied();
+    fields.retain(|name, _| {
+        let at = deadline().filter(|_| *name != "id");
+        hash.set_expire(name.as_bytes(), at);
+        at.is_none_or(|at| at >= NOW_MS)
+    });
+    let at = deadline();
+    store.set(key, hash.into(), at);
+    model.extend((is_valid && at.is_none_or(|at| at >= NOW_MS)).then_some((key, fields)));
+}
+
+fn field(name: &'static str, test: impl Fn(&str) -> bool + 'static) -> Test {
+    Box::new(move |fields| fields.get(name).is_some_and(|value| test(value)))
+}
+
+fn text_query(random: &mut Random) -> (String, Test) {
+    let (x, y, form) = (word(random), word(random), random.below(7));
+    let (scope, names) = [("", &["a", "b"][..]), ("@a:", &["a"]), ("@b:", &["b"])][random.below(3)];
+    let text = match form {
+        0 => format!("{}*", &x[..2]),
+        1 => format!("*{}", &x[1..]),
+        2 => format!("\"{x} {y}\""),
+        3 => format!("({x} {y})=>{{$slop:1;$inorder:true}}"),
+        4 => "%fix%".into(),
+        _ => x.into(),
+    };
+    let test = move |name: &str, words: Vec<&str>| {
+        let is_form = |word: &str, of: &str| word == of || name == "a" && stem(word) == stem(of);
+        (0..words.len()).any(|at| match form {
+            0 => words[at].starts_with(&x[..2]),
+            1 => words[at].ends_with(&x[1..]),
+            2 => words[at..].starts_with(&[x, y]),
+            3 => is_form(words[at], x) && words[at + 1..].iter().take(2).any(|next| is_form(next, y)),
+            4 => words[at] == "fox",
+            _ => is_form(words[at], x),
+        })
+    };
+    let in_any = move |fields: &Fields| {
+        names.iter().any(|name| fields.get(name).is_some_and(|it| test(name, it.split(' ').collect())))
+    };
+    (format!("{scope}{text}"), Box::new(in_any))
+}
+
+fn query(random: &mut Random, depth: usize) -> (String, Test) {
+    if depth > 0 && random.below(4) > 0 {
+        let ((a, is_a), (b, is_b)) = (query(random, depth - 1), query(random, depth - 1));
+        return match random.below(6) {
+            0 | 1 => (format!("({a} {b})"), Box::new(move |it| is_a(it) && is_b(it))),
+            2 | 3 => (format!("({a} | {b})"), Box::new(move |it| is_a(it) || is_b(it))),
+            4 => (format!("({a} ~{b})"), is_a),
+            _ => (format!("-{a}"), Box::new(move |it| !is_a(it))),
+        };
+    }
+    let (x, y, low, span) = (word(random), word(random), random.below(40) as i64 - 20, random.below(25) as i64);
+    match random.below(9) {
+        0 => (format!("@t:{{{x}|{y}}}"), field("t", move |tags| tags.split(',').any(|tag| tag == x || tag == y))),
+        1 => (
+            format!("@n:[{low} ({}]", low + span),
+            field("n", move |n| (low..low + span).contains(&n.parse().unwrap())),
+        ),
+        // A degree of latitude is 111 km.
+        2 => (format!("@g:[7 {span} 250 km]"), field("g", move |g| span.abs_diff(g[2..].parse().unwrap()) <= 2)),
+        3 => (format!("@v:[VECTOR_RANGE {span} $q]"), field("v", move |v| distance(v) <= span as usize)),
+        4 => ("ismissing(@t)".into(), Box::new(|fields| !fields.contains_key("t"))),
+        _ => text_query(random),
+    }
+}
+
+fn reply(total: usize, rows: impl Iterator<Item = String>) -> String {
+    format!("[{total}{}]", String::from_iter(rows.map(|row| format!(" {row}"))))
+}
+
+fn check(random: &mut Random, store: &Store, model: &BTreeMap<usize, Fields>) {
+    const OPTIONS: &str = "PARAMS 2 q 00 DIALECT 2";
+    let ((query, test), offset) = (query(random, 3), random.below(8));
+    let mut matches = Vec::from_iter(model.values().filter(|fields| test(fields)));
+
+    let keys = reply(matches.len(), matches.iter().skip(offset).map(|fields| fields["id"].clone()));
+    assert_eq!(
+        store.search(&format!("`{query}` NOCONTENT SORTBY id LIMIT {offset} {KEYS} {OPTIONS}")),
+        keys,
+        "{query}"
+    );
+
+    matches.sort_by_key(|fields| std::cmp::Reverse(fields.get("a")));
+    let row = |it: &&Fields| format!("[{}id {}]", it.get("a").map_or(String::new(), |a| format!("a {a} ")), it["id"]);
+    let page = reply(matches.len(), matches.iter().skip(offset).take(5).map(row));
+    assert_eq!(store.aggregate(&format!("`{query}` SORTBY 3 @a DESC @id LIMIT {offset} 5 {OPTIONS}")), page, "{query}");
+
+    let mut sums = BTreeMap::<i64, usize>::new();
+    for fields in matches.iter().filter(|fields| fields.contains_key("n")) {
+        *sums.entry(fields["n"].parse().unwrap()).or_default() += fields["id"].parse::<usize>().unwrap();
+    }
+    let groups = reply(sums.len(), sums.iter().map(|(n, sum)| format!("[n {n} s {sum}]")));
+    let steps = "FILTER exists(@n) GROUPBY 1 @n REDUCE SUM 1 @id AS s SORTBY 1 @n";
+    assert_eq!(store.aggregate(&format!("`{query}` {steps} {OPTIONS}")), groups, "{query}");
+
+    let mut distances = Vec::from_iter(matches.iter().filter_map(|fields| Some(distance(fields.get("v")?))));
+    distances.sort_unstable();
+    distances.truncate(offset);
+    let nearest = reply(distances.len(), distances.iter().map(|distance| format!("[d {distance}]")));
+    assert_eq!(store.aggregate(&format!("`({query})=>[KNN {offset} @v $q AS d]` {OPTIONS}")), nearest, "{query}");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn queries_equal_a_scan(seed: u64) {
+        let (mut random, mut store, mut model) = (Random::new(seed), Store::new(SCHEMA, &[]), BTreeMap::new());
+        store.now_ms = NOW_MS;
+        let mut versions = Vec::new();
+        for removal_percent in [0, 20, 95, 10] {
+            for step in 0..2 * KEYS {
+                let plan = if step % 8 == 0 { store.index.plan_link() } else { None };
+                write(&mut random, &mut store, &mut model, removal_percent);
+                plan.into_iter().for_each(|plan| store.index.apply_link(plan));
+            }
+            versions.push((store.clone(), model.clone()));
+        }
+        for (store, model) in &versions {
+            (0..30).for_each(|_| check(&mut random, store, model));
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Languages and their Snowball stemmers.
+
+use rust_stemmers::{Algorithm, Stemmer};
+
+/// Longer terms are not words, and some stemmers take quadratic time.
+const MAX_WORD_BYTES: usize = 128;
+
+/// In the order of their numbers in RDB files.
+const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
+    ("english", Some(Algorithm::English)),
+    ("arabic", Some(Algorithm::Arabic)),
+    ("basque", None),
+    ("catalan", None),
+    ("chinese", None),
+    ("danish", Some(Algorithm::Danish)),
+    ("dutch", Some(Algorithm::Dutch)),
+    ("finnish", Some(Algorithm::Finnish)),
+    ("french", Some(Algorithm::French)),
+    ("german", Some(Algorithm::German)),
+    ("greek", Some(Algorithm::Greek)),
+    ("hindi", None),
+    ("hungarian", Some(Algorithm::Hungarian)),
+    ("italian", Some(Algorithm::Italian)),
+    ("indonesian", None),
+    ("irish", None),
+    ("lithuanian", None),
+    ("nepali", None),
+    ("norwegian", Some(Algorithm::Norwegian)),
+    ("portuguese", Some(Algorithm::Portuguese)),
+    ("romanian", Some(Algorithm::Romanian)),
+    ("russian", Some(Algorithm::Russian)),
+    ("spanish", Some(Algorithm::Spanish)),
+    ("swedish", Some(Algorithm::Swedish)),
+    ("tamil", Some(Algorithm::Tamil)),
+    ("turkish", Some(Algorithm::Turkish)),
+    ("armenian", None),
+    ("serbian", None),
+    ("yiddish", None),
+];
+
+/// The default is English.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Language(u8);
+
+impl Language {
+    pub fn all() -> impl Iterator<Item = Language> {
+        (0..LANGUAGES.len() as u8).map(Language)
+    }
+
+    pub fn named(name: &[u8]) -> Option<Language> {
+        Language::all().find(|language| name.eq_ignore_ascii_case(language.name().as_bytes()))
+    }
+
+    pub fn number(self) -> u8 {
+        self.0
+    }
+
+    pub fn name(self) -> &'static str {
+        LANGUAGES[usize::from(self.0)].0
+    }
+
+    pub fn has_stemmer(self) -> bool {
+        LANGUAGES[usize::from(self.0)].1.is_some()
+    }
+
+    /// The stem of a lower-case word, if it differs from the word.
+    pub fn stem(self, word: &[u8]) -> Option<Vec<u8>> {
+        let word = str::from_utf8(word).ok().filter(|word| word.len() <= MAX_WORD_BYTES)?;
+        let stem = Stemmer::create(LANGUAGES[usize::from(self.0)].1?).stem(word);
+        (stem != word && !stem.is_empty()).then(|| stem.into_owned().into_bytes())
+    }
+}

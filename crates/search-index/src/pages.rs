@@ -1,0 +1,100 @@
+//! A sparse array of fixed-width rows, in copy-on-write pages.
+//!
+//! ```text
+//!   root ─► table (64 pages) ─► page (4 kB of rows)
+//! ```
+//!
+//! The first write after a clone copies the root, one table and one page. A page exists only once one of its rows was written.
+
+use std::sync::Arc;
+
+use structures::footprint::arc_size;
+
+const TABLE_PAGES: usize = 64;
+/// With its reference counts, a page fills a size class of the allocator.
+const PAGE_BYTES: usize = 4096 - 16;
+
+type Table<T> = [Option<Arc<[T]>>; TABLE_PAGES];
+
+#[derive(Clone)]
+pub struct Pages<T> {
+    tables: Arc<Vec<Arc<Table<T>>>>,
+    width: usize,
+    rows_per_page: u32,
+    allocated: usize,
+    /// One more than the highest page that may exist.
+    end: usize,
+}
+
+impl<T: Clone + Default> Default for Pages<T> {
+    fn default() -> Self {
+        Pages::with_width(1)
+    }
+}
+
+impl<T: Clone + Default> Pages<T> {
+    const SINGLES_PER_PAGE: usize = PAGE_BYTES / size_of::<T>();
+
+    /// An array with `width` items per row, which are read with [`Pages::row`].
+    pub fn with_width(width: usize) -> Self {
+        let rows_per_page = (Self::SINGLES_PER_PAGE / width).max(1) as u32;
+        Pages { tables: Arc::default(), width, rows_per_page, allocated: 0, end: 0 }
+    }
+
+    /// The item of an array of width 1. One that was never written is either absent or the default.
+    #[inline]
+    pub fn get(&self, row: u32) -> Option<&T> {
+        debug_assert_eq!(self.width, 1);
+        self.page(row as usize / Self::SINGLES_PER_PAGE)?.get(row as usize % Self::SINGLES_PER_PAGE)
+    }
+
+    pub fn get_mut(&mut self, row: u32) -> &mut T {
+        &mut self.row_mut(row)[0]
+    }
+
+    #[inline]
+    pub fn row(&self, row: u32) -> Option<&[T]> {
+        let start = (row % self.rows_per_page) as usize * self.width;
+        self.page((row / self.rows_per_page) as usize)?.get(start..start + self.width)
+    }
+
+    pub fn row_mut(&mut self, row: u32) -> &mut [T] {
+        let number = (row / self.rows_per_page) as usize;
+        let tables = Arc::make_mut(&mut self.tables);
+        while tables.len() <= number / TABLE_PAGES {
+            tables.push(Arc::new([const { None }; TABLE_PAGES]));
+        }
+        let page = Arc::make_mut(&mut tables[number / TABLE_PAGES])[number % TABLE_PAGES].get_or_insert_with(|| {
+            self.allocated += 1;
+            self.end = self.end.max(number + 1);
+            std::iter::repeat_n(T::default(), self.rows_per_page as usize * self.width).collect()
+        });
+        &mut Arc::make_mut(page)[(row % self.rows_per_page) as usize * self.width..][..self.width]
+    }
+
+    /// Frees the pages that hold no row below `rows`.
+    pub fn truncate(&mut self, rows: u32) {
+        let end = rows.div_ceil(self.rows_per_page) as usize;
+        if end >= self.end {
+            return;
+        }
+        let tables = Arc::make_mut(&mut self.tables);
+        for number in end..self.end {
+            let page = Arc::make_mut(&mut tables[number / TABLE_PAGES])[number % TABLE_PAGES].take();
+            self.allocated -= usize::from(page.is_some());
+        }
+        tables.truncate(end.div_ceil(TABLE_PAGES));
+        self.end = end;
+    }
+
+    /// Excludes what the items point to.
+    pub fn memory(&self) -> usize {
+        self.allocated * arc_size(self.rows_per_page as usize * self.width * size_of::<T>())
+            + self.tables.len() * arc_size(size_of::<Table<T>>())
+    }
+
+    #[inline]
+    fn page(&self, number: usize) -> Option<&[T]> {
+        self.tables.get(number / TABLE_PAGES)?[number % TABLE_PAGES].as_deref()
+    }
+}

@@ -1,0 +1,334 @@
+//! An ordered set as a copy-on-write B+ tree. It serves as posting list, dictionary and range index.
+//!
+//! Invariants:
+//! 1. A branch stores the greatest item of each child, and no node is empty.
+//! 2. A node that drops below a quarter of its room joins a neighbour, so memory stays proportional to the items.
+//!
+//! A node that overflows at its end stays full, so ascending insertions, as in a new posting list, waste no room.
+
+use std::sync::Arc;
+
+use structures::footprint::arc_size;
+
+const NODE_BYTES: usize = 1024;
+
+#[derive(Clone)]
+pub struct Sorted<T> {
+    root: Option<Arc<Node<T>>>,
+    len: usize,
+    bytes: usize,
+}
+
+type Child<T> = (T, Arc<Node<T>>);
+
+enum Node<T> {
+    Leaf(Vec<T>),
+    Branch(Vec<Child<T>>),
+}
+
+impl<T> Default for Sorted<T> {
+    fn default() -> Self {
+        Sorted { root: None, len: 0, bytes: 0 }
+    }
+}
+
+impl<T: Clone + Ord> Sorted<T> {
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Excludes what the items point to.
+    pub fn memory(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns whether the item is new.
+    pub fn insert(&mut self, item: T) -> bool {
+        let Some(root) = &mut self.root else {
+            self.root = Some(Node::Leaf(vec![item]).into_child(&mut self.bytes).1);
+            self.len = 1;
+            return true;
+        };
+        let (is_new, sibling) = Arc::make_mut(root).insert(item, &mut self.bytes);
+        if let Some(sibling) = sibling {
+            *root = Node::Branch(vec![(root.last().clone(), root.clone()), sibling]).into_child(&mut self.bytes).1;
+        }
+        self.len += usize::from(is_new);
+        is_new
+    }
+
+    /// Returns whether the item was there.
+    pub fn remove(&mut self, item: &T) -> bool {
+        let Some(root) = &mut self.root else { return false };
+        let was_there = Arc::make_mut(root).remove(item, &mut self.bytes);
+        while let Node::Branch(children) = &**root
+            && let [(_, only)] = &children[..]
+        {
+            self.bytes -= root.memory();
+            *root = only.clone();
+        }
+        self.len -= usize::from(was_there);
+        if self.len == 0 {
+            *self = Sorted::default();
+        }
+        was_there
+    }
+
+    /// The rest of a leaf, from the first item for which `is_before` is false. Empty only if there is no such item.
+    #[inline]
+    pub fn leaf_from(&self, is_before: impl Fn(&T) -> bool) -> &[T] {
+        let mut next = self.root.as_ref();
+        while let Some(node) = next {
+            match &**node {
+                Node::Leaf(items) => return &items[items.partition_point(&is_before)..],
+                Node::Branch(children) => {
+                    next = children.get(children.partition_point(|child| is_before(&child.0))).map(|child| &child.1);
+                }
+            }
+        }
+        &[]
+    }
+
+    pub fn leaves_from<F: Fn(&T) -> bool>(&self, is_before: F) -> impl Iterator<Item = &[T]> + use<'_, T, F> {
+        let next = |leaf: &&[T]| leaf.last().map(|last| self.leaf_from(|item| item <= last));
+        std::iter::successors(Some(self.leaf_from(is_before)), next).take_while(|leaf| !leaf.is_empty())
+    }
+
+    pub fn iter_from(&self, is_before: impl Fn(&T) -> bool) -> Iter<'_, T> {
+        Iter { set: self, leaf: self.leaf_from(is_before) }
+    }
+
+    pub fn iter(&self) -> Iter<'_, T> {
+        self.iter_from(|_| false)
+    }
+}
+
+pub struct Iter<'a, T> {
+    set: &'a Sorted<T>,
+    /// Empty only at the end.
+    leaf: &'a [T],
+}
+
+impl<'a, T: Clone + Ord> Iter<'a, T> {
+    #[inline]
+    pub fn peek(&self) -> Option<&'a T> {
+        self.leaf.first()
+    }
+
+    /// Skips the items for which `is_before` holds.
+    #[inline]
+    pub fn seek(&mut self, is_before: impl Fn(&T) -> bool) {
+        if self.leaf.last().is_some_and(&is_before) {
+            self.leaf = self.set.leaf_from(is_before);
+        } else if self.leaf.first().is_some_and(&is_before) {
+            let near = self.leaf.get(..8).filter(|near| !is_before(&near[7])).unwrap_or(self.leaf);
+            self.leaf = &self.leaf[near.partition_point(is_before)..];
+        }
+    }
+}
+
+impl<'a, T: Clone + Ord> Iterator for Iter<'a, T> {
+    type Item = &'a T;
+
+    #[inline]
+    fn next(&mut self) -> Option<&'a T> {
+        let (first, rest) = self.leaf.split_first()?;
+        self.leaf = if rest.is_empty() { self.set.leaf_from(|item| item <= first) } else { rest };
+        Some(first)
+    }
+}
+
+/// Keeps the capacity, which the set has counted.
+impl<T: Clone> Clone for Node<T> {
+    fn clone(&self) -> Self {
+        fn copy<U: Clone>(items: &[U], capacity: usize) -> Vec<U> {
+            let mut copy = Vec::with_capacity(capacity);
+            copy.extend_from_slice(items);
+            copy
+        }
+        match self {
+            Node::Leaf(items) => Node::Leaf(copy(items, items.capacity())),
+            Node::Branch(children) => Node::Branch(copy(children, children.capacity())),
+        }
+    }
+}
+
+impl<T: Clone + Ord> Node<T> {
+    fn last(&self) -> &T {
+        match self {
+            Node::Leaf(items) => &items[items.len() - 1],
+            Node::Branch(children) => &children[children.len() - 1].0,
+        }
+    }
+
+    /// How many entries it has, and may have.
+    fn fill(&self) -> (usize, usize) {
+        match self {
+            Node::Leaf(items) => (items.len(), room::<T>()),
+            Node::Branch(children) => (children.len(), room::<Child<T>>()),
+        }
+    }
+
+    fn memory(&self) -> usize {
+        let entries = match self {
+            Node::Leaf(items) => items.capacity() * size_of::<T>(),
+            Node::Branch(children) => children.capacity() * size_of::<Child<T>>(),
+        };
+        arc_size(size_of::<Self>()) + entries
+    }
+
+    fn into_child(self, bytes: &mut usize) -> Child<T> {
+        *bytes += self.memory();
+        (self.last().clone(), Arc::new(self))
+    }
+
+    /// Returns whether the item is new, and the right sibling if the node has split.
+    fn insert(&mut self, item: T, bytes: &mut usize) -> (bool, Option<Child<T>>) {
+        *bytes -= self.memory();
+        let is_last = *self.last() < item;
+        let (is_new, sibling) = match self {
+            Node::Leaf(items) => match if is_last { Err(items.len()) } else { items.binary_search(&item) } {
+                Ok(_) => (false, None),
+                Err(at) => (true, insert_or_split(items, at, item).map(Node::Leaf)),
+            },
+            Node::Branch(children) => {
+                let at = if is_last { children.len() - 1 } else { children.partition_point(|child| child.0 < item) };
+                let (last, child) = &mut children[at];
+                let (is_new, sibling) = Arc::make_mut(child).insert(item, bytes);
+                if is_last || sibling.is_some() {
+                    *last = child.last().clone();
+                }
+                (is_new, sibling.and_then(|sibling| insert_or_split(children, at + 1, sibling)).map(Node::Branch))
+            }
+        };
+        *bytes += self.memory();
+        (is_new, sibling.map(|node| node.into_child(bytes)))
+    }
+
+    fn remove(&mut self, item: &T, bytes: &mut usize) -> bool {
+        *bytes -= self.memory();
+        let was_there = match self {
+            Node::Leaf(items) => items.binary_search(item).map(|at| remove_and_shrink(items, at)).is_ok(),
+            Node::Branch(children) => {
+                let at = children.partition_point(|child| child.0 < *item).min(children.len() - 1);
+                let was_there = Arc::make_mut(&mut children[at].1).remove(item, bytes);
+                Self::rebalance(children, at, bytes);
+                was_there
+            }
+        };
+        *bytes += self.memory();
+        was_there
+    }
+
+    /// Restores the invariants after a removal from the child `at`.
+    fn rebalance(children: &mut Vec<Child<T>>, at: usize, bytes: &mut usize) {
+        let (len, room) = children[at].1.fill();
+        if len == 0 {
+            *bytes -= remove_and_shrink(children, at).1.memory();
+            return;
+        }
+        children[at].0 = children[at].1.last().clone();
+        if len >= room / 4 {
+            return;
+        }
+        let fits = |other: &usize| children.get(*other).is_some_and(|child| child.1.fill().0 + len <= room);
+        let Some(other) = [at.wrapping_sub(1), at + 1].into_iter().find(fits) else { return };
+        let (last, right) = remove_and_shrink(children, at.max(other));
+        let left = &mut children[at.min(other)];
+        *bytes -= left.1.memory() + right.memory();
+        match (Arc::make_mut(&mut left.1), Arc::unwrap_or_clone(right)) {
+            (Node::Leaf(left), Node::Leaf(right)) => append(left, right),
+            (Node::Branch(left), Node::Branch(right)) => append(left, right),
+            _ => unreachable!("all leaves have the same depth"),
+        }
+        left.0 = last;
+        *bytes += left.1.memory();
+    }
+}
+
+fn room<U>() -> usize {
+    (NODE_BYTES / size_of::<U>()).max(8)
+}
+
+fn insert_or_split<U>(entries: &mut Vec<U>, at: usize, entry: U) -> Option<Vec<U>> {
+    let len = entries.len();
+    if len < room::<U>() {
+        if len == entries.capacity() {
+            entries.reserve_exact(((len + 1).next_power_of_two() / 4).max(2).min(room::<U>() - len));
+        }
+        entries.insert(at, entry);
+        return None;
+    }
+    if at == len {
+        return Some(vec![entry]);
+    }
+    let mut right = entries.split_off(len / 2);
+    entries.shrink_to_fit();
+    match at.checked_sub(len / 2) {
+        Some(at) => insert_or_split(&mut right, at, entry),
+        None => insert_or_split(entries, at, entry),
+    };
+    Some(right)
+}
+
+fn remove_and_shrink<U>(entries: &mut Vec<U>, at: usize) -> U {
+    let entry = entries.remove(at);
+    if entries.len() * 5 / 3 + 2 < entries.capacity() {
+        entries.shrink_to(entries.len() * 5 / 4);
+    }
+    entry
+}
+
+fn append<U>(left: &mut Vec<U>, right: Vec<U>) {
+    left.reserve_exact(right.len());
+    left.extend(right);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Large enough for eight entries per node, so that small sets are deep.
+    type Wide = [u64; 16];
+
+    fn measure(node: &Node<Wide>) -> usize {
+        match node {
+            Node::Leaf(_) => node.memory(),
+            Node::Branch(children) => node.memory() + children.iter().map(|child| measure(&child.1)).sum::<usize>(),
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
+        #[test]
+        fn every_version_equals_its_model(runs in prop::collection::vec((any::<bool>(), 0..500u64, 1..200u64, 1..4usize), 1..30)) {
+            let (mut set, mut model, mut versions) = (Sorted::<Wide>::default(), BTreeSet::new(), Vec::new());
+            for (adds, start, len, step) in runs {
+                for item in (start..start + len).step_by(step).map(|number| [number; 16]) {
+                    if adds {
+                        prop_assert_eq!(set.insert(item), model.insert(item));
+                    } else {
+                        prop_assert_eq!(set.remove(&item), model.remove(&item));
+                    }
+                }
+                versions.push((set.clone(), model.clone(), [start; 16]));
+            }
+            for (set, model, from) in versions {
+                prop_assert!(set.iter().eq(&model) && set.len() == model.len());
+                let mut rest = set.iter();
+                rest.seek(|item| *item < from);
+                prop_assert!(rest.eq(model.range(from..)));
+                prop_assert_eq!(set.memory(), set.root.as_deref().map_or(0, measure));
+            }
+        }
+    }
+}
