@@ -134,6 +134,14 @@ impl User {
         self.all_selectors().any(|selector| selector.reads_everything() && selector.check(asked, &mut keys).is_ok())
     }
 
+    /// A test for whether a selector which allows this command lets it read, or also delete, every key with a prefix.
+    pub fn covered_prefixes(&self, asked: &Asked<'_>) -> impl Fn(&[u8], bool) -> bool + Send + Sync + use<> {
+        let mut keys = None;
+        let allowing = self.all_selectors().filter(|selector| selector.check(asked, &mut keys).is_ok());
+        let selectors: Vec<Selector> = allowing.cloned().collect();
+        move |prefix, deletes| selectors.iter().any(|selector| selector.all_keys || selector.covers(prefix, deletes))
+    }
+
     /// A test for the keys that the selectors which allow this command let it read.
     pub fn readable_keys(&self, asked: &Asked<'_>) -> impl Fn(&[u8]) -> bool + Send + Sync + use<> {
         let mut keys = None;
@@ -207,6 +215,19 @@ impl Selector {
             return refuse(0);
         }
         Ok(())
+    }
+
+    /// A pattern that matches a string and ends in a wildcard matches all its continuations. A final `*` that is escaped, or in an
+    /// open class, is no wildcard.
+    fn covers(&self, prefix: &[u8], deletes: bool) -> bool {
+        let mut allowing = self.patterns.iter().filter(|known| known.access.read && known.access.write >= deletes);
+        allowing.any(|known| {
+            let head = known.glob.strip_suffix(b"*").filter(|head| !head.ends_with(b"\\"));
+            head.is_some()
+                && known.matches(prefix)
+                && known.matches(&[prefix, b"*"].concat())
+                && known.matches(&[prefix, b"\0"].concat())
+        })
     }
 
     fn allows_key(&self, key: &[u8], flags: KeyFlags) -> bool {

@@ -284,13 +284,13 @@ mod tests {
     fn commands_that_are_not_here_are_named() {
         let mut server = Server::new(Address::tcp("h", 1), String::new());
         server.info = Fields::of_lines(
-            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_ft.search:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
+            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_ft.hybrid:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
              cmdstat_later:calls=3,rejected_calls=0,failed_calls=1",
         );
         let found: Vec<String> = commands(&server).into_iter().map(|finding| finding.what).collect();
         assert_eq!(
             found,
-            ["h:1 has run module commands: ft.search", "h:1 has run commands that Rubellite does not have: later"]
+            ["h:1 has run module commands: ft.hybrid", "h:1 has run commands that Rubellite does not have: later"]
         );
     }
 

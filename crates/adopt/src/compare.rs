@@ -109,7 +109,19 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
         }
     }
     settle(work, &mut old, &mut ours, open, &mut compared)?;
+    let present = indexes(&mut ours)?;
+    compared
+        .different
+        .extend(indexes(&mut old)?.difference(&present).map(|name| format!("index {}", shown_bytes(name))));
     Ok(compared)
+}
+
+/// The names of a server's search indexes. None for a cluster node, which would have to ask the other shards.
+fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>, String> {
+    let info = link.info()?;
+    // A server without search replies with an error.
+    let listed = if info.is("cluster_enabled", "1") { None } else { link.ask(&[b"FT._LIST".as_slice()]).ok() };
+    Ok(listed.iter().flat_map(|names| texts(names.as_array().unwrap_or_default())).collect())
 }
 
 /// Compares these keys alone, of which none may be written to in the meantime. Those that differ, as text.

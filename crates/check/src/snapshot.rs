@@ -231,6 +231,7 @@ impl<'c, 't> Check<'c, 't> {
                 }
                 return Some(format!("MODULE AUX for: {module}"));
             }
+            Event::AuxRecord(record) => return Some(format!("MODULE AUX for: {}", record.of.name)),
             Event::Function(_) => self.counts.functions += 1,
             Event::Key(record) => {
                 self.counts.keys += 1;

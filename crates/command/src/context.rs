@@ -32,7 +32,7 @@ use resp::reply::Reply;
 pub use structures::random::Random;
 use value::{Limits, SHARED_MIN, StringRef};
 
-pub use self::extension::Readable;
+pub use self::extension::{Gather, Readable};
 use crate::effects::{Effects, Event, class};
 use crate::row::Row;
 use crate::unpacked::Unpacked;
@@ -114,6 +114,8 @@ pub struct Env {
     pub named_keys_only: bool,
     /// With `named_keys_only`: the keys that the user may read.
     pub readable: Option<Readable>,
+    /// The phase of a command with `Traits::GATHERS` in a cluster.
+    pub gather: Option<Gather>,
     /// Whether a command that would block answers as after its timeout (MULTI, scripts, replication).
     pub deny_blocking: bool,
     /// Whether accesses are counted for an LFU policy (OBJECT FREQ) or an LRU one (OBJECT IDLETIME).
@@ -152,6 +154,7 @@ impl Default for Env {
             max_memory: 0,
             evicts: false,
             readable: None,
+            gather: None,
             idmp_limits: (100, 100),
             notify: 0,
             databases: 16,

@@ -6,7 +6,7 @@
 
 use std::sync::OnceLock;
 
-use value::extension::{self, ValueType};
+use value::extension::{self, AuxType, ValueType};
 
 use crate::binding::Binding;
 use crate::row::{Categories, Row};
@@ -23,9 +23,11 @@ pub struct Family {
     pub categories: &'static [(Categories, &'static str)],
     /// Its data types.
     pub types: &'static [&'static ValueType],
+    /// The record in which RDB files store its definitions.
+    pub aux: Option<AuxType>,
     /// Its commands, with `Group::Family`. A container stands before its subcommands.
     pub rows: &'static [&'static [Row]],
-    /// Their handlers.
+    /// The handlers of those that are data commands.
     pub handlers: &'static [&'static [Binding]],
 }
 
@@ -40,6 +42,7 @@ pub fn install(families: &'static [&'static Family]) {
             taken = taken.union(*category);
         }
         extension::register(families.iter().flat_map(|family| family.types).copied());
+        AuxType::register(families.iter().filter_map(|family| family.aux));
         families
     });
 }

@@ -23,6 +23,9 @@ bits! {
         RUNS_SCRIPT = 5, "";
         /// Also uses the keys that the values of its keys link to (`DataType::links`).
         FOLLOWS_LINKS = 6, "";
+        /// In a cluster it answers for all shards (`Env::gather`). With `Flags::ADMIN`, it is the command by which a node asks
+        /// another for its part of such a command of the same group.
+        GATHERS = 7, "";
     }
 }
 

@@ -66,6 +66,8 @@ sections! {
     proxy: Proxy,
     /// EVAL and FUNCTION.
     scripting: Scripting,
+    /// Queries of indexes.
+    search: Search,
     /// Slow and large commands.
     commandlog: Commandlog,
     /// Latency figures.

@@ -13,6 +13,7 @@ const EFFECTS: &[(&[&str], &str)] = &[
     (&["rename"], "overwrites the destination key if it exists"),
     (&["ltrim", "xtrim", "zremrangebylex", "zremrangebyrank", "zremrangebyscore"], "deletes a range of elements"),
     (&["xgroup|destroy", "xgroup|delconsumer"], "discards pending entries"),
+    (&["ft.drop", "ft.dropindex", "ft._dropifx", "ft._dropindexifx"], "deletes an index, and may delete its documents"),
     (&["swapdb"], "swaps two databases for all clients"),
     (&["shutdown"], "stops the server"),
     (&["replicaof", "slaveof", "cluster|replicate"], "changes the replication role; a full sync replaces all data"),

@@ -222,7 +222,7 @@ mod tests {
             "blpop k 0",
             "script flush",
             "module load x",
-            "ft.search x",
+            "graph.query x",
             "",
             "cluster failover",
             "replicaof no one",
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn with_the_word_all_but_lasting_connections() {
         let permit = Permit::new(true);
-        assert_eq!((judge(&permit, "set k v"), judge(&permit, "ft.search x")), (Ok(()), Ok(())));
+        assert_eq!((judge(&permit, "set k v"), judge(&permit, "graph.query x")), (Ok(()), Ok(())));
         assert!(judge(&permit, "subscribe a").unwrap_err().contains("rubellite cli"));
     }
 }

@@ -86,6 +86,13 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "behind": lag.map(|(bytes, _)| bytes),
         "lag": lag.map(|(_, seconds)| seconds),
         "durability": roster::view(board, node),
+        "indexes": Vec::from_iter(info.family("search_index_").map(|(name, index)| json!({
+            "name": name,
+            "documents": index.number("docs"),
+            "memory": index.number("memory"),
+            "failures": index.number("failures"),
+            "progress": index.real("progress"),
+        }))),
         "ops": now.ops,
         "memory": now.memory,
         "maxmemory": info.number("maxmemory"),

@@ -207,6 +207,11 @@ impl Engine {
         AccessClock { lrm: lrm.load(Ordering::Relaxed), ..clock }
     }
 
+    /// The clock, for other threads.
+    pub fn shared_clock(&self) -> Arc<dyn Clock> {
+        self.clock.clone()
+    }
+
     /// The clock itself, for measuring durations.
     pub fn clock(&self) -> &dyn Clock {
         &*self.clock

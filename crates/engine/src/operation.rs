@@ -451,10 +451,14 @@ impl<'u> Operation<'u> {
         }
         self.tidy(hooks);
         let (mut last, time) = (0, hooks.latest_micros().max(self.space.now.0.saturating_mul(1000)));
+        let mut has_changes = false;
         for (_, shard) in self.space.shards_mut() {
             last = last.max(shard.last_offset);
             shard.last_time = time;
-            shard.publish_changes();
+            has_changes |= shard.has_unpublished_changes();
+        }
+        if has_changes {
+            self.space.publish_changes();
         }
         let hold = self.scratch.footprint.offset(last).max(end.unwrap_or(0));
         Committed { hold, end, logged: self.scratch.logged }

@@ -3,7 +3,7 @@
 
 use command::family::{self, Family};
 
-static ALL: &[&Family] = &[&json::FAMILY, &sketches::FAMILY, &timeseries::FAMILY];
+static ALL: &[&Family] = &[&json::FAMILY, &search::FAMILY, &sketches::FAMILY, &timeseries::FAMILY];
 
 /// Adds them to this process. A program calls it first.
 pub fn install() {

@@ -121,6 +121,16 @@ impl Db {
         self.tables.scan(position, |found| f(View(found)))
     }
 
+    /// Like [`Db::scan`], including slots that are being imported.
+    pub fn scan_all<'d>(&'d self, position: u64, mut f: impl FnMut(View<'d>)) -> u64 {
+        self.tables.scan_all(position, |found| f(View(found)))
+    }
+
+    /// The entry of a key, even if it has expired.
+    pub fn get(&self, key: &crate::Key<'_>) -> Option<View<'_>> {
+        self.tables.find(key).map(View)
+    }
+
     /// An entry, every one with the same probability.
     pub fn random(&self, coin: &mut impl FnMut() -> u64) -> Option<View<'_>> {
         self.tables.random(coin).map(View)

@@ -9,11 +9,14 @@
 //! site. A key may be reported although it is as it was, after a failed command or a rollback. A subscriber lives in its shard,
 //! and is called under the shard's lock.
 //!
+//! An [`Observer`] is shared by all shards instead. It gets all changes of an atomic operation to database 0 in one call.
+//!
 //! Costs: without a subscriber, one branch per change and per commit. With one, a copy of the key's name and one more lookup.
 
 use std::any::Any;
+use std::sync::Arc;
 
-use crate::{Db, DbIndex, Key, Shard, View};
+use crate::{Db, DbIndex, Key, Shard, Space, View};
 
 /// What a subscriber receives.
 pub enum Change<'a> {
@@ -31,10 +34,21 @@ pub trait Subscriber: Any + Send + Sync {
     fn apply(&mut self, change: &Change<'_>);
 }
 
+/// Derived data of database 0 that span the shards. It is called under the locks of the keys concerned.
+pub trait Observer: Send + Sync {
+    /// The keys that one atomic operation has changed, each with its entry if it exists. A key may occur twice.
+    fn committed(&self, changes: &[(&[u8], Option<View<'_>>)]);
+    /// Any key may have changed. It is called for each shard, under the global lock.
+    fn replaced(&self);
+    /// The keys that a slot has in `content` have been added or removed all at once.
+    fn slot_moved(&self, slot: u16, content: &Db);
+}
+
 /// The subscribers of a shard, and the keys that have changed since the last commit.
 #[derive(Default)]
 pub(crate) struct Feed {
     subscribers: Vec<Box<dyn Subscriber>>,
+    observer: Option<Arc<dyn Observer>>,
     /// The database, the hash, and the end of the name in `names`.
     keys: Vec<(DbIndex, u64, usize)>,
     names: Vec<u8>,
@@ -54,6 +68,36 @@ impl Feed {
     }
 }
 
+impl Space<'_> {
+    /// Sets or removes the observer. The operation holds the global lock.
+    pub fn set_observer(&mut self, observer: Option<&Arc<dyn Observer>>) {
+        for (_, shard) in &mut self.shards {
+            shard.feed.get_or_insert_default().observer = observer.cloned();
+            shard.feed.take_if(|feed| feed.observer.is_none() && feed.subscribers.is_empty());
+        }
+    }
+
+    /// Reports the keys that have changed. An operation calls it when it commits, or earlier under the global lock; a load calls it
+    /// after each piece of its file. Keys that a long script holds wait for its end.
+    #[inline(never)]
+    pub fn publish_changes(&mut self) {
+        if let Some(observer) = self.shards.first().and_then(|(_, shard)| shard.feed.as_ref()?.observer.as_ref()) {
+            let mut changes = smallvec::SmallVec::<[_; 4]>::new();
+            for (_, shard) in &self.shards {
+                let (Some(feed), mut start) = (&shard.feed, 0) else { continue };
+                for &(db, hash, end) in &feed.keys {
+                    let key = Key { bytes: &feed.names[std::mem::replace(&mut start, end)..end], hash };
+                    if db.0 == 0 && (shard.kept.is_empty() || shard.kept.keeper(hash).is_none()) {
+                        changes.push((key.bytes, shard.db(db).get(&key)));
+                    }
+                }
+            }
+            observer.committed(&changes);
+        }
+        self.shards.iter_mut().for_each(|(_, shard)| shard.publish_keys());
+    }
+}
+
 impl Shard {
     /// Adds a subscriber, which first gets `Replaced` for each database that has keys.
     pub fn subscribe(&mut self, mut subscriber: impl Subscriber) {
@@ -64,32 +108,27 @@ impl Shard {
         self.feed.get_or_insert_default().subscribers.push(Box::new(subscriber));
     }
 
-    /// The subscriber of this type, brought up to date with the operation in progress, and the content of a database.
+    /// The subscriber of this type, and the content of a database.
     pub fn subscriber<S: Subscriber>(&mut self, db: DbIndex) -> Option<(&mut S, &Db)> {
-        self.publish_keys(true);
         let mut subscribers = self.feed.as_mut()?.subscribers.iter_mut();
         let found = subscribers.find_map(|subscriber| (&mut **subscriber as &mut dyn Any).downcast_mut())?;
         Some((found, &self.dbs[db.index()]))
     }
 
-    /// Reports the keys that have changed. An operation calls it when it commits, and a load after each piece of its file. Keys
-    /// that a long script holds wait for its end.
+    /// Whether [`Space::publish_changes`] has anything to report.
     #[inline]
-    pub fn publish_changes(&mut self) {
-        if self.feed.is_some() {
-            self.publish_keys(false);
-        }
+    pub fn has_unpublished_changes(&self) -> bool {
+        self.feed.as_ref().is_some_and(|feed| !feed.keys.is_empty())
     }
 
-    #[inline(never)]
-    fn publish_keys(&mut self, all: bool) {
+    fn publish_keys(&mut self) {
         let Some(feed) = self.feed.as_mut().filter(|feed| !feed.keys.is_empty()) else { return };
         let (mut start, mut held) = (0, Feed::default());
         for (db, hash, end) in feed.keys.drain(..) {
             let key = Key { bytes: &feed.names[std::mem::replace(&mut start, end)..end], hash };
-            if !all && !self.kept.is_empty() && self.kept.keeper(hash).is_some() {
+            if !self.kept.is_empty() && self.kept.keeper(hash).is_some() {
                 held.note(db, &key);
-            } else if db.index() < self.dbs.count() {
+            } else if db.index() < self.dbs.count() && !feed.subscribers.is_empty() {
                 let view = self.dbs[db.index()].tables.find(&key).map(View);
                 let change = view.as_ref().map_or(Change::Removed(db, key.bytes), |view| Change::Changed(db, view));
                 feed.subscribers.iter_mut().for_each(|subscriber| subscriber.apply(&change));
@@ -102,7 +141,26 @@ impl Shard {
         feed.keys.append(&mut held.keys);
     }
 
-    pub(crate) fn publish_replaced(&mut self, db: DbIndex, slot: Option<u16>) {
+    fn observer(&self, db: DbIndex) -> Option<&dyn Observer> {
+        self.feed.as_ref().filter(|_| db.0 == 0)?.observer.as_deref()
+    }
+
+    /// The keys of a slot have been moved to `removed`, or else have been added.
+    pub(crate) fn publish_slot(&mut self, db: DbIndex, slot: u16, removed: Option<&Db>) {
+        if let Some(observer) = self.observer(db) {
+            observer.slot_moved(slot, removed.unwrap_or(self.db(db)));
+        }
+        self.publish_content(db, Some(slot));
+    }
+
+    pub(crate) fn publish_replaced(&mut self, db: DbIndex) {
+        if let Some(observer) = self.observer(db) {
+            observer.replaced();
+        }
+        self.publish_content(db, None);
+    }
+
+    fn publish_content(&mut self, db: DbIndex, slot: Option<u16>) {
         if let Some(feed) = self.feed.as_mut().filter(|_| db.index() < self.dbs.count()) {
             let change = Change::Replaced { db, slot, content: &self.dbs[db.index()] };
             feed.subscribers.iter_mut().for_each(|subscriber| subscriber.apply(&change));

@@ -27,6 +27,8 @@ impl RdbFeatures {
     pub const GIVEN_BACK: Self = Self(1 << 3);
     /// Slots that an atomic migration is importing. The shards do not know of them.
     pub const SLOT_IMPORTS: Self = Self(1 << 4);
+    /// Definitions of indexes. The shards do not know of them either.
+    pub const INDEXES: Self = Self(1 << 5);
     /// All types that have a descriptor.
     pub const EXTENSIONS: Self = Self(u32::MAX << 8);
 

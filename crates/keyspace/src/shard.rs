@@ -99,8 +99,8 @@ impl Shard {
         self.dbs.swap(a, b);
         self.counts.note(a);
         self.counts.note(b);
-        self.publish_replaced(a, None);
-        self.publish_replaced(b, None);
+        self.publish_replaced(a);
+        self.publish_replaced(b);
         self.publish_counts();
     }
 
@@ -114,7 +114,7 @@ impl Shard {
         }
         let old = std::mem::replace(&mut self.dbs[db.index()], Db::new(self.map));
         self.counts.note(db);
-        self.publish_replaced(db, None);
+        self.publish_replaced(db);
         self.publish_counts();
         self.offer_to_snapshots(old)
     }
@@ -152,7 +152,7 @@ impl Shard {
         old.timed = part.timed.split_off(&table, map);
         old.features = part.features;
         old.tables.put_slot(slot, table);
-        self.publish_replaced(db, Some(slot));
+        self.publish_slot(db, slot, Some(&old));
         self.counts.note(db);
         self.publish_counts();
         // The keys may be put back: they keep a copy of what a snapshot goes on with.
@@ -174,7 +174,7 @@ impl Shard {
             part.tables.put_slot(slot, table);
             part.timed.join(content.timed, self.map);
             part.features |= content.features;
-            self.publish_replaced(db, Some(slot));
+            self.publish_slot(db, slot, None);
             self.counts.note(db);
             self.publish_counts();
         }
@@ -184,7 +184,7 @@ impl Shard {
     pub fn put_db(&mut self, db: DbIndex, content: Db) {
         debug_assert!(self.dbs[db.index()].is_empty(), "nothing is lost");
         self.dbs[db.index()] = content;
-        self.publish_replaced(db, None);
+        self.publish_replaced(db);
         self.counts.note(db);
         self.publish_counts();
     }

@@ -56,7 +56,7 @@ impl Shard {
         });
         self.counts.note(db);
         self.publish_counts();
-        slots.iter().for_each(|slot| self.publish_replaced(db, Some(*slot)));
+        slots.iter().for_each(|slot| self.publish_slot(db, *slot, Some(&old)));
         inspect(&mut self.watched, &old);
         self.offer_to_snapshots(old)
     }

@@ -234,13 +234,23 @@ impl Tables {
     }
 
     /// Shows the entries at a position, and answers the next position, 0 at the end.
-    pub fn scan<'t>(&'t self, position: u64, mut f: impl FnMut(Found<'t, Entry<Value>>)) -> u64 {
+    pub fn scan<'t>(&'t self, position: u64, f: impl FnMut(Found<'t, Entry<Value>>)) -> u64 {
+        self.scan_tables(position, false, f)
+    }
+
+    /// The same, including hidden slots.
+    pub fn scan_all<'t>(&'t self, position: u64, f: impl FnMut(Found<'t, Entry<Value>>)) -> u64 {
+        self.scan_tables(position, true, f)
+    }
+
+    fn scan_tables<'t>(&'t self, position: u64, with_hidden: bool, mut f: impl FnMut(Found<'t, Entry<Value>>)) -> u64 {
         let Some(slots) = &self.slots else { return self.one.scan(position, f) };
+        let next_table = |from| if with_hidden { slots.next_place(from) } else { slots.next_visible(from) };
         let place = (position >> CURSOR_BITS) as usize;
-        let Some(at) = slots.next_visible(place) else { return 0 };
+        let Some(at) = next_table(place) else { return 0 };
         let inner = if at == place { position & POSITION_MASK } else { 0 };
         match slots.at(at).scan(inner, &mut f) {
-            0 => slots.next_visible(at + 1).map_or(0, |next| (next as u64) << CURSOR_BITS),
+            0 => next_table(at + 1).map_or(0, |next| (next as u64) << CURSOR_BITS),
             next => (at as u64) << CURSOR_BITS | next,
         }
     }

@@ -99,6 +99,7 @@ impl Subscriber for TermIndex {
 impl Space<'_> {
     /// The sorted names of the selected database's live keys of a type that have a term. The operation must hold every shard.
     pub fn keys_with_term(&mut self, of: &'static ValueType, term: &[u8]) -> Vec<Box<[u8]>> {
+        self.publish_changes();
         let (db, map, mut found) = (self.db, self.map, Vec::new());
         let (now, obeys) = (self.now, self.on_expired == OnExpired::Obey);
         for (_, shard) in &mut self.shards {

@@ -42,8 +42,8 @@ pub fn query_limit(client: &str) -> String {
 /// A client called a command of a Redis module, whose names begin with `prefix` and a dot.
 pub fn module_command(prefix: &str) -> String {
     format!(
-        "A client called a {prefix}.* command, which belongs to a Redis module. That module is not supported, so its commands \
-         return 'unknown command'. See docs/reference/compatibility.md. This is logged once."
+        "A client called a {prefix}.* command, which belongs to a Redis module. That command is not supported, so it \
+         returns 'unknown command'. See docs/reference/compatibility.md. This is logged once."
     )
 }
 

@@ -11,9 +11,11 @@ use ::cluster::SlotSet;
 use command::row::Row;
 use keyspace::shadow::Note;
 use keyspace::{Shard, Space, UnixMillis};
+use persistence::StoredCatalog;
 use resp::args::Args;
 use resp::error::Error;
 use value::Limits;
+use value::extension::AuxRecord;
 
 use crate::control::Control;
 use crate::handle::Handle;
@@ -72,12 +74,28 @@ pub trait ShadowOwner: Send + Sync {
     fn acknowledged(&self, stamp: u64) -> (usize, usize);
 }
 
+/// The owner of the definitions of indexes, which snapshots carry and the core does not interpret. A `space` has the global lock.
+pub trait CatalogOwner: Send + Sync {
+    /// What a snapshot stores.
+    fn save(&self) -> StoredCatalog;
+    /// Whether [`CatalogOwner::restore`] can use a record.
+    fn check(&self, record: &AuxRecord) -> Result<(), Error>;
+    /// The data were replaced by a snapshot with these definitions.
+    fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog);
+    /// A command has flushed database 0.
+    fn flush(&self, space: &mut Space<'_>, cluster: Option<&::cluster::View>);
+    /// Whether restored indexes are still being built.
+    fn is_rebuilding(&self) -> bool;
+}
+
 /// The features of a server. They are attached before it is shared.
 #[derive(Default)]
 pub struct Features {
     all: Vec<Arc<dyn Feature>>,
     /// `None` if keys have no shadows.
     pub shadows: Option<Arc<dyn ShadowOwner>>,
+    /// `None` if the server cannot have indexes.
+    pub catalog: Option<Arc<dyn CatalogOwner>>,
 }
 
 impl Features {

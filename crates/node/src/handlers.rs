@@ -14,6 +14,7 @@ use command::binding::{Binding, Class};
 use command::context::Handler;
 use command::registry::{Registry, RowId};
 use command::row::Row;
+use command::traits::Traits;
 
 /// A control command, as its position in the table that executors are given. Its handler takes an executor, so the server cannot
 /// hold it.
@@ -79,11 +80,11 @@ pub struct Handlers {
 
 impl Handlers {
     /// Finds the handlers of all rows.
-    pub fn new(registry: &Registry, commands: &Commands) -> Self {
+    pub fn new(registry: &Registry, commands: &Commands, is_cluster: bool) -> Self {
         let rows = || (0..registry.id_count()).map(|id| registry.row(RowId(id as u16)));
         let bound: Box<[Bound]> = rows().map(|row| bind(row, commands)).collect();
         let alone = rows().zip(&bound).map(|(row, usual)| {
-            let control = (commands.find)(row.fullname);
+            let control = (commands.find)(row.fullname).filter(|_| is_cluster || !row.is(Traits::GATHERS));
             control.map_or(*usual, |(id, class)| Bound::Control(id, class))
         });
         let alone = alone.collect();

@@ -166,7 +166,7 @@ impl Server {
             quiet: NoLog(journal.clone()),
             persistence: Persistence::new(platform.clone(), journal.clone(), files.thread.clone(), started),
             journal,
-            handlers: Handlers::new(&registry, commands),
+            handlers: Handlers::new(&registry, commands, map.is_by_slot()),
             registry,
             clients: Clients::new(io_threads, executors),
             pubsub: PubSub::default(),

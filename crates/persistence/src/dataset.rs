@@ -6,6 +6,7 @@ use std::sync::Arc;
 use config::Config;
 use keyspace::{AccessClock, Db, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
 use rdb::{Form, Version};
+use value::extension::AuxRecord;
 
 use crate::records::{Accesses, Records};
 
@@ -33,6 +34,33 @@ pub struct Dataset<'a> {
     pub slot_imports: SlotImports,
     /// The note with what an active-active site knows of its peers.
     pub site_state: Option<Vec<u8>>,
+    /// The definitions of indexes.
+    pub catalog: StoredCatalog,
+}
+
+/// The definitions of indexes, in each encoding that a snapshot may need.
+#[derive(Clone, Debug, Default)]
+pub struct StoredCatalog {
+    /// Orders the catalogs of a cluster's nodes; 0 outside a cluster.
+    pub epoch: u64,
+    /// `None` without indexes.
+    pub record: Option<AuxRecord>,
+    /// Commands that restore both.
+    pub commands: Vec<u8>,
+}
+
+impl StoredCatalog {
+    pub(crate) const EPOCH_FIELD: &[u8] = b"index-catalog-epoch";
+
+    fn write(&self, form: Records, out: &mut Vec<u8>) {
+        let Records::Rdb(form) = form else { return out.extend_from_slice(&self.commands) };
+        if self.epoch != 0 {
+            form.aux(out, Self::EPOCH_FIELD, self.epoch.to_string().as_bytes());
+        }
+        if let Some(record) = &self.record {
+            form.aux_record(out, record);
+        }
+    }
 }
 
 /// The open imports of atomic slot migrations, in each encoding that a snapshot may need.
@@ -70,6 +98,7 @@ impl Dataset<'_> {
     /// The data types in use that not every RDB version can store.
     pub fn features(&mut self) -> RdbFeatures {
         RdbFeatures::among(self.shards.iter_mut().map(|shard| &mut **shard))
+            | RdbFeatures::INDEXES.when(self.catalog.record.is_some())
             | RdbFeatures::SLOT_IMPORTS.when(!self.slot_imports.jobs.is_empty())
     }
 
@@ -104,6 +133,7 @@ impl Dataset<'_> {
     /// Appends what a snapshot says about the server, after its function libraries.
     pub(crate) fn write_state(&self, form: Records, out: &mut Vec<u8>) {
         self.slot_imports.write(form, out);
+        self.catalog.write(form, out);
         if let Some(note) = &self.site_state {
             form.note(out, note);
         }

@@ -35,7 +35,7 @@ use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 
 use self::aof::Aof;
-pub use self::dataset::{Dataset, SlotImports};
+pub use self::dataset::{Dataset, SlotImports, StoredCatalog};
 use self::export::Exports;
 use self::transfer::Transfers;
 

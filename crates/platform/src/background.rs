@@ -17,6 +17,10 @@ pub trait Background: Send + Sync {
     fn elsewhere(&self, job: Box<dyn FnOnce() + Send>) {
         job();
     }
+    /// Runs a long computation, in parallel with others.
+    fn compute(&self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
     /// Runs disk I/O of the replication backlog and of other temporary files, in order, on a thread that does nothing else.
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
         let _blocking = crate::event_loop::exempt(crate::event_loop::Exemption::Simulated);

@@ -31,7 +31,37 @@ pub trait Sockets: Send + Sync {
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>);
     /// How many connections to other servers are kept for migrations to come.
     fn migration_sockets(&self) -> usize;
+    /// Sends a command to another node of the cluster on another thread, which calls `done` there.
+    fn ask(&self, _request: PeerRequest, done: Box<dyn FnOnce(PeerReply) + Send>) {
+        done(Err(std::io::ErrorKind::Unsupported.into()));
+    }
 }
+
+/// The client port of another node, and how to connect to it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Peer {
+    /// Its address.
+    pub host: String,
+    /// Its TLS port under `tls-cluster`, otherwise its plain port.
+    pub port: u16,
+    /// `bind-source-addr`.
+    pub source: Option<Vec<u8>>,
+    /// `AUTH`, encoded; empty if there is no password.
+    pub auth: Vec<u8>,
+}
+
+/// One command for another node. It may be sent twice.
+pub struct PeerRequest {
+    /// Where it goes.
+    pub peer: Peer,
+    /// The command, encoded.
+    pub command: Vec<u8>,
+    /// How long each read and write may take.
+    pub timeout: Duration,
+}
+
+/// The reply to a [`PeerRequest`].
+pub type PeerReply = std::io::Result<resp::value::Value>;
 
 /// What is to be said to another server about keys.
 #[derive(Clone, Debug)]

@@ -296,6 +296,7 @@ impl Decoder {
             Token::SlotInfo { slot, keys, expires } => Event::SlotInfo { slot, keys, expires },
             Token::SlotImport => Event::SlotImport { name: first, slots: &self.slots },
             Token::Function(code) => Event::Function(code.lend(buffer, first)),
+            Token::AuxRecord(record) => Event::AuxRecord(record),
             Token::ModuleAux { module, is_empty } => Event::ModuleAux { module, is_empty },
             Token::String { key, value } => {
                 let value = value.lend(buffer, second);

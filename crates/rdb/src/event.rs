@@ -23,6 +23,8 @@ pub enum Event<'a> {
     Function(&'a [u8]),
     /// What a module keeps beside the keys, passed over; `is_empty` if it has nothing to keep.
     ModuleAux { module: Box<str>, is_empty: bool },
+    /// The same, decoded, for a registered module.
+    AuxRecord(value::extension::AuxRecord),
     /// A key with its value.
     Key(Record<'a>),
     /// The end. What follows in the input is not part of the file.

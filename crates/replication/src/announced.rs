@@ -7,6 +7,9 @@ use keyspace::RdbFeatures;
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
 
+/// The `REPLCONF capa` of a replica that loads the definitions of indexes.
+pub(crate) const INDEXES: &[u8] = b"indexes";
+
 /// The first version whose replicas understand `CLUSTER FAILOVER … REPLICAID` in the stream.
 const TAKES_OVER_SINCE: Version = (9, 0, 0);
 
@@ -71,12 +74,15 @@ impl Announced {
         if self.rdb_channel || self.port == 0 {
             return self.lacks_module(features);
         }
-        features.without(self.knows).types().next().map(|of| of.plural)
+        features.without(self.knows).types().next().map(|of| of.plural).or(self.lacks_module(features))
     }
 
     /// The name of a type among `features` whose module it lacks.
     pub(crate) fn lacks_module(&self, features: RdbFeatures) -> Option<&'static str> {
-        self.missing_modules().types().find(|of| features.has(RdbFeatures::of_type(of))).map(|of| of.plural)
+        let missing = self.missing_modules();
+        let of_type = missing.types().find(|of| features.has(RdbFeatures::of_type(of))).map(|of| of.plural);
+        of_type
+            .or((missing.has(RdbFeatures::INDEXES) && features.has(RdbFeatures::INDEXES)).then_some("search indexes"))
     }
 
     /// The types of the modules that it lacks. Writes to them must not reach it.
@@ -95,6 +101,7 @@ impl Announced {
     /// Notes a `REPLCONF capa` that may declare data types.
     pub fn declare(&mut self, capability: &[u8]) {
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
+        self.knows |= RdbFeatures::INDEXES.when(capability == INDEXES);
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));
     }
 
@@ -110,5 +117,8 @@ impl Announced {
 }
 
 fn types_of(families: impl Iterator<Item = &'static Family>) -> RdbFeatures {
-    families.flat_map(|family| family.types).fold(RdbFeatures::NONE, |all, of| all | RdbFeatures::of_type(of))
+    families.fold(RdbFeatures::NONE, |all, family| {
+        let all = all | RdbFeatures::INDEXES.when(family.aux.is_some());
+        family.types.iter().fold(all, |all, of| all | RdbFeatures::of_type(of))
+    })
 }

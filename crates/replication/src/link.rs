@@ -274,6 +274,7 @@ impl Link {
         }
         let mut capabilities = vec![&b"eof"[..], b"psync2"];
         capabilities.extend(keyspace::RdbFeatures::EXTENSIONS.types().map(|known| known.capability.as_bytes()));
+        capabilities.extend(command::family::all().find_map(|family| family.aux).map(|_| crate::announced::INDEXES));
         capabilities.dedup();
         capabilities.push(b"verifies-primary");
         let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);

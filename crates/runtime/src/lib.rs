@@ -34,6 +34,7 @@ pub mod files;
 pub mod handshake;
 pub mod listen;
 pub mod log;
+pub mod pool;
 pub mod reactor;
 pub mod resolve;
 pub mod rlimit;

@@ -23,6 +23,7 @@ pub(crate) fn attach(
     if server.startup_config.archive.url.is_some() && !server.is_sentinel() {
         features.attach(Arc::new(Archive::new(server.journal.clone(), platform.clone())));
     }
+    search_driver::Search::attach(&mut features, &server.engine, platform);
     Server { features, ..server }
 }
 

@@ -191,6 +191,8 @@ pub struct Client {
     pub rerun: Option<Box<Rerun>>,
     /// What another thread makes for its command in progress.
     pub unpacked: Option<Unpacked>,
+    /// The state of its parked command, if that runs in steps.
+    pub task: Option<Box<dyn std::any::Any + Send>>,
     /// What the disk thread has read for its parked command, or why it could not.
     pub file_input: Option<Arc<FileRead>>,
     /// End offset of its own newest write, for WAIT.
@@ -257,6 +259,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(client_id),
             retry_at: None,
+            task: None,
             is_postponed: false,
             throttled: None,
             debugs: false,

@@ -40,6 +40,7 @@ pub mod dual;
 pub mod entry;
 pub mod extended;
 pub mod footprint;
+pub mod frames;
 pub mod glob;
 pub mod hash;
 pub mod hyperloglog;

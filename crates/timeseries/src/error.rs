@@ -67,3 +67,4 @@ errors! {
     DESTINATION_HAS_RULES = "ERR TSDB: the destination key already has a dst rule";
     NO_RULE = "ERR TSDB: compaction rule does not exist";
 }
+pub const MALFORMED_PART: Error = Error::fixed("ERR TSDB: malformed reply from another shard");

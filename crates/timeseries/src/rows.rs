@@ -11,6 +11,8 @@ const fn row(name: &'static str, since: &'static str, arity: i16) -> Row {
     Row::new(name, Group::Family("timeseries"), since, arity).categories(&[TIMESERIES])
 }
 
+const BY_LABEL: Traits = Traits::READS_BY_PATTERN.union(Traits::GATHERS);
+
 const READ: &[KeySpec] = &[KeySpec::at(1).flags(&[K::RO, K::ACCESS])];
 const UPDATE: &[KeySpec] = &[KeySpec::at(1).flags(&[K::RW, K::UPDATE])];
 const BOTH: &[KeySpec] =
@@ -77,6 +79,13 @@ const MRANGE_COST: &str = "That of TS.QUERYINDEX, and of TS.RANGE for each serie
 const INDEX_COST: &str = "O(N), N = series that match the first filter with the fewest values.";
 
 pub static ROWS: &[Row] = &[
+    row("ts._part", "1.0.0", -4)
+        .summary("Internal: answer a label query for some slots of a cluster")
+        .complexity("That of the query.")
+        .flags(&[F::READONLY, F::ADMIN, F::NOSCRIPT])
+        .traits(BY_LABEL)
+        .syscmd()
+        .args(&[string("scope"), integer("db"), string("command").multiple()]),
     row("ts.add", "1.0.0", -4)
         .summary("Add a sample to a time series")
         .complexity(ADD_COST)
@@ -172,25 +181,25 @@ pub static ROWS: &[Row] = &[
         .summary("Return the last sample of each time series that matches label filters")
         .complexity(INDEX_COST)
         .flags(&[F::READONLY])
-        .traits(Traits::READS_BY_PATTERN)
+        .traits(BY_LABEL)
         .args(&[LATEST, SHOWN_LABELS, FILTER]),
     row("ts.mrange", "1.0.0", -4)
         .summary("Query a time range of each time series that matches label filters")
         .complexity(MRANGE_COST)
         .flags(&[F::READONLY])
-        .traits(Traits::READS_BY_PATTERN)
+        .traits(BY_LABEL)
         .args(MRANGE),
     row("ts.mrevrange", "1.4.0", -4)
         .summary("Query a time range of each time series that matches label filters, newest first")
         .complexity(MRANGE_COST)
         .flags(&[F::READONLY])
-        .traits(Traits::READS_BY_PATTERN)
+        .traits(BY_LABEL)
         .args(MRANGE),
     row("ts.queryindex", "1.0.0", -2)
         .summary("List the time series that match label filters")
         .complexity(INDEX_COST)
         .flags(&[F::READONLY])
-        .traits(Traits::READS_BY_PATTERN)
+        .traits(BY_LABEL)
         .args(&[string("filter").multiple()]),
     row("ts.range", "1.0.0", -4)
         .summary("Query a time range of a time series")

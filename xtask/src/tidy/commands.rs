@@ -19,10 +19,13 @@ use std::path::{Path, PathBuf};
 const HOME: &str = "crates/commands/src";
 
 /// The groups whose commands are not about values, even where they read or write.
-const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluster];
+const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluster, Group::Family("search")];
 
 /// Rows that read or write data and have no handler among the data commands: (name, reason).
-const ELSEWHERE: &[(&str, &str)] = &[("migrate", "speaks with another server, so `service` has it")];
+const ELSEWHERE: &[(&str, &str)] = &[
+    ("migrate", "speaks with another server, so `service` has it"),
+    ("ts._part", "is a request of another node, so `fanout` has it"),
+];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     if !members.iter().any(|m| m.name == "commands") {

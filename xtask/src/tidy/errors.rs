@@ -51,7 +51,7 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
         for source in &member.sources {
             let path = source.path.to_string_lossy();
             let is_home = |name: &&str| path.starts_with(&format!("crates/{name}/src/error"));
-            if is_home(&"resp")
+            if ["resp", "fanout", "search-driver"].iter().any(is_home)
                 || super::layers::FAMILIES.iter().any(is_home)
                 || ALLOWED.iter().any(|(file, _)| path == *file)
             {

@@ -39,7 +39,10 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("families", FAMILIES),
-    ("features", &["cluster-driver", "archive-driver", "site-driver", "sentinel-driver", "service"]),
+    (
+        "features",
+        &["cluster-driver", "archive-driver", "site-driver", "sentinel-driver", "fanout", "search-driver", "service"],
+    ),
     ("list of families", &["families"]),
     ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
     ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
@@ -48,7 +51,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// The crates that each add data types and their commands.
-pub const FAMILIES: &[&str] = &["json", "search-index", "search-engine", "sketches", "timeseries"];
+pub const FAMILIES: &[&str] = &["json", "search-index", "search-engine", "search", "sketches", "timeseries"];
 
 /// Edges that the order allows and the design does not.
 const STRANGERS: &[&[&str]] = &[

@@ -23,6 +23,15 @@ impl std::fmt::Debug for Readable {
     }
 }
 
+/// The two phases of a command that answers for all shards of a cluster.
+#[derive(Clone, Debug)]
+pub enum Gather {
+    /// The handler sees these keys, and writes its part of the answer in an encoding of its own, which does not begin with `-`.
+    Part(Readable),
+    /// The handler sees no key, and writes the reply from these parts.
+    Merge(Vec<Vec<u8>>),
+}
+
 impl Context<'_, '_> {
     /// The most bytes that a value, or a reply, may take: the limits are `proto-max-bulk-len` and `maxmemory`. A command from the
     /// primary or the AOF has none.
@@ -56,12 +65,15 @@ impl Context<'_, '_> {
     }
 
     /// The sorted names of the selected database's keys of a type that have a term, for a `global` command with
-    /// `Traits::READS_BY_PATTERN`. In a cluster it fails, because one node has only a part of the answer.
+    /// `Traits::READS_BY_PATTERN`. In a cluster it needs [`Gather::Part`], because one node has only a part of the answer.
     pub fn indexed_keys(&mut self, of: &'static ValueType, term: &[u8]) -> Result<Vec<Box<[u8]>>, Error> {
-        if self.env.cluster {
-            return Err(error::keys::no_cluster_query(self.row.fullname));
+        match &self.env.gather {
+            Some(Gather::Part(Readable(is_visible))) => {
+                Ok(self.space.keys_with_term(of, term).into_iter().filter(|name| is_visible(name)).collect())
+            }
+            _ if self.env.cluster => Err(error::keys::no_cluster_query(self.row.fullname)),
+            _ => Ok(self.space.keys_with_term(of, term)),
         }
-        Ok(self.space.keys_with_term(of, term))
     }
 
     /// Whether the user may read a key, for a command with `Traits::READS_BY_PATTERN`.

@@ -73,8 +73,16 @@ fn defaults_are_the_peers_but_for_those_named_here() {
 /// A value that differs from the default, found among texts of all kinds.
 fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
     use command::family::{self, Family};
-    static MODULE: Family =
-        Family { module: "x.y", version: 1, libraries: &[], categories: &[], types: &[], rows: &[], handlers: &[] };
+    static MODULE: Family = Family {
+        module: "x.y",
+        version: 1,
+        libraries: &[],
+        categories: &[],
+        types: &[],
+        aux: None,
+        rows: &[],
+        handlers: &[],
+    };
     static MODULES: [&Family; 1] = [&MODULE];
     family::install(&MODULES);
     let words = [

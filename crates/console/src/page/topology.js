@@ -41,6 +41,17 @@ function roster(node) {
   return h('p', { class: 'facts' }, `${several(copies, 'in-sync copy', 'in-sync copies')}, ${witnessesUp} of ${witnesses} witnesses up`)
 }
 
+/** A line for each search index, up to five; those that are being built come first. */
+function indexes(node) {
+  if (node.state !== 'up') return []
+  const lines = [...node.indexes].sort((a, b) => a.progress - b.progress).map(({ name, documents, memory, failures, progress }) =>
+    `index ${short(name)}: ${several(documents, 'document', 'documents')}, ${size(memory)}`
+      + (progress < 1 ? `, ${Math.floor(progress * 100)}% built` : '')
+      + (failures > 0 ? `, ${several(failures, 'indexing failure', 'indexing failures')}` : ''))
+  const shown = lines.length > 5 ? [...lines.slice(0, 4), `and ${lines.length - 4} more indexes`] : lines
+  return shown.map(line => h('p', { class: 'facts' }, line))
+}
+
 /** The state of a replica's link, or of a stalled primary, as `[text, isHealthy]`; null for other nodes. */
 function replication(node, state) {
   if (node.state === 'up' && node.durability?.stalled) return ['writes stalled', false]
@@ -106,6 +117,7 @@ function server(node, state) {
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
     roster(node),
+    ...indexes(node),
     node.refused.length > 0 ? h('p', { class: 'refused' }, 'The ACL user lacks permissions. ', node.refused.join('; '), '.') : null)
 }
 

@@ -56,8 +56,8 @@ fn an_append_only_file_that_is_refused_stays_where_it_was() {
     let cases = [
         (format!("{good}*3\r\n$3\r\nSE?\r\nzz{good}"), ["offset", "--fix"]),
         (
-            format!("{good}*4\r\n$8\r\nFT.ALTER\r\n$1\r\ns\r\n$1\r\n$\r\n$1\r\n1\r\n{good}"),
-            ["ft.alter", "BGREWRITEAOF"],
+            format!("{good}*4\r\n$8\r\nXY.ALTER\r\n$1\r\ns\r\n$1\r\n$\r\n$1\r\n1\r\n{good}"),
+            ["xy.alter", "BGREWRITEAOF"],
         ),
     ];
     for (text, parts) in cases {

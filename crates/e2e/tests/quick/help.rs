@@ -99,10 +99,10 @@ fn every_program_prints_its_subcommand_and_the_version() {
 #[test]
 fn the_first_module_command_is_logged() {
     let server = Server::start(&[]);
-    for command in ["NOSUCH.SET", "FT", "ft.search", "GRAPH.QUERY"] {
+    for command in ["NOSUCH.SET", "FT", "ft.hybrid", "GRAPH.QUERY"] {
         let reply = server.cli(&[command, "k"]).stdout;
         assert_eq!(reply.trim_end(), format!("ERR unknown command '{command}', with args beginning with: 'k'"));
     }
     server.wait_for_log("called a FT.* command");
-    assert_eq!(server.log().matches("That module is not supported").count(), 1);
+    assert_eq!(server.log().matches("That command is not supported").count(), 1);
 }

@@ -26,6 +26,7 @@ mod durability;
 mod files;
 mod harness;
 mod help;
+mod indexes;
 mod long_values;
 mod memory;
 mod memory_owners;

@@ -161,7 +161,7 @@ fn a_write_waits_while_the_keys_of_a_rule_are_on_two_nodes() {
         client.expect(line, "OK");
     }
     client.run("TS.ADD {t}s 1 5");
-    assert!(client.run("TS.MGET FILTER a=b").to_string().contains("cluster"));
+    assert_eq!(other.run("TS.MGET FILTER a=b").items().len(), 1);
 
     let slot = client.run("CLUSTER KEYSLOT {t}").integer();
     let [from, to] = [&one, &other].map(|node| node.run("CLUSTER MYID").text());

@@ -12,7 +12,7 @@ use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
 use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
 use persistence::origin::Writer;
-use persistence::{Persistence, SlotImports};
+use persistence::{Persistence, SlotImports, StoredCatalog};
 use resp::args::Args;
 use resp::error::Error;
 use script::Library;
@@ -56,6 +56,10 @@ impl Context for Loading<'_> {
 
     fn load_function(&self, code: &[u8], replace: bool) -> Result<(), Error> {
         self.0.functions.adopt(code, replace)
+    }
+
+    fn check_catalog(&self, record: &value::extension::AuxRecord) -> Result<(), Error> {
+        self.0.features.catalog.as_ref().map_or(Ok(()), |owner| owner.check(record))
     }
 
     fn check_function(&self, code: &[u8]) -> Result<(), Error> {
@@ -134,9 +138,13 @@ impl Importer for Files<'_, '_> {
         super::restore_shadows(self.executor, state);
     }
 
+    fn restore_catalog(&mut self, catalog: &StoredCatalog) {
+        self.executor.restore_catalog(catalog);
+    }
+
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
         // A load commits no operation.
-        self.executor.lease.all_shards().for_each(|shard| shard.publish_changes());
+        self.space().publish_changes();
         if let Lock::Held(_) = self.lock {
             return Ok(());
         }

@@ -71,6 +71,7 @@ impl Staged {
         flush(executor);
         self.staging.install(&mut executor.lease.space(DbIndex(0)));
         super::restore_shadows(executor, self.told.site_state.as_deref());
+        executor.restore_catalog(&self.told.catalog);
         server.functions.flush();
         for code in &self.told.functions {
             if let Err(e) = server.functions.adopt(code, true) {
@@ -104,6 +105,7 @@ impl Staged {
 pub fn flush(executor: &mut Executor<'_>) {
     let (server, control) = (executor.server, executor.control());
     server.persistence.aof.diverge();
+    executor.restore_catalog(&persistence::StoredCatalog::default());
     super::restore_shadows(executor, None);
     let mut space = executor.lease.space(DbIndex(0));
     for db in 0..control.env.databases {

@@ -53,7 +53,7 @@ impl Executor<'_> {
             return;
         }
         self.queue_reply(client, start);
-        client.file_input = None;
+        (client.file_input, client.task) = (None, None);
         if client.unpacked.is_some() || client.rerun.is_some() {
             (client.unpacked, client.rerun) = (None, None);
         }
@@ -287,6 +287,9 @@ impl Executor<'_> {
             return outcome;
         }
         self.perform(client, control, ready, meanwhile);
+        if client.task.is_some() {
+            return super::task::outcome(client);
+        }
         if std::mem::take(&mut self.scripts.begins_again) { self.restart(client) } else { Some(Outcome::Done) }
     }
 

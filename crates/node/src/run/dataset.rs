@@ -2,8 +2,8 @@
 
 use command::row::Row;
 use keyspace::DbIndex;
-use persistence::Dataset;
 use persistence::save::SaveError;
+use persistence::{Dataset, StoredCatalog};
 
 use super::Executor;
 use crate::cluster::encode_imports;
@@ -25,7 +25,22 @@ impl Executor<'_> {
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
             slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
             site_state: server.features.shadows.as_ref().map(|owner| owner.save()),
+            catalog: server.features.catalog.as_ref().map(|owner| owner.save()).unwrap_or_default(),
             shards: self.lease.all_shards().collect(),
+        }
+    }
+
+    /// Replaces the definitions of indexes. The executor holds the global lock.
+    pub(crate) fn restore_catalog(&mut self, catalog: &StoredCatalog) {
+        if let Some(owner) = &self.server.features.catalog {
+            owner.restore(&mut self.lease.space(DbIndex(0)), catalog);
+        }
+    }
+
+    /// A data command has run under the global lock in `db`. A flush of database 0 drops the indexes.
+    pub(super) fn flush_catalog(&mut self, control: &Control, row: &Row, db: DbIndex) {
+        if let (Some(owner), ("flushall", _) | ("flushdb", 0)) = (&self.server.features.catalog, (row.fullname, db.0)) {
+            owner.flush(&mut self.lease.space(DbIndex(0)), control.cluster.as_deref());
         }
     }
 

@@ -146,6 +146,7 @@ fn is_ordinary(client: &Client) -> bool {
         rerun: None,
         unpacked: None,
         file_input: None,
+        task: None,
         info,
         attempt,
         // Handled by the steps that both paths share.

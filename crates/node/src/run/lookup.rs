@@ -31,7 +31,7 @@ impl Executor<'_> {
     }
 }
 
-/// The prefix of a command that belongs to a well-known Redis module which is not built in: `FT` for `ft.search`.
+/// The prefix of an unknown command that belongs to a well-known Redis module: `GRAPH` for `graph.query`.
 fn module_prefix(name: &[u8]) -> Option<&'static str> {
     const PREFIXES: [&str; 2] = ["FT", "GRAPH"];
     let prefix = &name[..name.iter().position(|byte| *byte == b'.')?];

@@ -71,6 +71,7 @@ mod scan;
 pub mod script;
 pub mod slot_keys;
 pub mod subscriptions;
+pub mod task;
 mod throttle;
 pub mod tracking;
 pub mod transaction;
@@ -185,10 +186,10 @@ impl<'s> Executor<'s> {
     ) -> bool {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
-        if !control.monitors.is_empty() && purpose != Purpose::Replay {
+        if !control.monitors.is_empty() && purpose != Purpose::Replay && client.task.is_none() {
             self.feed_monitors(control, client, row, ready.args);
         }
-        let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
+        let mut start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
         let from = client.out.len();
         let failed = match bound {
             Bound::Data(handler, _) => {
@@ -206,8 +207,9 @@ impl<'s> Executor<'s> {
                     self.scratch.cover_shards();
                 }
                 let mark = client.out.mark();
+                start = task::began(client).unwrap_or(start);
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
-                if client.rerun.is_some() && self.scripts.begins_again {
+                if client.task.is_some() || client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
                     return false;
                 }
@@ -224,6 +226,9 @@ impl<'s> Executor<'s> {
             // Nothing leads here: a command that this server does not have is not found.
             Bound::Absent => false,
         };
+        if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
+            self.flush_catalog(control, row, client.db);
+        }
         if purpose == Purpose::Replay {
             return failed;
         }

@@ -66,6 +66,9 @@ impl Server {
         }
         match control.role {
             _ if self.is_over() => Unready("shutting down"),
+            _ if self.features.catalog.as_ref().is_some_and(|owner| owner.is_rebuilding()) => {
+                Unready("indexes are being rebuilt")
+            }
             Role::Replica { online: false, .. } => {
                 Unready("the link to the primary is down, or a full sync is in progress")
             }

@@ -105,6 +105,7 @@ impl<'s> Worker<'s> {
             client.attempt.reset();
             client.info.set(Flag::Blocked, false);
             client.info.set(Flag::Paused, false);
+            client.task = None;
             (client.unpacked, client.file_input, client.rerun, client.retry_at) = (None, None, None, None);
             self.answer(client, args.as_args());
         }

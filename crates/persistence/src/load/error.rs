@@ -21,6 +21,8 @@ pub enum SnapshotError {
     Record { offset: u64, record: journal::BadRecord },
     /// A function library cannot be loaded.
     Function(resp::error::Error),
+    /// The definition of an index is damaged, or uses what this server does not support.
+    Catalog(resp::error::Error),
 }
 
 /// Why a load of files has ended. `name` is that of a file of the AOF, and `is_last` says whether it may be truncated.
@@ -80,6 +82,11 @@ impl fmt::Display for SnapshotError {
                 text::damaged(*offset, &text::duplicate(&key.escape_ascii().to_string()))
             }
             SnapshotError::Record { offset, record } => text::damaged(*offset, &record.to_string()),
+            SnapshotError::Catalog(error) => format!(
+                "The index definitions in the RDB file cannot be loaded: {}. With 'rdb-unsupported-data skip' the keys are loaded \
+                 without indexes",
+                error.text().escape_ascii()
+            ),
             SnapshotError::Function(error) => text::function(&String::from_utf8_lossy(error.text())),
         })
     }

@@ -89,6 +89,7 @@ impl<'a> Reader<'a> {
         self.importer.inherit(summary.writer);
         if !options.is_trial {
             self.importer.open_slot_imports(&summary.slot_imports);
+            self.importer.restore_catalog(&summary.catalog);
             self.importer.restore_site(summary.site_state.as_deref());
         }
         Ok(Some(summary))
@@ -153,6 +154,7 @@ impl<'a> Reader<'a> {
             }
             self.importer.inherit(loader.summary().writer);
             self.importer.open_slot_imports(&loader.summary().slot_imports);
+            self.importer.restore_catalog(&loader.summary().catalog);
             self.importer.restore_site(loader.summary().site_state.as_deref());
             let behind = loader.rest().to_vec();
             scanner = Scanner::new(read - behind.len() as u64);

@@ -28,7 +28,7 @@ pub use self::progress::{Figures, Progress};
 pub use self::recover::Recovery;
 pub use self::snapshot::{Loader, Options, Summary};
 use crate::origin::Writer;
-use crate::{Persistence, SlotImports};
+use crate::{Persistence, SlotImports, StoredCatalog};
 
 /// What loading needs from a server, apart from a keyspace.
 pub trait Context {
@@ -46,6 +46,8 @@ pub trait Context {
     fn flush_functions(&self);
     /// Adds a function library.
     fn load_function(&self, code: &[u8], replace: bool) -> Result<(), resp::error::Error>;
+    /// Checks the definitions of indexes, without adding them.
+    fn check_catalog(&self, record: &value::extension::AuxRecord) -> Result<(), resp::error::Error>;
     /// Checks the first line of a function library, without adding it.
     fn check_function(&self, code: &[u8]) -> Result<(), resp::error::Error>;
 }
@@ -65,6 +67,8 @@ pub trait Importer {
 
     /// A snapshot has been loaded that has this state of an active-active site, or none.
     fn restore_site(&mut self, _state: Option<&[u8]>) {}
+    /// A snapshot has been loaded that has these definitions of indexes.
+    fn restore_catalog(&mut self, _catalog: &StoredCatalog) {}
     /// Called after each piece of a file, which held this many keys or commands. It may release the lock meanwhile.
     fn pause(&mut self, keys: u64) -> Result<(), LoadError>;
     /// Whether the data were flushed during a pause, as when a cluster node joins another shard.

@@ -14,7 +14,7 @@ use value::{Limits, Value};
 
 use super::{Context, SnapshotError};
 use crate::origin::Writer;
-use crate::{Persistence, SlotImports, missing};
+use crate::{Persistence, SlotImports, StoredCatalog, missing};
 
 /// This many empty or skipped keys are named in the log; the others are only counted.
 const NAMED: u64 = 10;
@@ -57,6 +57,8 @@ pub struct Summary {
     pub slot_imports: SlotImports,
     /// What the active-active site that wrote it knew of its peers.
     pub site_state: Option<Vec<u8>>,
+    /// The definitions of indexes.
+    pub catalog: StoredCatalog,
     /// A primary's function libraries, to be installed together with its keys.
     pub functions: Vec<Vec<u8>>,
     /// Keys and module data that were skipped under `rdb-unsupported-data skip`.
@@ -251,6 +253,13 @@ impl Loader {
                 Event::Function(code) => {
                     server.load_function(code, !self.options.no_duplicates).map_err(SnapshotError::Function)?;
                 }
+                Event::AuxRecord(record) => match server.check_catalog(&record) {
+                    Ok(()) => self.summary.catalog.record = Some(record),
+                    Err(_) if server.config().snapshot.rdb_unsupported_data == UnsupportedData::Skip => {
+                        self.summary.leave_out(platform, &log_text::snapshot::skipped_notes(record.of.name));
+                    }
+                    Err(error) => return Err(SnapshotError::Catalog(error)),
+                },
                 Event::ModuleAux { is_empty: true, .. } => {}
                 Event::ModuleAux { module, .. } => {
                     self.summary.leave_out(platform, &log_text::snapshot::skipped_notes(&module));
@@ -343,6 +352,7 @@ fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summa
         }
         b"cluster-slot-states" => summary.open_slots = Some(value.to_vec()),
         SlotImports::AUX_FIELD => summary.slot_imports.aux_value = value.to_vec(),
+        StoredCatalog::EPOCH_FIELD => summary.catalog.epoch = number.unwrap_or(0),
         missing::COUNT => platform.warning(log_text::snapshot::lacks(number.unwrap_or(0))),
         missing::NAME => platform.warning(log_text::snapshot::lacks_key(&value.escape_ascii().to_string())),
         b"aof-base" if number == Some(1) => log(log_text::snapshot::IS_BASE),

@@ -16,6 +16,7 @@ use structures::quicklist::Quicklist;
 use structures::ranked::Unranked;
 use value::{Array, Change, End, Hash, Item, Limits, List, Set, Value, Zset};
 
+pub(super) use self::fields::field as module_field;
 use crate::old::{Corrupt, ziplist, zipmap};
 use crate::read::{Reader, Step, Text};
 use crate::{Content, Damage, Kind};

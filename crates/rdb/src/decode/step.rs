@@ -1,8 +1,9 @@
 //! One step of the decoder: an opcode with what belongs to it, a key with its string, or elements of a collection.
 
+use value::extension::{AuxRecord, AuxType, Field};
 use value::{RawString, Value};
 
-use super::build::{Done, skip_module};
+use super::build::{Done, module_field, skip_module};
 use super::{Begun, Build, Decoder, Doing};
 use crate::read::{Halt, Length, Reader, Step, Text};
 use crate::{Damage, Header, Kind, Magic, Summed, kind};
@@ -31,6 +32,8 @@ const LONGEST_NAME: usize = 1 << 16;
 pub(super) enum State {
     Start,
     Body,
+    /// Inside the auxiliary record of a registered module.
+    AuxRecord(AuxRecord),
     /// Inside a collection; the key is in [`Decoder::first`].
     Value {
         build: Box<Build>,
@@ -91,6 +94,7 @@ pub(super) enum Token {
     SlotImport,
     Function(Place),
     ModuleAux { module: Box<str>, is_empty: bool },
+    AuxRecord(AuxRecord),
     String { key: Place, value: Place },
     Integer { key: Place, value: i64 },
     Collection { kind: Kind, content: Done },
@@ -107,6 +111,7 @@ impl Decoder {
             State::Long { .. } => self.long_string(),
             State::SlotRanges { .. } => self.slot_ranges(),
             State::Module { .. } => self.module_aux(),
+            State::AuxRecord(_) => self.aux_field(),
             State::Done => Ok(None),
         }
     }
@@ -199,7 +204,8 @@ impl Decoder {
             }
             kind::MODULE_AUX => {
                 self.doing = Doing::ReadModuleAux;
-                let name = crate::module::name(reader.length()?);
+                let id = reader.length()?;
+                let name = crate::module::name(id);
                 // What follows is the time of loading, as an unsigned number.
                 if reader.length()? != 2 {
                     return Err(Damage::ModuleAux.into());
@@ -209,6 +215,10 @@ impl Decoder {
                 if is_unused_module(&mut ahead)? {
                     *reader = ahead;
                     return Ok(Next::Token(Token::ModuleAux { module: name, is_empty: true }));
+                }
+                if let Some(of) = AuxType::find(&name, crate::module::version(id)) {
+                    self.state = State::AuxRecord(AuxRecord { of, fields: Vec::new() });
+                    return Ok(Next::Nothing);
                 }
                 if !self.options.skip {
                     return Err(Damage::ModuleNotes(name).into());
@@ -397,6 +407,20 @@ impl Decoder {
         *left -= 1;
         self.at = reader.at();
         Ok(None)
+    }
+
+    fn aux_field(&mut self) -> Step<Option<Token>> {
+        let State::AuxRecord(record) = &mut self.state else { return Ok(None) };
+        let mut reader = Reader::new(&self.buffer, self.at);
+        let field = module_field(&mut reader)?;
+        self.at = reader.at();
+        if field != Field::End {
+            record.fields.push(field);
+            return Ok(None);
+        }
+        let record = AuxRecord { of: record.of, fields: std::mem::take(&mut record.fields) };
+        self.state = State::Body;
+        Ok(Some(Token::AuxRecord(record)))
     }
 
     fn module_aux(&mut self) -> Step<Option<Token>> {

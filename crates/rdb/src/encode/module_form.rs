@@ -1,12 +1,30 @@
 //! Writes the value of a module type; `module.rs` has the layout.
 
 use value::Extension;
-use value::extension::{Parts, Pending, Sink, Subject, Writer};
+use value::extension::{AuxRecord, Field, Parts, Pending, Sink, Subject, Writer};
 
 use super::{Form, PIECE, Pieces, WHOLE, length};
 use crate::module;
 
 impl Form {
+    /// Appends a module's auxiliary record that is loaded before the keys.
+    pub fn aux_record(self, out: &mut Vec<u8>, record: &AuxRecord) {
+        const BEFORE_KEYS: u64 = 1;
+        out.push(crate::kind::MODULE_AUX);
+        length(out, module::id(record.of.name, record.of.version));
+        let mut sink = Fields { form: self, out, pieces: &Pieces::default() };
+        sink.unsigned(BEFORE_KEYS);
+        for field in &record.fields {
+            match field {
+                Field::Unsigned(number) => sink.unsigned(*number),
+                Field::Double(number) => sink.double(*number),
+                Field::String(bytes) => sink.string(bytes, true),
+                Field::End => {}
+            }
+        }
+        length(out, module::END);
+    }
+
     /// Appends the ID, the fields and the end mark, in pieces.
     pub(super) async fn module(
         self,

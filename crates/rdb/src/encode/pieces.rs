@@ -12,6 +12,7 @@ use std::task::{Context, Poll, Waker};
 pub const PIECE: usize = 256 * 1024;
 
 /// Where an encoder delivers its output so far.
+#[derive(Default)]
 pub struct Pieces(Option<Sender<Vec<u8>>>);
 
 impl Pieces {

@@ -76,5 +76,9 @@ pub const VALUE_TOO_LARGE: Error = Error::fixed("ERR the result exceeds the maxi
 
 /// A query over all keys, of which a cluster node has only a part.
 pub fn no_cluster_query(command: &str) -> Error {
-    Error::composed(&[b"ERR '", command.as_bytes(), b"' is not supported in cluster mode"])
+    Error::composed(&[
+        b"ERR '",
+        command.as_bytes(),
+        b"' is not supported in cluster mode inside a transaction or script",
+    ])
 }

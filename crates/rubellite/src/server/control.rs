@@ -142,7 +142,7 @@ impl Handler for ControlThread<'_> {
 
     fn deadline(&self) -> Option<i64> {
         let cluster = self.server.cluster.as_ref().map_or(u64::MAX, |node| node.deadline());
-        let next = self.cron.next_tick().min(self.cron.next_defrag().unwrap_or(u64::MAX)).min(cluster);
+        let next = self.cron.next_tick().min(self.cron.next_slice().unwrap_or(u64::MAX)).min(cluster);
         let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
         let migration = self.bus.as_ref().and_then(Bus::deadline);
         [Some(tick), migration].into_iter().flatten().min()
@@ -154,7 +154,7 @@ impl Handler for ControlThread<'_> {
             self.cron.tick();
             self.feel_pulse(monotonic_ms());
         }
-        self.cron.defrag();
+        self.cron.run_slices();
         node::cluster_actions::note_standing(self.server);
         self.bus.iter().for_each(|bus| bus.links.note_time());
         self.drive(io);

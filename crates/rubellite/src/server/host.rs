@@ -11,15 +11,18 @@ use engine::Clock;
 use keyspace::{Db, Heap};
 use platform::process::{CpuFacts, Crash, Ended, MemoryFacts, ProcessFacts, StandIn};
 use platform::sockets::{Order, Sent};
+use platform::sockets::{PeerReply, PeerRequest};
 use platform::{Background, LogLevel, Process, Sockets};
 use runtime::background::{self, Lane};
 use runtime::daemon::Supervisor;
+use runtime::pool::Pool;
 use runtime::usage::{self, Whose};
 use runtime::{Waker, alloc, build_id, clock, entropy, log, reactor, signals, stand_in};
 use structures::pace;
 use value::Value;
 
 use super::migrator::Migrator;
+use super::peers::Peers;
 use super::settings::Outside;
 use super::tls::keys;
 
@@ -53,6 +56,8 @@ pub struct ProcessHost {
     outside: Arc<Outside>,
     facts: ProcessFacts,
     migrator: Migrator,
+    compute: Pool,
+    peers: Peers,
     heap: Option<alloc::DefragHeap>,
 }
 
@@ -80,7 +85,21 @@ impl ProcessHost {
         };
         let (lazy_free, elsewhere, migrator) = (Lane::new("lazyfree"), Lane::new("elsewhere"), Migrator::default());
         let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
-        ProcessHost { lazy_free, garbage: Arc::default(), elsewhere, backlog, control, outside, facts, migrator, heap }
+        // More threads than cores, so that a few long queries do not keep shorter ones in the queue.
+        let compute = Pool::new("compute", 4 + std::thread::available_parallelism().map_or(1, usize::from));
+        ProcessHost {
+            compute,
+            peers: Peers::new(),
+            lazy_free,
+            garbage: Arc::default(),
+            elsewhere,
+            backlog,
+            control,
+            outside,
+            facts,
+            migrator,
+            heap,
+        }
     }
 
     fn free_later<T: Send + 'static>(&self, count: usize, garbage: T) {
@@ -215,6 +234,10 @@ impl Background for ProcessHost {
         self.elsewhere.submit(job);
     }
 
+    fn compute(&self, job: Box<dyn FnOnce() + Send>) {
+        self.compute.submit(job);
+    }
+
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {
         self.backlog.submit(job);
     }
@@ -255,6 +278,10 @@ impl Sockets for ProcessHost {
 
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>) {
         self.migrator.submit(order, done);
+    }
+
+    fn ask(&self, request: PeerRequest, done: Box<dyn FnOnce(PeerReply) + Send>) {
+        self.peers.submit(request, done);
     }
 
     fn migration_sockets(&self) -> usize {

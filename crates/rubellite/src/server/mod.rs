@@ -21,6 +21,7 @@ mod host;
 mod migrator;
 mod offline;
 pub mod page;
+mod peers;
 mod replica;
 mod sentinel;
 pub mod settings;

@@ -77,6 +77,8 @@ pub const ALL: Commands = Commands { find, find_data, is_valid_record, is_harmle
 pub fn table() -> ControlTable {
     static BY_NAME: LazyLock<Vec<ControlBinding>> = LazyLock::new(|| {
         let mut all = TABLE.concat();
+        // The rows of these belong to families.
+        all.extend(search_driver::commands::TABLE.iter().copied().chain(fanout::commands::table()));
         all.sort_by_key(|binding| binding.name);
         all
     });

@@ -3,7 +3,7 @@
 //! ```text
 //!   every 100 ms   pauses, room, rates ─► expiry ─► snapshots ─► replicas ─► append-only file
 //!   a wake         expiry, eviction ─► failover ─► the end ─► snapshots ─► replicas
-//!   in between     slices of active defragmentation
+//!   in between     slices of active defragmentation and of index builds
 //!   always after   the cluster's bus, by whoever has its sockets
 //! ```
 //!
@@ -21,6 +21,7 @@ use node::replication::failover;
 use node::replication::primary::ReplicationCron;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
+use search_driver::{Builder, Search};
 
 use super::{cron, disk};
 use crate::defrag::Defragmenter;
@@ -44,6 +45,7 @@ pub struct ServerCron<'s> {
     attempts: cron::Attempts,
     expirer: Expirer<'s>,
     defragmenter: Defragmenter<'s>,
+    builder: Builder<'s>,
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
     replicas: ReplicationCron,
@@ -63,6 +65,7 @@ impl<'s> ServerCron<'s> {
             executor,
             expirer: Expirer::new(server, first + 1),
             defragmenter: Defragmenter::new(server, first + 1),
+            builder: Builder::new(Search::of(&server.features), server.handle(), first + 1),
             replicas: ReplicationCron::default(),
             next_tick: 0,
             disk: disk::DiskCron::default(),
@@ -108,17 +111,26 @@ impl<'s> ServerCron<'s> {
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.defragmenter.tick();
+        self.builder.run_slice();
         let expiry = expired - expiring;
         self.executor.account_tick(clock.nanos() - began, expiry, expiry > budget);
     }
 
-    /// When [`ServerCron::defrag`] is due, in ms; `None` while defragmentation is idle.
-    pub fn next_defrag(&self) -> Option<u64> {
+    /// When [`ServerCron::run_slices`] is due, in ms; `None` while there is no such work.
+    pub fn next_slice(&self) -> Option<u64> {
+        self.next_defrag().into_iter().chain(self.builder.next_slice_ms()).min()
+    }
+
+    fn next_defrag(&self) -> Option<u64> {
         self.defragmenter.next_slice_nanos().map(|nanos| nanos.div_ceil(1_000_000))
     }
 
-    /// Runs a slice of active defragmentation if one is due.
-    pub fn defrag(&mut self) {
+    /// Runs the slices of index builds and of active defragmentation that are due.
+    pub fn run_slices(&mut self) {
+        if self.builder.next_slice_ms().is_some_and(|due| due <= self.millis()) {
+            let _working = self.server.life.activity[self.executor.me].begin(0);
+            self.builder.run_slice();
+        }
         if self.next_defrag().is_some_and(|due| due <= self.millis()) {
             let _working = self.server.life.activity[self.executor.me].begin(0);
             self.defragmenter.run_slice();

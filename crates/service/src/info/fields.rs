@@ -283,6 +283,12 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("site_full_exchanges", "How often this process has sent a peer all keys, or all keys of some slots. A first meeting without keys does not count."),
         ("site_peer_<name>", "`link` is `up` or `down`. `pending` changes are not acknowledged, and the oldest is `lag_ms` old. A link that is down has a `reason`. Only primaries have links."),
     ]),
+    ("search", &[
+        ("search_number_of_indexes search_indexing", "Search indexes, and how many of them are being built."),
+        ("search_used_memory_indexes", "Their bytes on this server, which `mem_keyspace` includes."),
+        ("search_open_cursors", "Cursors of `FT.AGGREGATE`."),
+        ("search_index_<name>", "Documents and bytes on this server, writes that could not be indexed, vectors that wait for the HNSW graph, and the progress of the build from 0 to 1. In the name, `:`, `%`, spaces and bytes that are not printable ASCII are percent-encoded."),
+    ]),
     ("keyspace", &[
         ("db<n>", "Keys, keys with a TTL, average TTL in milliseconds, and hashes that have fields with a TTL."),
     ]),

@@ -30,6 +30,7 @@ mod modules;
 mod persistence;
 mod replication;
 pub mod report;
+mod search;
 mod sentinel;
 mod server;
 mod shown;
@@ -83,6 +84,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "durability", title: "Durability", shown: Shown::Default, write: durability::write },
     Section { name: "archive", title: "Archive", shown: Shown::Default, write: archive::write },
     Section { name: "sites", title: "Sites", shown: Shown::Default, write: sites::write },
+    Section { name: "search", title: "Search", shown: Shown::Default, write: search::write },
     Section { name: "keyspace", title: "Keyspace", shown: Shown::Default, write: keyspace::write },
     Section { name: "sentinel", title: "Sentinel", shown: Shown::Default, write: sentinel::write },
     Section { name: "debug", title: "Debug", shown: Shown::ByName, write: debug::write },
@@ -184,7 +186,7 @@ mod tests {
             |text: String| text.split("\r\n").filter_map(|line| line.strip_prefix("# ")).collect::<Vec<_>>().join(" ");
         assert_eq!(
             titles(node.say(a, "INFO")),
-            "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Durability Keyspace"
+            "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Durability Search Keyspace"
         );
         assert_eq!(titles(node.say(a, "INFO default")), titles(node.say(a, "INFO")));
         assert_eq!(titles(node.say(a, "INFO cpu CLIENTS")), "Clients CPU");

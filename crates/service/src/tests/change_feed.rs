@@ -172,7 +172,7 @@ fn rollback() {
         let mut space = executor.lease.space(DbIndex(0));
         space.undo = Some(Box::default());
         space.set_int(&space.key(b"new"), 1, Expiry::None);
-        space.shards_mut().for_each(|(_, shard)| assert!(shard.subscriber::<Index>(DbIndex(0)).is_some()));
+        space.publish_changes();
         assert!(it.indexes.iter().any(|index| index.0.lock().contains_key(&(DbIndex(0), b"new".to_vec()))));
         space.rollback();
     });

@@ -3,6 +3,7 @@
 use command::context::{Context, Done};
 use resp::error::common::{SYNTAX, wrong_arity};
 
+use super::found::Wanted;
 use super::select::Selection;
 use super::{links, reply, words};
 use crate::error;
@@ -18,7 +19,7 @@ pub fn get(ctx: &mut Context<'_, '_>) -> Done {
         Some(word) if words::is(word, "LATEST") => links::latest(ctx, &key, &series),
         Some(_) => return Err(error::THIRD_ARGUMENT.into()),
     };
-    reply::last(ctx.reply, series.view().with_latest(latest));
+    reply::last(ctx.reply, series.view().with_latest(latest).last());
     Ok(())
 }
 
@@ -31,15 +32,15 @@ pub fn mget(ctx: &mut Context<'_, '_>) -> Done {
             return Err(SYNTAX.into());
         }
     }
-    let (selected, shown) = selection.run(ctx, with_latest)?;
+    let Some((selected, shown)) = selection.run(ctx, Wanted::Last, with_latest)? else { return Ok(()) };
     reply::entries(ctx.reply, selected.len());
     for one in &selected {
         if ctx.reply.overflows() {
             break;
         }
         reply::entry(ctx.reply, &one.name, 2);
-        reply::labels(ctx.reply, &one.series.labels, &shown);
-        reply::last(ctx.reply, one.view());
+        reply::labels(ctx.reply, &one.labels, &shown);
+        reply::last(ctx.reply, one.last());
     }
     Ok(())
 }

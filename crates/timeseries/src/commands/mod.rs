@@ -3,6 +3,7 @@
 mod add;
 mod create;
 mod del;
+mod found;
 mod get;
 mod info;
 mod links;

@@ -7,9 +7,10 @@ use command::context::{Context, Done};
 use resp::error::common::{SYNTAX, wrong_arity};
 use resp::{Error, Reply};
 
+use super::found::{Found, Wanted};
 use super::range_options;
 use super::reply::{self, Shown};
-use super::select::{Selected, Selection};
+use super::select::Selection;
 use super::words::{self, Words};
 use crate::aggregate::{Aggregator, State};
 use crate::error;
@@ -35,8 +36,7 @@ fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
         grouping = Some(Grouping::parse(words, name)?);
         Ok(true)
     })?;
-    let (selected, shown) = selection.run(ctx, with_latest)?;
-    range_options::check_size(ctx, &query, selected.iter().map(Selected::view))?;
+    let Some((selected, shown)) = selection.run(ctx, Wanted::Range(&query), with_latest)? else { return Ok(()) };
     match grouping {
         Some(grouping) => grouping.answer(ctx.reply, &query, &selected, &shown),
         None => answer_each(ctx.reply, &query, &selected, &shown),
@@ -44,17 +44,17 @@ fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
     Ok(())
 }
 
-fn answer_each(out: &mut Reply, query: &Query, selected: &[Selected], shown: &Shown<'_>) {
+fn answer_each(out: &mut Reply, query: &Query, selected: &[Found], shown: &Shown<'_>) {
     reply::entries(out, selected.len());
     for one in selected {
         if out.overflows() {
             return;
         }
         reply::entry(out, &one.name, if out.is_resp3() { 3 } else { 2 });
-        reply::labels(out, &one.series.labels, shown);
+        reply::labels(out, &one.labels, shown);
         let aggregator = query.aggregation.map(|aggregation| aggregation.aggregator.name().as_bytes());
         metadata(out, "aggregators", aggregator.as_slice());
-        reply::range(out, query, one.view());
+        reply::samples(out, |visit| one.run(query, visit));
     }
 }
 
@@ -89,10 +89,10 @@ impl<'a> Grouping<'a> {
     }
 
     /// One entry for each value of the label. A series without the label is in no group.
-    fn answer(&self, out: &mut Reply, query: &Query, selected: &[Selected], shown: &Shown<'_>) {
-        let mut groups = BTreeMap::<&[u8], Vec<&Selected>>::new();
+    fn answer(&self, out: &mut Reply, query: &Query, selected: &[Found], shown: &Shown<'_>) {
+        let mut groups = BTreeMap::<&[u8], Vec<&Found>>::new();
         for one in selected {
-            if let Some(value) = one.series.labels.get(self.label) {
+            if let Some(value) = one.labels.get(self.label) {
                 groups.entry(value).or_default().push(one);
             }
         }
@@ -118,10 +118,10 @@ impl<'a> Grouping<'a> {
     }
 
     /// Combines the results with the same timestamp. The NaN of an empty bucket is left out.
-    fn reduce(&self, query: &Query, members: &[&Selected]) -> Vec<Sample> {
+    fn reduce(&self, query: &Query, members: &[&Found]) -> Vec<Sample> {
         let mut states = BTreeMap::<u64, Option<State>>::new();
         for member in members {
-            query.run(member.view(), &mut |sample| {
+            member.run(query, &mut |sample| {
                 match states.entry(sample.time).or_default() {
                     _ if sample.value.is_nan() => {}
                     Some(state) => state.add(sample),

@@ -31,8 +31,8 @@ pub fn sample(reply: &mut Reply, Sample { time, value }: Sample) {
 }
 
 /// The last sample, or an empty array.
-pub fn last(reply: &mut Reply, view: View<'_>) {
-    match view.last() {
+pub fn last(reply: &mut Reply, last: Option<Sample>) {
+    match last {
         Some(last) => sample(reply, last),
         None => reply.empty_array(),
     }
@@ -40,8 +40,13 @@ pub fn last(reply: &mut Reply, view: View<'_>) {
 
 /// The results of a query.
 pub fn range(reply: &mut Reply, query: &Query, view: View<'_>) {
+    samples(reply, |visit| query.run(view, visit));
+}
+
+/// The samples that `run` visits.
+pub fn samples(reply: &mut Reply, run: impl FnOnce(&mut dyn FnMut(Sample) -> ControlFlow<()>)) {
     let (header, mut count) = (reply.array_deferred(), 0);
-    query.run(view, &mut |found| {
+    run(&mut |found| {
         if reply.overflows() {
             return ControlFlow::Break(());
         }

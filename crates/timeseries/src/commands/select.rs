@@ -1,17 +1,21 @@
 //! TS.QUERYINDEX, and the selection of series by label that TS.MGET and TS.MRANGE share with it.
 
-use command::context::{Context, Done};
+use command::context::{Context, Done, Gather};
 use resp::Error;
+use structures::frames;
 
-use super::links;
+use super::found::{Found, Samples, Wanted};
 use super::reply::Shown;
 use super::words::{self, Words};
+use super::{links, range_options};
 use crate::data_type::TYPE;
 use crate::error;
 use crate::filter::Filter;
-use crate::sample::Sample;
+use crate::labels::Labels;
 use crate::series::Series;
-use crate::view::View;
+
+/// The first bytes of a part: the version of its encoding.
+const PART: &[u8] = b"1";
 
 /// The words that end a list of labels or filters.
 const KEYWORDS: &[&str] = &[
@@ -29,9 +33,10 @@ const KEYWORDS: &[&str] = &[
 ];
 
 pub fn queryindex(ctx: &mut Context<'_, '_>) -> Done {
-    let names = matching(ctx, &Filter::parse(ctx.args.from(1).iter())?)?;
-    ctx.reply.set(names.len());
-    names.iter().for_each(|name| ctx.reply.bulk(name));
+    if let Some(found) = find(ctx, &Filter::parse(ctx.args.from(1).iter())?, Wanted::Name, false)? {
+        ctx.reply.set(found.len());
+        found.iter().for_each(|one| ctx.reply.bulk(&one.name));
+    }
     Ok(())
 }
 
@@ -48,17 +53,59 @@ fn matching(ctx: &mut Context<'_, '_>, filter: &Filter<'_>) -> Result<Vec<Box<[u
     Ok(names)
 }
 
-/// A series that a query reads.
-pub struct Selected {
-    pub name: Box<[u8]>,
-    pub series: Series,
-    latest: Option<Sample>,
+/// The series that match, by name. `None` if this node's part of a cluster-wide query has been written instead.
+fn find(
+    ctx: &mut Context<'_, '_>,
+    filter: &Filter<'_>,
+    wanted: Wanted<'_>,
+    with_latest: bool,
+) -> Result<Option<Vec<Found>>, Error> {
+    let mut found = Vec::new();
+    if let Some(Gather::Merge(parts)) = &ctx.env.gather {
+        for part in parts {
+            let series = part.strip_prefix(PART).and_then(frames::split).ok_or(error::MALFORMED_PART)?;
+            found.extend(
+                series.into_iter().map(Found::decode).collect::<Option<Vec<_>>>().ok_or(error::MALFORMED_PART)?,
+            );
+        }
+        found.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        check_access(ctx, wanted, found.iter().map(|one| &*one.name))?;
+        return Ok(Some(found));
+    }
+    let names = matching(ctx, filter)?;
+    check_access(ctx, wanted, names.iter().map(|name| &**name))?;
+    for name in names {
+        if let Wanted::Name = wanted {
+            found.push(Found { name, labels: Labels::default(), samples: Samples::Computed(Vec::new()) });
+            continue;
+        }
+        let key = ctx.space.key(&name);
+        let series = links::read(ctx, &key)?.clone();
+        let latest = if with_latest { links::latest(ctx, &key, &series) } else { None };
+        found.push(Found { name, labels: series.labels.clone(), samples: Samples::Stored(Box::new(series), latest) });
+    }
+    if let Wanted::Range(query) = wanted {
+        range_options::check_size(ctx, query, found.iter().filter_map(Found::view))?;
+    }
+    if ctx.env.gather.is_none() {
+        return Ok(Some(found));
+    }
+    ctx.reply.raw(PART);
+    for one in found {
+        ctx.reply.raw(&frames::join([one.encode(wanted)]));
+        if ctx.reply.len() > ctx.env.max_string {
+            return Err(resp::error::keys::VALUE_TOO_LARGE);
+        }
+    }
+    Ok(None)
 }
 
-impl Selected {
-    pub fn view(&self) -> View<'_> {
-        self.series.view().with_latest(self.latest)
-    }
+fn check_access<'n>(
+    ctx: &Context<'_, '_>,
+    wanted: Wanted<'_>,
+    mut names: impl Iterator<Item = &'n [u8]>,
+) -> Result<(), Error> {
+    if matches!(wanted, Wanted::Name) || names.all(|name| ctx.may_read(name)) { Ok(()) } else { Err(error::UNREADABLE) }
 }
 
 /// The options that choose series and their labels.
@@ -90,19 +137,14 @@ impl<'a> Selection<'a> {
         if self.has_all_labels && !self.labels.is_empty() { Err(error::BOTH_LABEL_OPTIONS) } else { Ok(true) }
     }
 
-    /// The series that match, by name, and the labels to show. It fails if the user may not read one of them.
-    pub fn run(self, ctx: &mut Context<'_, '_>, with_latest: bool) -> Result<(Vec<Selected>, Shown<'a>), Error> {
-        let names = matching(ctx, &Filter::parse(self.filter)?)?;
-        if !names.iter().all(|name| ctx.may_read(name)) {
-            return Err(error::UNREADABLE);
-        }
-        let mut selected = Vec::with_capacity(names.len());
-        for name in names {
-            let key = ctx.space.key(&name);
-            let series = links::read(ctx, &key)?.clone();
-            let latest = if with_latest { links::latest(ctx, &key, &series) } else { None };
-            selected.push(Selected { name, series, latest });
-        }
-        Ok((selected, if self.has_all_labels { Shown::All } else { Shown::Selected(self.labels) }))
+    /// The result of [`find`], and the labels to show. It fails if the user may not read one of the series.
+    pub fn run(
+        self,
+        ctx: &mut Context<'_, '_>,
+        wanted: Wanted<'_>,
+        with_latest: bool,
+    ) -> Result<Option<(Vec<Found>, Shown<'a>)>, Error> {
+        let found = find(ctx, &Filter::parse(self.filter)?, wanted, with_latest)?;
+        Ok(found.map(|found| (found, if self.has_all_labels { Shown::All } else { Shown::Selected(self.labels) })))
     }
 }

@@ -115,7 +115,7 @@ impl Invalid {
 }
 
 /// A field that has been decoded.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Field {
     Unsigned(u64),
     Double(f64),

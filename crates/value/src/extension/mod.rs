@@ -9,10 +9,12 @@
 //! Vector sets and arrays are always registered. A program registers the other types once, before it creates a keyspace or reads a
 //! file, through `command::family::install`.
 
+mod aux_record;
 mod descriptor;
 mod fields;
 mod object;
 
+pub use self::aux_record::{AuxRecord, AuxType};
 pub use self::descriptor::{Format, Sample, SitePolicy, SizeCommand, ValueType, register, types};
 pub use self::fields::{Field, Inbox, Invalid, Loading, Parts, Pending, Reader, Sink, Subject, Writer, loader};
 pub use self::object::{DataType, Extension};

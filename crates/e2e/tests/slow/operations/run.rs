@@ -8,7 +8,7 @@ use rand::Rng;
 
 use super::checks::data::{self, Snapshot};
 use super::checks::resources::Usage;
-use super::checks::{archive, health, status};
+use super::checks::{archive, health, index, status};
 use super::deployment::Deployment;
 use super::expected;
 use super::features::Feature;
@@ -100,6 +100,7 @@ impl Run {
         let (nodes, records) = (&self.scene.nodes, self.scene.workload.records());
         data::nothing_is_evicted(nodes)?;
         data::writes_are_kept(nodes, &records)?;
+        index::equals_a_scan(nodes)?;
         fixed.compare(&Snapshot::of_fixed_data(nodes)?, Check::Writes, "the data that no client changes")?;
         eventually(|| status::tools_report_health(nodes))
     }
@@ -132,6 +133,7 @@ fn set_up(scene: &mut Scene) -> Checked<(Snapshot, Usage)> {
     scene.nodes.create(scene.random.random_range(1..=2))?;
     scene.wait_for_health()?;
     let nodes = &scene.nodes;
+    index::create(nodes)?;
     for tag in TAGS.iter() {
         jobs::fixed_data(tag).iter().try_for_each(|line| nodes.send(tag, line))?;
     }

@@ -126,6 +126,10 @@ impl Executor<'_> {
         self.scripts.unsent = Vec::new();
         let control = self.control();
         self.within(&control, db, |operation| operation.rollback());
+        if self.lease.global().is_some() {
+            // A query in the script may have published its changes.
+            self.lease.space(db).publish_changes();
+        }
     }
 }
 
@@ -307,7 +311,10 @@ impl<'c, 's> Calls<'c, 's> {
         }
         if self.is_trial
             && row.has(Flags::WRITE)
-            && matches!(self.executor.server.handlers.bound[id.index()], Bound::Data(_, Class::Global))
+            && matches!(
+                self.executor.server.handlers.bound[id.index()],
+                Bound::Data(_, Class::Global) | Bound::Control(_, Class::Cursor)
+            )
         {
             self.refuse(&text::NOT_DEBUGGED);
             return Ok(());

@@ -60,7 +60,7 @@ impl Calls<'_, '_> {
             Bound::Control(_, Class::Free) if row.has_keys() => (Class::Keys, false),
             // It reports on the whole keyspace, and on statistics that a script withholds unless it has the global lock.
             Bound::Control(..) if row.fullname == "info" => (Class::Global, false),
-            Bound::Control(_, class) => (class, false),
+            Bound::Control(_, class) => (class, class == Class::Cursor && row.has(Flags::WRITE)),
             Bound::Absent => return Ok(()),
         };
         let class = commands::class_of(class, &args);

@@ -72,7 +72,7 @@ impl FieldsBuild {
     }
 }
 
-fn field(reader: &mut Reader<'_>) -> Step<Field> {
+pub(in crate::decode) fn field(reader: &mut Reader<'_>) -> Step<Field> {
     Ok(match reader.length()? {
         module::END => Field::End,
         module::UNSIGNED => Field::Unsigned(reader.length()?),

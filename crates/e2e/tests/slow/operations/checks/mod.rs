@@ -3,5 +3,6 @@
 pub mod archive;
 pub mod data;
 pub mod health;
+pub mod index;
 pub mod resources;
 pub mod status;

@@ -73,6 +73,7 @@ pub const JOBS: &[Job] = &[
     },
     job("tasks", Trace::Queue, 310, "RPUSH $KEY:queue $ID"),
     job("tasks", Trace::None, 100, "BLMOVE $KEY:queue $KEY:log LEFT RIGHT 1"),
+    job("order", Trace::None, 530, "JSON.SET order:$KEY:$ID $ '{\"n\":$ID}'"),
     job("session", Trace::None, 370, "SET $KEY:$ID token PX 1000"),
     job("document", Trace::None, 610, "MULTI; SETRANGE $KEY 20000 $ID; GET $KEY; EXEC"),
 ];

@@ -1,0 +1,224 @@
+//! The command table of the family.
+
+use command::row::arg::{block, integer, oneof, string, word};
+use command::row::{Arg, Categories, Flags as F, Group, Row};
+
+pub const SEARCH: Categories = Categories::of_family(7);
+
+const fn row(name: &'static str, since: &'static str, arity: i16) -> Row {
+    Row::new(name, Group::Family("search"), since, arity).categories(&[SEARCH])
+}
+
+const READS: &[F] = &[F::READONLY];
+const DEFINES: &[F] = &[F::WRITE, F::DENYOOM];
+const DROPS: &[F] = &[F::WRITE];
+const PEER_READS: &[F] = &[F::READONLY, F::ADMIN, F::NOSCRIPT];
+const PEER_WRITES: &[F] = &[F::WRITE, F::ADMIN, F::NOSCRIPT];
+
+const CATALOG_COST: &str = "O(I), I = indexes.";
+const SCAN_COST: &str = "O(I), I = indexes; the keys are then scanned in the background.";
+const DROP_COST: &str = "O(I), I = indexes; O(N) to delete N documents.";
+const QUERY_COST: &str = "O(N), N = documents that the terms of the query match.";
+
+const INDEX: Arg = string("index");
+const OPTIONS: Arg = string("option").optional().multiple();
+const TIMEOUT: Arg = integer("milliseconds").token("TIMEOUT").optional();
+const DIALECT: Arg = integer("dialect").token("DIALECT").optional();
+const PARAMS: Arg = block("params", &[integer("count"), block("param", &[string("name"), string("value")]).multiple()])
+    .token("PARAMS")
+    .optional();
+const TYPES: &[Arg] = &[
+    word("text", "TEXT"),
+    word("tag", "TAG"),
+    word("numeric", "NUMERIC"),
+    word("geo", "GEO"),
+    word("vector", "VECTOR"),
+];
+const FIELDS: Arg =
+    block("field", &[string("name"), string("alias").token("AS").optional(), oneof("type", TYPES), OPTIONS]).multiple();
+const CREATE: &[Arg] = &[
+    INDEX,
+    oneof("on", &[word("hash", "HASH"), word("json", "JSON")]).token("ON").optional(),
+    block("prefixes", &[integer("count"), string("prefix").multiple()]).token("PREFIX").optional(),
+    string("filter").token("FILTER").optional(),
+    string("language").token("LANGUAGE").optional(),
+    word("schema", "SCHEMA"),
+    FIELDS,
+];
+const ALTER: &[Arg] = &[INDEX, word("schema", "SCHEMA"), word("add", "ADD"), FIELDS];
+const ALIAS: &[Arg] = &[string("alias"), INDEX];
+const DD: &[Arg] = &[INDEX, word("dd", "DD").optional()];
+const KEEPDOCS: &[Arg] = &[INDEX, word("keepdocs", "KEEPDOCS").optional()];
+const EXPLAIN: &[Arg] = &[INDEX, string("query"), PARAMS, DIALECT];
+const SEARCH_ARGS: &[Arg] = &[
+    INDEX,
+    string("query"),
+    word("nocontent", "NOCONTENT").optional(),
+    word("verbatim", "VERBATIM").optional(),
+    word("withscores", "WITHSCORES").optional(),
+    block("return", &[integer("count"), string("field").multiple()]).token("RETURN").optional(),
+    block("sortby", &[string("field"), oneof("order", &[word("asc", "ASC"), word("desc", "DESC")]).optional()])
+        .token("SORTBY")
+        .optional(),
+    block("limit", &[integer("offset"), integer("count")]).token("LIMIT").optional(),
+    TIMEOUT,
+    PARAMS,
+    DIALECT,
+];
+
+pub static ROWS: &[Row] = &[
+    row("ft._aliasaddifnx", "2.0.0", 3)
+        .summary("Internal: FT.ALIASADD as it is replicated")
+        .complexity(CATALOG_COST)
+        .flags(DEFINES)
+        .syscmd()
+        .args(ALIAS),
+    row("ft._aliasdelifx", "2.0.0", 2)
+        .summary("Internal: FT.ALIASDEL as it is replicated")
+        .complexity(CATALOG_COST)
+        .flags(DROPS)
+        .syscmd()
+        .args(&[string("alias")]),
+    row("ft._alterifnx", "2.0.0", -5)
+        .summary("Internal: FT.ALTER as it is replicated")
+        .complexity(SCAN_COST)
+        .flags(DEFINES)
+        .syscmd()
+        .args(ALTER),
+    row("ft._catalog", "2.0.0", 1)
+        .summary("Internal: return the index definitions of a cluster node")
+        .complexity(CATALOG_COST)
+        .flags(PEER_READS)
+        .syscmd(),
+    row("ft._createifnx", "2.0.0", -2)
+        .summary("Internal: FT.CREATE as it is replicated")
+        .complexity(SCAN_COST)
+        .flags(DEFINES)
+        .syscmd()
+        .args(CREATE),
+    row("ft._cursor", "2.0.0", -5)
+        .summary("Internal: FT.CURSOR on behalf of another cluster node")
+        .complexity("O(N), N = rows returned.")
+        .flags(PEER_READS)
+        .syscmd()
+        .args(&[integer("protocol"), string("argument").multiple()]),
+    row("ft._delpart", "2.0.0", 5)
+        .summary("Internal: delete the documents of an index in some slots of a cluster")
+        .complexity(DROP_COST)
+        .flags(PEER_WRITES)
+        .syscmd()
+        .args(&[string("scope"), string("catalog"), string("operation"), INDEX]),
+    row("ft._dropifx", "2.0.0", -2)
+        .summary("Internal: FT.DROP as it is replicated")
+        .complexity(DROP_COST)
+        .flags(DROPS)
+        .syscmd()
+        .args(KEEPDOCS),
+    row("ft._dropindexifx", "2.0.0", -2)
+        .summary("Internal: FT.DROPINDEX as it is replicated")
+        .complexity(DROP_COST)
+        .flags(DROPS)
+        .syscmd()
+        .args(DD),
+    row("ft._list", "2.0.0", 1).summary("List the indexes").complexity(CATALOG_COST).flags(READS),
+    row("ft._part", "2.0.0", -5)
+        .summary("Internal: answer a query for some slots of a cluster")
+        .complexity(QUERY_COST)
+        .flags(PEER_READS)
+        .syscmd()
+        .args(&[string("scope"), string("catalog"), string("operation"), INDEX, OPTIONS]),
+    row("ft._sync", "2.0.0", -2)
+        .summary("Internal: replace the index definitions of a cluster node")
+        .complexity(SCAN_COST)
+        .flags(PEER_WRITES)
+        .syscmd()
+        .args(&[string("catalog"), string("base").optional()]),
+    row("ft.aggregate", "1.1.0", -3)
+        .summary("Group, transform and sort the documents that match a query")
+        .complexity(QUERY_COST)
+        .flags(READS)
+        .args(&[
+            INDEX,
+            string("query"),
+            string("step").optional().multiple(),
+            word("withcursor", "WITHCURSOR").optional(),
+            TIMEOUT,
+            PARAMS,
+            DIALECT,
+        ]),
+    row("ft.aliasadd", "1.0.0", 3)
+        .summary("Add an alias for an index")
+        .complexity(CATALOG_COST)
+        .flags(DEFINES)
+        .args(ALIAS),
+    row("ft.aliasdel", "1.0.0", 2)
+        .summary("Delete an alias")
+        .complexity(CATALOG_COST)
+        .flags(DROPS)
+        .args(&[string("alias")]),
+    row("ft.aliasupdate", "1.0.0", 3)
+        .summary("Add an alias, or point it to another index")
+        .complexity(CATALOG_COST)
+        .flags(DEFINES)
+        .args(ALIAS),
+    row("ft.alter", "1.0.0", -5).summary("Add fields to an index").complexity(SCAN_COST).flags(DEFINES).args(ALTER),
+    row("ft.config", "1.0.0", -3)
+        .summary("Get or set a search directive by its older name")
+        .complexity("O(1)")
+        .flags(&[F::ADMIN, F::NOSCRIPT])
+        .args(&[
+            oneof("action", &[word("get", "GET"), word("set", "SET")]),
+            string("option"),
+            string("value").optional(),
+        ]),
+    row("ft.create", "1.0.0", -2)
+        .summary("Create an index on hashes or JSON documents")
+        .complexity(SCAN_COST)
+        .flags(DEFINES)
+        .args(CREATE),
+    row("ft.cursor", "1.1.0", -4)
+        .summary("Read or delete a cursor of FT.AGGREGATE")
+        .complexity("O(N), N = rows returned.")
+        .flags(READS)
+        .args(&[
+            oneof("action", &[word("read", "READ"), word("del", "DEL")]),
+            INDEX,
+            integer("cursor-id"),
+            integer("count").token("COUNT").optional(),
+        ]),
+    row("ft.drop", "1.0.0", -2)
+        .summary("Delete an index and, by default, its documents")
+        .complexity(DROP_COST)
+        .flags(DROPS)
+        .args(KEEPDOCS),
+    row("ft.dropindex", "2.0.0", -2)
+        .summary("Delete an index and, optionally, its documents")
+        .complexity(DROP_COST)
+        .flags(DROPS)
+        .args(DD),
+    row("ft.explain", "1.0.0", -3)
+        .summary("Show how a query is parsed")
+        .complexity("O(N), N = length of the query.")
+        .flags(READS)
+        .args(EXPLAIN),
+    row("ft.explaincli", "1.0.0", -3)
+        .summary("Show how a query is parsed, as a list of lines")
+        .complexity("O(N), N = length of the query.")
+        .flags(READS)
+        .args(EXPLAIN),
+    row("ft.info", "1.0.0", 2)
+        .summary("Return the definition, size and progress of an index")
+        .complexity("O(N), N = fields.")
+        .flags(READS)
+        .args(&[INDEX]),
+    row("ft.search", "1.0.0", -3)
+        .summary("Return the documents that match a query")
+        .complexity(QUERY_COST)
+        .flags(READS)
+        .args(SEARCH_ARGS),
+    row("ft.tagvals", "1.0.0", 3)
+        .summary("List the values of a tag field")
+        .complexity("O(N), N = distinct tags.")
+        .flags(READS)
+        .args(&[INDEX, string("field")]),
+];
