@@ -25,6 +25,7 @@ mod hand_over;
 mod look;
 mod order;
 mod run;
+mod views;
 mod words;
 
 use std::ffi::OsString;

@@ -9,6 +9,7 @@ use super::effects;
 use super::fleet::Fleet;
 use super::look::{Release, offset, read};
 use super::order::{Members, Step, Way};
+use super::views;
 use super::words::{Request, Target};
 use crate::screen::{self, Screen};
 use crate::work::Seen;
@@ -134,6 +135,10 @@ impl Upgrade {
         let mut goals: Option<Vec<i64>> = None;
         self.wait("waiting for all servers to be healthy", |fleet| {
             let servers = fleet.look();
+            if let Some(stale) = views::disagreement(&fleet.names(), &servers) {
+                goals = None;
+                return Ok(Seen::NotYet(stale));
+            }
             let members = match read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address)) {
                 Ok(members) => members,
                 Err(wrong) => {
