@@ -41,6 +41,7 @@ pub mod notify;
 pub mod query;
 pub mod reason;
 pub mod rewrite;
+mod secrets;
 mod sources;
 mod suggest;
 mod words;

@@ -24,6 +24,7 @@ use command::family::Family;
 use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
 use crate::reason::{self, Reason};
+use crate::secrets::{self, Secrets};
 use crate::sources::{Dialect, Sources};
 use crate::{suggest, words};
 use std::collections::BTreeMap;
@@ -96,18 +97,25 @@ pub fn load_all(
         loaded.config.network.port = 26379;
         loaded.config.network.protected_mode = false;
     }
-    let mut loader = Loader { loaded, mode, surroundings, follows_include: false, included: Vec::new() };
+    let mut loader = Loader {
+        loaded,
+        mode,
+        surroundings,
+        follows_include: false,
+        included: Vec::new(),
+        secrets: Secrets::default(),
+    };
     for (place, text) in texts {
         // Seeds on the command line replace those in the file, which may belong to another deployment.
         loader.loaded.given.retain(|name| *name != "upstream");
         loader.text(text, place)?;
     }
-    let Loader { mut loaded, included, .. } = loader;
+    let Loader { mut loaded, included, secrets, .. } = loader;
     if loaded.config.cluster.enabled && loaded.config.replication.replicaof.is_some() {
         return Err(LineError::whole(reason::REPLICAOF_IN_CLUSTER));
     }
     loaded.config.check_site().map_err(|(_, reason)| LineError::whole(reason))?;
-    loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel]);
+    loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
     loaded.users = outermost(loaded.users, |line| line.words.iter().take(2).cloned().collect());
     loaded.sentinel = outermost(loaded.sentinel, |line| {
         let declares = line.words.get(1).is_some_and(|what| what.eq_ignore_ascii_case(b"monitor"));
@@ -137,6 +145,7 @@ struct Loader<'a> {
     follows_include: bool,
     /// What each `include` line has brought.
     included: Vec<(Vec<u8>, Vec<Included>)>,
+    secrets: Secrets,
 }
 
 impl Loader<'_> {
@@ -147,12 +156,14 @@ impl Loader<'_> {
             reason: Reason::new(why.to_string()),
         };
         let text = plaintext::decode(text).map_err(foreign)?;
+        let markers = secrets::markers(&text);
         for line in line::lines(&text, place) {
             let line = line?;
             if line.is_named("include") && line.words.len() == 2 {
                 self.include(&line)?;
-            } else {
+            } else if !markers.get(&line.number).is_some_and(|marker| self.secrets.supersede(&line, marker)) {
                 self.line(&line).map_err(|why| line.refuse(why))?;
+                self.secrets.note(&line);
             }
         }
         Ok(())

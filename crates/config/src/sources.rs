@@ -6,6 +6,7 @@
 use crate::line::{Line, Place};
 use crate::load::{Included, Surroundings};
 use crate::reason::Reason;
+use crate::secrets::Secrets;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,13 +19,19 @@ pub struct Sources {
     included: Arc<Vec<(Vec<u8>, Vec<Included>)>>,
     /// The `user` and `sentinel` lines in it.
     declared: Arc<Vec<Line>>,
+    pub(crate) secrets: Arc<Secrets>,
 }
 
 impl Sources {
-    pub(crate) fn new(included: Vec<(Vec<u8>, Vec<Included>)>, declared: &[&[Line]]) -> Sources {
+    pub(crate) fn new(included: Vec<(Vec<u8>, Vec<Included>)>, declared: &[&[Line]], secrets: Secrets) -> Sources {
         let declared = declared.iter().copied().flatten();
         let declared = declared.filter(|line| matches!(line.place, Place::Included { .. })).cloned().collect();
-        Sources { dialect: Dialect::default(), included: Arc::new(included), declared: Arc::new(declared) }
+        Sources {
+            dialect: Dialect::default(),
+            included: Arc::new(included),
+            declared: Arc::new(declared),
+            secrets: Arc::new(secrets),
+        }
     }
 
     /// Whether there is no included file.

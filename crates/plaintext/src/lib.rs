@@ -88,7 +88,7 @@ pub fn lookalike(line: &[u8]) -> Option<&'static str> {
     let blanks = ["\u{a0}", "\u{2007}", "\u{202f}", "\u{200b}", "\u{feff}"];
     let quotes = ["\u{201c}", "\u{201d}", "\u{201e}", "\u{2018}", "\u{2019}"];
     if blanks.into_iter().any(has) {
-        Some("the line has a no-break or invisible space, which does not part words: type a plain one")
+        Some("the line has a no-break or invisible space, which does not separate words: type a plain one")
     } else if quotes.into_iter().any(has) {
         Some("the line has curly quotes, which are letters here: type straight ones")
     } else {

@@ -176,7 +176,7 @@ fn a_slip_in_a_name_is_pointed_out() {
         assert_eq!(read(line).map(drop).unwrap_err().reason.as_str(), expect, "{line}");
     }
     let error = read("port\u{a0}7000").map(drop).unwrap_err();
-    assert!(error.reason.as_str().contains("space, which does not part words"), "{error}");
+    assert!(error.reason.as_str().contains("space, which does not separate words"), "{error}");
 }
 
 #[test]
