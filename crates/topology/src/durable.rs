@@ -10,6 +10,8 @@ use crate::shape::Shape;
 
 const DIRECTIVE: &str = "durability replicated";
 
+const AWAITS_SENTINELS: &str = "is waiting for the Sentinels";
+
 /// The fewest witnesses that can lose one and still have a majority.
 const LEAST_WITNESSES: u64 = 3;
 
@@ -71,6 +73,12 @@ pub fn needs_sentinels_first(nodes: &[Node], facts: &Answers) -> bool {
     are_sentinels_pending(nodes, facts) && facts.iter().flatten().any(has_roster)
 }
 
+/// The state of a server that lacks nothing but the Sentinels, which start later.
+pub fn awaits_sentinels(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
+    (facts[at].as_ref()?.durability.is_some() && are_sentinels_pending(nodes, facts))
+        .then(|| AWAITS_SENTINELS.to_owned())
+}
+
 fn are_sentinels_pending(nodes: &[Node], facts: &Answers) -> bool {
     nodes[facts.len()..].iter().any(|node| node.program == Program::Sentinel)
 }
@@ -92,7 +100,10 @@ pub fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
             Some(format!("reaches {witnesses_up} of {LEAST_WITNESSES} witnesses"))
         }
         "leading" => None,
-        "taking-over" => Some("is waiting for its witnesses".to_owned()),
+        _ if state == "taking-over" || reason == "too-few-witnesses" => {
+            let has_sentinels = nodes.iter().any(|node| node.program == Program::Sentinel);
+            Some(if has_sentinels { AWAITS_SENTINELS } else { "is waiting for its witnesses" }.to_owned())
+        }
         _ => Some(format!("cannot commit writes: {reason}")),
     }
 }
@@ -128,6 +139,7 @@ mod tests {
             ("state:leading copies:3 witnesses_up:3", "state:following member:0", "is not in the in-sync set"),
             ("state:leading copies:3 witnesses_up:2", MEMBER, "reaches 2 of 3 witnesses"),
             ("state:taking-over", MEMBER, "is waiting for its witnesses"),
+            ("state:outside reason:too-few-witnesses", MEMBER, "is waiting for its witnesses"),
             ("state:stalled reason:too-few-copies", MEMBER, "cannot commit writes: too-few-copies"),
         ] {
             let facts = [server(Role::Primary { online: 2 }, primary), replica(MEMBER), replica(second)];
@@ -141,6 +153,7 @@ mod tests {
         let primary = |fields| [server(Role::Primary { online: 0 }, fields), None, None];
         let (new, restarted) = (primary("state:taking-over copies:0"), primary("state:taking-over copies:3"));
         assert_eq!(lacks(0, &group(), &new), None);
+        assert_eq!(awaits_sentinels(0, &group(), &new).as_deref(), Some(AWAITS_SENTINELS));
         assert!(!needs_sentinels_first(&group(), &new) && needs_sentinels_first(&group(), &restarted));
         assert!(!needs_sentinels_first(&group()[..3], &restarted));
     }

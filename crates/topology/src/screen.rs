@@ -70,18 +70,19 @@ pub struct Row {
     /// None: it does not run.
     pub process_id: Option<i32>,
     pub folder: String,
+    pub state: String,
 }
 
 /// Columns as wide as their widest cell.
 pub fn table(rows: &[Row]) -> String {
-    let head = ["NODE", "ROLE", "ADDRESS", "PROCESS", "DIRECTORY"].map(str::to_owned);
+    let head = ["NODE", "ROLE", "ADDRESS", "PROCESS", "DIRECTORY", "STATE"].map(str::to_owned);
     let cells = rows.iter().map(|row| {
         let process = row.process_id.map_or_else(|| "-".to_owned(), |id| id.to_string());
-        [row.name.clone(), row.role.to_owned(), row.address.clone(), process, row.folder.clone()]
+        [row.name.clone(), row.role.to_owned(), row.address.clone(), process, row.folder.clone(), row.state.clone()]
     });
-    let lines: Vec<[String; 5]> = [head].into_iter().chain(cells).collect();
+    let lines: Vec<[String; 6]> = [head].into_iter().chain(cells).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths = [0, 1, 2, 3, 4].map(width);
+    let widths = [0, 1, 2, 3, 4, 5].map(width);
     let mut text = String::new();
     for line in &lines {
         let padded = line.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
@@ -117,12 +118,13 @@ mod tests {
             address: "127.0.0.1:7000".to_owned(),
             process_id,
             folder: "/d".to_owned(),
+            state: if role == "down" { "not running" } else { "ready" }.to_owned(),
         };
         assert_eq!(
             table(&[row("server-1", "primary", Some(1234)), row("sentinel-1", "down", None)]),
-            "NODE        ROLE     ADDRESS         PROCESS  DIRECTORY\n\
-             server-1    primary  127.0.0.1:7000  1234     /d\n\
-             sentinel-1  down     127.0.0.1:7000  -        /d\n"
+            "NODE        ROLE     ADDRESS         PROCESS  DIRECTORY  STATE\n\
+             server-1    primary  127.0.0.1:7000  1234     /d         ready\n\
+             sentinel-1  down     127.0.0.1:7000  -        /d         not running\n"
         );
     }
 

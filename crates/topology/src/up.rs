@@ -185,7 +185,7 @@ impl Topology {
     }
 
     fn show(&self, facts: &Answers) -> Result<(), String> {
-        let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, facts));
+        let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, facts, &[]));
         let authority = certificates::place(&self.folder.path).join("ca.crt");
         let secure = if authority.exists() {
             format!("--tls --cacert {} ", screen::shell_word(&authority))
@@ -287,6 +287,7 @@ impl Raising<'_> {
                 if facts[at].is_none() {
                     self.topology.check_alive(at, changed)?;
                 }
+                let lacking = lacking.or_else(|| durable::awaits_sentinels(at, all, &facts));
                 let state = lacking.unwrap_or_else(|| READY.to_owned());
                 if self.states[at] != state {
                     changed = Instant::now();
