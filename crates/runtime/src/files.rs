@@ -25,11 +25,13 @@ use std::time::Duration;
 
 mod access;
 mod append;
+mod claim;
 mod leftovers;
 mod replacement;
 mod temporaries;
 
 pub use append::{AppendFile, ShortWrite, Syncer};
+pub use claim::claim_name;
 pub use leftovers::remove_leftovers;
 pub use replacement::{CommitError, Replacement, Step, keep, replace, replace_copy, take_place};
 pub use temporaries::remove_temporaries;

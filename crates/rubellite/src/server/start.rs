@@ -227,6 +227,9 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         });
         return Ok(1);
     }
+    if machine.is_none() {
+        in_use::warn_of_shared_files(&config);
+    }
     let own = PathBuf::from(OsStr::from_bytes(&config.aof.appenddirname));
     for folder in [PathBuf::from("."), own] {
         let (files, bytes) = files::remove_leftovers(&folder);
