@@ -69,6 +69,7 @@ impl Deployment {
         if asked.info.is_empty() {
             return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));
         }
+        picture.needs_sentinel_address().map_or(Ok(()), Err)?;
         let kind = match &picture {
             picture if picture.data().any(Server::is_in_cluster) => Kind::Cluster,
             picture if picture.sentinels().next().is_some() => Kind::Sentinels,

@@ -133,6 +133,9 @@ fn note_sentinels(record: &mut Record, deployment: &Deployment) -> Result<(), St
     let mut names: Vec<&str> = watched.map(|primary| primary.text("name")).collect();
     names.sort_unstable();
     names.dedup();
+    if sentinels.iter().any(|sentinel| sentinel.is_unverified) {
+        record.set_note("sentinels-login", "no")?;
+    }
     if !addresses.is_empty() {
         record.set_note("sentinels", &addresses.join(" "))?;
         record.set_note("watched", &names.join(" "))?;

@@ -47,6 +47,9 @@ pub enum Seen<T> {
 impl Work {
     /// The error is a line for people.
     pub fn connect(&self, address: &Address) -> Result<Link, String> {
+        if self.record.note("sentinels-login") == Some("no") && self.record.sentinels().contains(address) {
+            return Link::open(&self.access.anonymous(), address);
+        }
         Link::open(&self.access, address)
     }
 

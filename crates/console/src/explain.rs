@@ -1,14 +1,11 @@
-//! What is worth knowing now, in sentences: each with its reason, as far as the figures show one, and with what helps.
+//! Trends: what only a series of measurements shows, such as a command that takes most of a CPU.
 //!
-//! A rule looks at one server (or at the group) and adds a finding or none. Limits are where a person on duty would look up, not where
-//! something is merely unusual.
-
-use discovery::Fields;
+//! A problem that one inspection can find belongs in the checks of `rubellite doctor`, so that all tools report it.
 
 use crate::board::Board;
-use crate::node::{Node, Role, State};
-use crate::timeline::{self, Weight};
-use crate::{growth, roster};
+use crate::growth;
+use crate::node::{Node, Role};
+use crate::timeline::Weight;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -19,35 +16,15 @@ pub struct Finding {
     pub help: String,
 }
 
-/// All findings, the worst first.
+/// All trends, the worst first.
 pub fn findings(board: &Board) -> Vec<Finding> {
     let mut found = Vec::new();
-    cluster(board, &mut found);
-    for node in board.nodes.values() {
+    for node in board.nodes.values().filter(|node| node.is_up() && !matches!(node.role, Role::Sentinel | Role::Proxy)) {
         let mut add = |weight, text: String, help: &str| {
             push(&mut found, Finding { weight, places: vec![node.place.clone()], text, help: help.to_owned() });
         };
-        if !node.is_up() {
-            silence(node, &mut add);
-            continue;
-        }
-        if let Some(status) = node.info.get("proxy_status").filter(|status| *status != "ok") {
-            add(
-                Weight::Bad,
-                format!("The proxy cannot serve all requests: {status}"),
-                "Requests for an unavailable shard wait, and then fail.",
-            );
-        }
-        if matches!(node.role, Role::Sentinel | Role::Proxy) {
-            continue;
-        }
-        durability(node, &mut add);
-        roster::findings(node).into_iter().for_each(|(weight, text, help)| add(weight, text, help));
-        replication(board, node, &mut add);
-        sites(node, &mut add);
         memory(node, &mut add);
         time(node, &mut add);
-        clients(node, &mut add);
     }
     found.extend(growth::findings(board));
     found.sort_by_key(|finding| std::cmp::Reverse(finding.weight));
@@ -64,118 +41,12 @@ fn push(found: &mut Vec<Finding>, new: Finding) {
 
 type Add<'a> = dyn FnMut(Weight, String, &str) + 'a;
 
-fn cluster(board: &Board, found: &mut Vec<Finding>) {
-    if !board.slots.is_cluster() {
-        return;
-    }
-    let mut add = |weight, place: &str, text: String, help: &str| {
-        let places = if place.is_empty() { Vec::new() } else { vec![place.to_owned()] };
-        push(found, Finding { weight, places, text, help: help.to_owned() });
-    };
-    let uncovered = board.slots.uncovered();
-    if uncovered > 0 {
-        let help = "Assign them with redis-cli --cluster fix.";
-        add(Weight::Bad, "", format!("{} unassigned: those keys are unavailable.", timeline::slots(uncovered)), help);
-    }
-    for node in board.nodes.values() {
-        let slots = board.slots.count(&node.place);
-        let followers = board.nodes.values().filter(|other| other.role == Role::Replica(node.place.clone()));
-        let (up, all) = followers.fold((0, 0), |(up, all), other| (up + usize::from(other.is_up()), all + 1));
-        if slots > 0 && matches!(node.state, State::Down { .. }) {
-            let help = match up {
-                0 => "It has no replica to fail over to. Restart it.",
-                _ => "Failover is pending; it needs votes from a majority of primaries.",
-            };
-            add(
-                Weight::Bad,
-                &node.place,
-                format!("{} unavailable while {} is unreachable.", timeline::slots(slots), node.place),
-                help,
-            );
-        } else if slots > 0 && up == 0 && node.is_up() {
-            let text = if all > 0 { "its replicas are unreachable" } else { "it has no replica" };
-            let text = format!("No automatic failover for {} ({}): {text}.", node.place, timeline::slots(slots));
-            add(
-                Weight::Warning,
-                &node.place,
-                text,
-                "Restart a failed node, or add a replica with redis-cli --cluster add-node.",
-            );
-        }
-    }
-}
-
-fn silence(node: &Node, add: &mut Add<'_>) {
-    if let State::Down { why, .. } = &node.state {
-        let weight = if node.role == Role::Sentinel { Weight::Warning } else { Weight::Bad };
-        add(weight, format!("{} is unreachable: {why}.", node.place), "");
-    }
-}
-
-fn durability(node: &Node, add: &mut Add<'_>) {
-    let info = &node.info;
-    for (field, what) in [
-        ("rdb_last_bgsave_status", "The last RDB save failed"),
-        ("aof_last_write_status", "The last AOF write failed"),
-        ("aof_last_bgrewrite_status", "The last AOF rewrite failed"),
-    ] {
-        if info.text(field) == "err" {
-            add(
-                Weight::Bad,
-                format!("{what}: recent writes may not be on disk."),
-                "Check free space and permissions in the data directory, and the server log.",
-            );
-        }
-    }
-    if info.number("loading") == 1 || info.number("async_loading") == 1 {
-        let percent = info.real("loading_loaded_perc");
-        add(Weight::Warning, format!("Loading the dataset ({percent:.0}%)."), "");
-    }
-}
-
-fn sites(node: &Node, add: &mut Add<'_>) {
-    let help = "Writes go on, and are merged later. Until then, tombstones and expired keys stay in memory.";
-    for (peer, reason) in node.info.absent_sites() {
-        add(Weight::Warning, format!("The link to site {peer} is down: {reason}."), help);
-    }
-    for (peer, link) in node.info.family("site_peer_") {
-        if link.is("link", "up") && link.number("lag_ms") > 5000 {
-            let (seconds, pending) = (link.number("lag_ms") / 1000, link.number("pending"));
-            let text = format!("Site {peer} is {seconds} s behind, with {pending} changes pending.");
-            add(Weight::Warning, text, "The peer or the network cannot keep up with the write rate.");
-        }
-    }
-}
-
-fn replication(board: &Board, node: &Node, add: &mut Add<'_>) {
-    let Role::Replica(of) = &node.role else { return };
-    if node.info.text("master_link_status") == "down" {
-        let text = match node.info.number("master_sync_in_progress") {
-            1 => {
-                format!("Full sync from {of} in progress, {} left.", size(node.info.real("master_sync_left_bytes")))
-            }
-            _ => format!("The replication link to {of} is down; reads may be stale."),
-        };
-        add(Weight::Warning, text, "");
-        return;
-    }
-    if let Some((bytes, lag)) = board.lag(node).filter(|(bytes, lag)| *lag > 5 || *bytes > 16 << 20) {
-        let text = format!("Replication lag is {} behind {of}; last acknowledgement {lag} s ago.", size(bytes as f64));
-        add(Weight::Warning, text, "The replica or the network cannot keep up with the write rate.");
-    }
-}
-
 fn memory(node: &Node, add: &mut Add<'_>) {
     let (now, limit) = (node.latest(), node.info.real("maxmemory"));
     let policy = node.info.text("maxmemory_policy");
     if now.evicted > 0.0 {
         let text =
             format!("maxmemory ({}) is reached: evicting {:.0} keys per second ({policy}).", size(limit), now.evicted);
-        add(Weight::Warning, text, "Raise maxmemory or shorten TTLs.");
-    } else if limit > 0.0 && now.memory > limit * 0.9 {
-        let then =
-            if policy == "noeviction" { "writes are rejected at the limit" } else { "keys are evicted at the limit" };
-        let text = format!("Memory is at {:.0}% of maxmemory; {then}.", now.memory / limit * 100.0);
         add(Weight::Warning, text, "Raise maxmemory or shorten TTLs.");
     }
 }
@@ -228,23 +99,6 @@ fn time(node: &Node, add: &mut Add<'_>) {
     }
 }
 
-fn clients(node: &Node, add: &mut Add<'_>) {
-    let (now, limit) = (node.latest().clients, node.info.real("maxclients"));
-    if limit > 0.0 && now > limit * 0.9 {
-        let text = format!("{now:.0} of {limit:.0} client connections (maxclients) are in use.");
-        add(Weight::Warning, text, "Check for connection leaks, or raise maxclients.");
-    }
-    let unread = |client: &&Fields| client.number("omem");
-    if let Some(worst) = node.clients.0.iter().max_by_key(unread).filter(|worst| unread(worst) > 16 << 20) {
-        let text = format!(
-            "Client {} reads too slowly: its output buffer is {}.",
-            worst.text("addr"),
-            size(unread(&worst) as f64)
-        );
-        add(Weight::Warning, text, "client-output-buffer-limit and maxmemory-clients disconnect such clients.");
-    }
-}
-
 /// Bytes for people.
 pub fn size(bytes: f64) -> String {
     let units = ["B", "KB", "MB", "GB", "TB"];
@@ -267,6 +121,7 @@ mod tests {
     use super::*;
     use crate::board::Reading;
     use client::Address;
+    use discovery::Fields;
     use inspect::facts::Calls;
     use std::collections::BTreeMap;
 
@@ -302,10 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn failures_come_first() {
-        check(&["rdb_last_bgsave_status:err"], "RDB save failed");
-        check(&["maxmemory:100\nused_memory:95\nmaxmemory_policy:noeviction"], "95% of maxmemory; writes are rejected");
-        check(&["maxclients:100\nconnected_clients:95"], "95 of 100");
+    fn eviction_is_reported_with_its_rate() {
+        check(&["evicted_keys:0", "evicted_keys:300"], "evicting 10 keys per second");
+    }
+
+    #[test]
+    fn sizes_have_a_unit() {
         assert_eq!(
             (size(0.0), size(1536.0), size(20.0 * 1024.0 * 1024.0)),
             ("0 B".into(), "1.5 KB".into(), "20 MB".into())

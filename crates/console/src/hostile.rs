@@ -48,7 +48,7 @@ pub fn read(bytes: &[u8]) {
         let answers: Vec<(Subject, Value)> = SUBJECTS.into_iter().zip(said[1..].iter().cloned()).collect();
         let reading = Reading { info, answers, groups: vec!["group".to_owned()] };
         board.take(round as u64 * 1000, &address.to_string(), Ok(reading));
-        let state = view::state(&board, round as u64 * 1000, Json::Null);
+        let state = view::state(&board, None, round as u64 * 1000, Json::Null);
         let page = json::to_string(json!([state, view::now(&board, "")]));
         assert!(!page.contains('<'), "{page}");
     }

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! One thread polls each server once a second (`watch.rs`). The board derives events from changes between polls
-//! (`board.rs`, `timeline.rs`), and rules turn measurements into explanations (`explain.rs`). The page (`page/`) is plain
+//! (`board.rs`, `timeline.rs`), and rules turn rates into trends (`explain.rs`). Another thread runs the checks of
+//! `rubellite doctor` (`health.rs`). The page (`page/`) is plain
 //! HTML, CSS and JavaScript that fetches JSON; it needs no build step and loads nothing from other hosts. Charts are
 //! drawn by uPlot (`vendor/uplot`).
 //!
@@ -18,7 +19,7 @@
 //!    (`permit.rs`).
 //! 3. User data is never interpreted: it travels as JSON strings and is rendered as text nodes.
 //! 4. Only monitored servers can be queried, whatever address a request names.
-//! 5. Polling uses at most 0.1% of one server thread (`watch.rs`).
+//! 5. While nothing changes, polling uses at most 0.1% of one server thread (`watch.rs`).
 //!
 //! History is limited to minutes; use `/metrics` and Prometheus for more.
 
@@ -33,6 +34,7 @@ mod document;
 mod edit;
 mod explain;
 mod growth;
+mod health;
 mod heavy;
 pub mod hostile;
 pub mod http;

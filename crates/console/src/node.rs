@@ -62,6 +62,8 @@ pub struct Sample {
     pub evicted: f64,
     pub expired: f64,
     pub errors: f64,
+    /// The errors that are `MOVED`, `ASK` or `REDIRECT`.
+    pub redirections: f64,
     /// Replication lag in bytes: of a replica, or of a primary's slowest replica.
     pub lag: Option<u64>,
     pub keys: f64,
@@ -106,6 +108,8 @@ pub struct Node {
     pub info: Fields,
     pub samples: VecDeque<Sample>,
     pub columns: VecDeque<Column>,
+    /// The error codes of the latest sample, with their rates.
+    pub errors: BTreeMap<String, f64>,
     pub slow: Vec<Slow>,
     /// Those that take the most memory, and how many there are.
     pub clients: (Vec<Fields>, usize),
@@ -148,6 +152,7 @@ impl Node {
             info: Fields::default(),
             samples: VecDeque::new(),
             columns: VecDeque::new(),
+            errors: BTreeMap::new(),
             slow: Vec::new(),
             clients: (Vec::new(), 0),
             refused: BTreeSet::new(),
@@ -214,6 +219,12 @@ impl Node {
         let calls = self.own_total.subtract_from((rate("total_commands_processed") * seconds).round() as u64);
         let replicas = || info.numbered("slave").map(|(_, line)| line).filter(|line| line.is("state", "online"));
         let behind = |line: Fields| info.number("master_repl_offset").saturating_sub(line.number("offset"));
+        let before: BTreeMap<&str, Fields> = old.family("errorstat_").collect();
+        let errors = info.family("errorstat_").map(|(code, now)| {
+            let more = now.real("count") - before.get(code).map_or(0.0, |before| before.real("count"));
+            (code.to_owned(), more / seconds)
+        });
+        self.errors = errors.filter(|(_, rate)| is_same && *rate > 0.0).collect();
         let sample = Sample {
             at: now,
             is_replica: matches!(info.text("role"), "slave" | "replica"),
@@ -221,6 +232,7 @@ impl Node {
             ops: (calls as f64 / seconds - replicas().count() as f64).max(0.0),
             expired: rate("expired_keys"),
             errors: rate("total_error_replies"),
+            redirections: ["MOVED", "ASK", "REDIRECT"].iter().filter_map(|code| self.errors.get(*code)).sum(),
             lag: replicas().map(behind).max(),
             memory: info.real("used_memory"),
             clients: info.real("connected_clients"),

@@ -32,12 +32,14 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/draw.js", SCRIPT, include_str!("page/draw.js")),
     ("/edit.js", SCRIPT, include_str!("page/edit.js")),
     ("/format.js", SCRIPT, include_str!("page/format.js")),
+    ("/health.js", SCRIPT, include_str!("page/health.js")),
     ("/keys.js", SCRIPT, include_str!("page/keys.js")),
     ("/main.js", SCRIPT, include_str!("page/main.js")),
     ("/now.js", SCRIPT, include_str!("page/now.js")),
     ("/plans.js", SCRIPT, include_str!("page/plans.js")),
     ("/prompt.js", SCRIPT, include_str!("page/prompt.js")),
     ("/series.js", SCRIPT, include_str!("page/series.js")),
+    ("/sites.js", SCRIPT, include_str!("page/sites.js")),
     ("/slots.js", SCRIPT, include_str!("page/slots.js")),
     ("/timeline.js", SCRIPT, include_str!("page/timeline.js")),
     ("/topology.js", SCRIPT, include_str!("page/topology.js")),
@@ -73,7 +75,7 @@ pub fn file(path: &str) -> Option<Response> {
     Some(Response::new(200, kind, *text))
 }
 
-/// Answers a request of somebody who has been let in; `path` is the one below the secret prefix.
+/// Answers an authenticated request; `path` is the one below the secret prefix.
 pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     if let Some(response) = file(path) {
         return response;
@@ -95,7 +97,7 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, S
         ("/api/about", "GET") => Ok(about(room)),
         ("/api/state", "GET") => {
             let board = watch.board();
-            Ok(view::state(&board, now(), plans.show(&board)))
+            Ok(view::state(&board, watch.verdict().as_deref(), now(), plans.show(&board)))
         }
         ("/api/now", "GET") => Ok(view::now(&watch.board(), node)),
         ("/api/keys", "GET") => keys::list(

@@ -1,25 +1,10 @@
-//! `durability replicated` on the page: findings about a primary, and the in-sync set.
+//! `durability replicated` on the page: the in-sync set.
 
-use inspect::durability::{self, Problem};
+use inspect::durability;
 use serde_json::{Value as Json, json};
 
 use crate::board::Board;
 use crate::node::{Node, Role};
-use crate::timeline::Weight;
-
-/// The findings about one server, each with its remedy.
-pub fn findings(node: &Node) -> Vec<(Weight, String, &'static str)> {
-    let info = &node.info;
-    let finding = |weight, title: &str, problem: Option<Problem>| {
-        problem.map(|Problem { cause, remedy }| (weight, format!("{title}: {cause}."), remedy))
-    };
-    let all = [
-        finding(Weight::Bad, "Writes are stalled", durability::stall(info)),
-        finding(Weight::Warning, "Writes are committed on the primary alone", durability::single_copy(info)),
-        finding(Weight::Warning, "Too few witnesses", durability::witness_shortage(info)),
-    ];
-    all.into_iter().flatten().collect()
-}
 
 /// For a primary in the mode, its roster; for a replica of one, whether it is in the in-sync set; otherwise null.
 pub fn view(board: &Board, node: &Node) -> Json {
@@ -60,7 +45,7 @@ mod tests {
             let info = Fields::of_lines(&format!("run_id:{port}\n{text}"));
             board.take(1000, &format!("h:{port}"), Ok(Reading { info, ..Reading::default() }));
         }
-        let state = crate::view::state(&board, 2000, Json::Null);
+        let state = crate::view::state(&board, None, 2000, Json::Null);
         let shown = |at: usize| &state["nodes"][at]["durability"];
         let cause = "fewer than 3 copies are in sync";
         assert_eq!(*shown(0), json!({ "stalled": cause, "copies": 2, "witnesses": 3, "witnessesUp": 3 }));
@@ -68,6 +53,5 @@ mod tests {
             [shown(1), shown(2), shown(3)],
             [&json!({ "member": true }), &json!({ "member": false }), &Json::Null]
         );
-        assert_eq!(state["findings"][0]["text"], format!("Writes are stalled: {cause}."));
     }
 }

@@ -125,11 +125,6 @@ impl Slots {
         index.map_or(0, |index| self.owners.iter().filter(|owner| usize::from(**owner) == index).count())
     }
 
-    /// Slots that nobody serves.
-    pub fn uncovered(&self) -> usize {
-        self.owners.iter().filter(|owner| **owner == NOBODY).count()
-    }
-
     /// First slot, last slot and owner of each stretch, in ascending order.
     pub fn stretches(&self) -> Vec<(usize, usize, Option<&str>)> {
         let mut found: Vec<(usize, usize, u16)> = Vec::new();
@@ -196,7 +191,8 @@ mod tests {
         assert_eq!(after.moved_since(&Slots::default()), vec![]);
         let moved = after.with(&[(Slot::at(99).unwrap(), "h:3".to_owned())]);
         assert_eq!((moved.count("h:1"), moved.count("h:3"), after.count("h:3")), (99, 1, 0));
-        assert_eq!((after.uncovered(), read(&BTreeMap::new()).is_cluster()), (0, false));
+        let unassigned = |slots: &Slots| Slot::all().filter(|slot| slots.owner(*slot).is_none()).count();
+        assert_eq!((unassigned(&after), read(&BTreeMap::new()).is_cluster()), (0, false));
         // A slot on its way is between two answers nobody's, which is no event until it lasts.
         nodes.remove("h:2");
         nodes.get_mut("h:1").unwrap().cluster.truncate(1);
@@ -204,7 +200,7 @@ mod tests {
         for (now, uncovered) in [(0, 0), (GRACE - 1, 0), (GRACE, 16284)] {
             let mut slots = read(&nodes);
             slots.bridge(&old, now);
-            assert_eq!(slots.uncovered(), uncovered, "{now}");
+            assert_eq!(unassigned(&slots), uncovered, "{now}");
             old = slots;
         }
     }

@@ -11,7 +11,7 @@ pub type Counts = BTreeMap<String, u64>;
 
 /// Commands that the console sends with a subcommand.
 const CONTAINERS: &[&str] =
-    &["client", "cluster", "config", "hotkeys", "latency", "memory", "object", "sentinel", "slowlog", "xinfo"];
+    &["acl", "client", "cluster", "config", "hotkeys", "latency", "memory", "object", "sentinel", "slowlog", "xinfo"];
 
 /// What the console has sent to one server, shared by all connections to it.
 #[derive(Clone, Debug, Default)]

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use discovery::Fields;
+use inspect::doctor::Verdict;
 use inspect::facts::{BUCKETS, Histogram, Slow, percentile};
 use serde_json::{Value as Json, json};
 
 use crate::board::{Board, MOST};
 use crate::explain;
+use crate::health;
 use crate::json;
 use crate::node::{Node, Role, Sample, State, memory, rank};
 use crate::roster;
@@ -30,7 +32,7 @@ const LIST: usize = 50;
 const WORDS: usize = 300;
 
 /// All servers now, and what has changed.
-pub fn state(board: &Board, now: u64, plan: Json) -> Json {
+pub fn state(board: &Board, verdict: Option<&Verdict>, now: u64, plan: Json) -> Json {
     let slots = &board.slots;
     let stretch =
         |(first, last, owner): (usize, usize, Option<&str>)| Json::Array(vec![first.into(), last.into(), owner.into()]);
@@ -49,7 +51,10 @@ pub fn state(board: &Board, now: u64, plan: Json) -> Json {
         "migrations": Json::from_iter(board.timeline.migrations(now).map(|it| json!({ "from": &it.from, "to": &it.to }))),
         "plan": plan,
         "events": Json::from_iter(events.into_iter().map(event)),
-        "findings": Json::from_iter(explain::findings(board).into_iter().map(finding)),
+        "verdict": verdict.map(health::summary),
+        "findings": Json::from_iter(verdict.into_iter().flat_map(health::findings)),
+        "sites": Json::from_iter(verdict.into_iter().flat_map(Verdict::sites).map(health::site)),
+        "trends": Json::from_iter(explain::findings(board).into_iter().map(finding)),
     })
 }
 
@@ -74,6 +79,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
     json!({
         "place": &node.place,
         "role": role,
+        "site": info.get("site_name"),
         "colour": board.colours.of(&node.place),
         "of": of,
         "state": state,
@@ -141,6 +147,7 @@ pub fn now(board: &Board, place: &str) -> Json {
     json!({
         "series": series(&nodes, with_replication),
         "commands": commands(&nodes, with_replication),
+        "errors": errors(&nodes),
         "slow": slow(&nodes),
         "clients": clients(&nodes),
     })
@@ -162,6 +169,7 @@ fn series(nodes: &[&Node], with_replication: bool) -> Json {
             sum.evicted += sample.evicted;
             sum.expired += sample.expired;
             sum.errors += sample.errors;
+            sum.redirections += sample.redirections;
             sum.lag = sum.lag.max(sample.lag);
             sum.memory += sample.memory;
             sum.clients += sample.clients;
@@ -185,8 +193,18 @@ fn series(nodes: &[&Node], with_replication: bool) -> Json {
         "evicted": line(|sample| sample.evicted),
         "expired": line(|sample| sample.expired),
         "errors": line(|sample| sample.errors),
+        "redirections": line(|sample| sample.redirections),
         "lag": Json::from_iter(seconds.iter().map(|sum| sum.and_then(|sum| sum.lag))),
     })
+}
+
+/// The current rate of each error code.
+fn errors(nodes: &[&Node]) -> Json {
+    let mut rates: BTreeMap<&str, f64> = BTreeMap::new();
+    for (code, rate) in nodes.iter().filter(|node| node.is_up()).flat_map(|node| &node.errors) {
+        *rates.entry(code).or_default() += rate;
+    }
+    Json::from_iter(rates.into_iter().map(|(code, rate)| json!({ "code": code, "rate": rate })))
 }
 
 /// What one command did, in one column or in all.
@@ -343,8 +361,9 @@ mod tests {
                 let line = |(name, calls): (&str, u64)| format!("cmdstat_{name}:calls={},usec={0}\n", calls * round);
                 let answers = vec![(Subject::Commands, Value::Bulk(calls.map(line).concat().into_bytes()))];
                 let (total, own) = ((gets + 121) * round, gets / 10 * round);
-                let counters =
-                    format!("total_commands_processed:{total}\nevicted_keys:{own}\ntotal_error_replies:{own}");
+                let counters = format!(
+                    "total_commands_processed:{total}\nevicted_keys:{own}\ntotal_error_replies:{own}\nerrorstat_MOVED:count={own}"
+                );
                 let info = Fields::of_lines(&format!("run_id:{port}\n{role}\n{counters}"));
                 let sent = [("info".to_owned(), 5 * round), ("client|list".to_owned(), round)];
                 board.nodes.get_mut(&place).unwrap().note_sent(sent.into());
@@ -365,6 +384,8 @@ mod tests {
             r#""ops":[0,0,0,0,0,42]"#,
             r#""evicted":[0,0,0,0,0,2]"#,
             r#""errors":[0,0,0,0,0,2]"#,
+            r#""redirections":[0,0,0,0,0,2]"#,
+            r#"{"code":"MOVED","rate":2}"#,
             r#""lag":[300,"#,
         ] {
             assert!(all.contains(expect), "{expect}: {all}");
@@ -381,7 +402,7 @@ mod tests {
         let clients = Value::Bulk(b"addr=h:9 name=<script>alert(1)</script> cmd=get\n".to_vec());
         let answers = vec![(Subject::Clients, clients)];
         board.take(1000, "h:1", Ok(Reading { info, answers, groups: vec![] }));
-        let text = json::to_string(json!([now(&board, ""), state(&board, 2000, Json::Null)]));
+        let text = json::to_string(json!([now(&board, ""), state(&board, None, 2000, Json::Null)]));
         assert!(text.contains("\\u003cscript>alert(1)") && !text.contains('<'), "{text}");
         assert!(text.contains(r#""memory":[5]"#) && text.contains(r#""role":"primary""#), "{text}");
     }

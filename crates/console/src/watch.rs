@@ -19,10 +19,12 @@ use std::time::{Duration, Instant};
 
 use client::{Address, Error, Value};
 use discovery::Fields;
+use inspect::doctor::{self, Glance, Verdict};
 use inspect::facts;
 
 use crate::board::{Board, Reading, Subject};
 use crate::link::{self, Access, Link, PATIENCE, Trouble, away};
+use crate::node::Node;
 
 /// How many times longer than an answer takes the server it is left alone.
 const REST: f64 = 3000.0;
@@ -52,6 +54,7 @@ const DETAIL_QUESTIONS: [(Subject, &[&str], &str); 4] = [
 pub struct Watch {
     pub access: Access,
     board: Mutex<Board>,
+    verdict: Mutex<Option<Arc<Verdict>>>,
     /// When somebody has looked last, and after how many milliseconds without a look all ends.
     looked: AtomicU64,
     patience: u64,
@@ -61,10 +64,36 @@ impl Watch {
     /// Begins with the server that was named, and finds the others by it.
     pub fn begin(access: Access, patience: u64) -> Arc<Watch> {
         let first = access.first();
-        let watch = Arc::new(Watch { access, board: Mutex::default(), looked: AtomicU64::new(now()), patience });
+        let watch = Arc::new(Watch {
+            access,
+            board: Mutex::default(),
+            verdict: Mutex::default(),
+            looked: AtomicU64::new(now()),
+            patience,
+        });
         watch.board().follow(now(), &first);
         watch.clone().probe(first);
+        let checker = watch.clone();
+        // Without this thread the page shows no verdict.
+        drop(thread::Builder::new().name("console-checks".to_owned()).spawn(move || checker.check()));
         watch
+    }
+
+    /// `None` until the checks have run once.
+    pub fn verdict(&self) -> Option<Arc<Verdict>> {
+        self.verdict.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Runs the checks of `doctor` until the watch is over.
+    fn check(&self) {
+        let access = self.access.clone();
+        let glance = |node: &Node| Glance::new(&node.address, node.is_up().then_some(&node.info));
+        doctor::repeat(
+            &inspect::access::Access::new(self.access.server().clone(), PATIENCE),
+            &move |address, words| access.tally(address).add(words),
+            || (!self.is_over()).then(|| self.board().nodes.values().map(glance).collect()),
+            |verdict| *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(verdict)),
+        );
     }
 
     pub fn look(&self) {
@@ -98,9 +127,10 @@ impl Watch {
             };
             loop {
                 let began = Instant::now();
+                // The next INFO counts these commands, but not those that follow it in its own round.
+                let sent = watch.access.tally(&probe.address).take();
                 let said = probe.ask(&watch.access);
                 let (news, is_uneasy) = {
-                    let sent = watch.access.tally(&probe.address).take();
                     let mut board = watch.board();
                     if let Some(node) = board.nodes.get_mut(&place) {
                         node.note_sent(sent);

@@ -39,6 +39,11 @@ impl fmt::Display for ConnectError {
 }
 
 impl Access {
+    /// `server` is prepared, and has its password.
+    pub fn new(server: Server, patience: Duration) -> Access {
+        Access { flags: flags_by_hand(&server, false), server, patience }
+    }
+
     /// From what the flags have said. A password that they do not tell is asked for, or stands in the environment.
     pub fn prepare(mut server: Server, asks_password: bool, patience: Duration) -> Result<Access, String> {
         server.prepare()?;
@@ -67,6 +72,11 @@ impl Access {
             Login::Refused(text) => Err(ConnectError::Login(text)),
             Login::Done | Login::Needless(_) => Ok(client),
         }
+    }
+
+    /// The same without user and password.
+    pub fn anonymous(&self) -> Access {
+        Access { server: Server { user: None, password: None, ..self.server.clone() }, ..self.clone() }
     }
 
     /// The tool with which a person gets in as well, to which only the place is missing.

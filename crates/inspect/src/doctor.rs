@@ -7,20 +7,27 @@
 //! To add a check, add a row to the table of its subject in `checks/`, and below it an example in which it finds something.
 
 mod checks;
+mod repeat;
 mod report;
+mod verdict;
 
-use crate::survey::survey;
+pub use checks::{Finding, Gravity, Remedy};
+pub use repeat::{Glance, repeat};
+pub use verdict::Verdict;
+
+use crate::sites;
+use crate::survey::Surveyor;
 use crate::text::shown;
 use crate::words::Request;
 
-/// Looks, judges, and says so: the text for standard output and the exit code. The error is why nobody could look.
-pub fn run(request: &Request) -> Result<(String, i32), String> {
-    let picture = survey(&request.access);
-    let asked = picture.servers.first().ok_or("no server to check")?;
+/// The text for standard output and the exit code. The error says why the server could not be inspected.
+pub(crate) fn run(request: &Request) -> Result<(String, i32), String> {
+    let access = &request.access;
+    let verdict = Verdict::of(sites::survey(&mut Surveyor::new(access, &|_, _| ()), &[access.server.address()]));
+    let asked = verdict.servers().next().ok_or("no server to check")?;
     if asked.info.is_empty() {
         return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));
     }
-    let findings = checks::examine(&picture);
-    let text = if request.json { report::json(&picture, &findings) } else { report::text(&picture, &findings) };
-    Ok((text, i32::from(!findings.is_empty())))
+    let text = if request.json { report::json(&verdict) } else { report::text(&verdict) };
+    Ok((text, i32::from(!verdict.findings.is_empty())))
 }

@@ -1,4 +1,4 @@
-//! Where the Sentinels of a server are. It does not know itself; but they tell each other through it, every two seconds.
+//! Finds the Sentinels of a server by the hello messages that they publish through it every two seconds.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use discovery::sentinel::{HELLO_CHANNEL, hello_sender};
 
 use crate::access::Access;
 use crate::picture::Server;
+use crate::server::{Observer, connect};
 
 /// A little longer than the pause between two greetings.
 const PATIENCE: Duration = Duration::from_millis(2500);
@@ -19,10 +20,11 @@ pub fn expected(server: &Server) -> usize {
 }
 
 /// Listens until as many have been heard as are connected, or the time is up.
-pub fn listen(access: &Access, server: &Server) -> Vec<Address> {
+pub fn listen(access: &Access, server: &Server, observer: &Observer) -> Vec<Address> {
     let mut heard = Vec::new();
     let until = Instant::now() + PATIENCE;
-    let Ok(mut client) = access.connect(&server.address) else { return heard };
+    let Ok(mut client) = connect(access, &server.address, observer) else { return heard };
+    observer(&server.address, &["SUBSCRIBE"]);
     client.queue(&["SUBSCRIBE", HELLO_CHANNEL]);
     while heard.len() < expected(server) {
         let left = until.saturating_duration_since(Instant::now());

@@ -13,12 +13,13 @@
 //! 2. Checks and views are pure functions of a `Picture`, the collected state.
 //! 3. Missing or forbidden data produce no finding; the report lists what could not be queried.
 //! 4. Key and client names are escaped, so they cannot inject terminal sequences or alter a suggested command (`text.rs`).
-//! 5. Passwords are sent to servers only, never printed.
+//! 5. Passwords are never printed, nor sent to an address from a Sentinel hello message (`survey.rs`).
+//! 6. Only the checks of `doctor` decide what is a problem. `top` and the console show their verdict.
 
 #![forbid(unsafe_code)]
 
 pub mod access;
-mod doctor;
+pub mod doctor;
 pub mod draft;
 pub mod durability;
 pub mod facts;
@@ -26,6 +27,7 @@ mod hello;
 pub mod machine;
 pub mod picture;
 pub mod server;
+pub mod sites;
 pub mod survey;
 pub mod text;
 mod top;

@@ -7,6 +7,8 @@ use discovery::Fields;
 use crate::facts::Slow;
 use crate::text::{shell_word, shown};
 
+const UNVERIFIED: &str = "the password is not sent to an address found through Sentinel hello messages; give the address of a Sentinel instead";
+
 /// The servers that belong together, the one that was named first.
 #[derive(Clone, Debug, Default)]
 pub struct Picture {
@@ -15,6 +17,8 @@ pub struct Picture {
     pub machine: Option<Fields>,
     /// Servers that were named by others, and were too many to be asked.
     pub left_out: usize,
+    /// The addresses that were found without Sentinel hello messages, and so may be sent the password.
+    pub verified: Vec<Address>,
 }
 
 /// One server, in its own words.
@@ -25,6 +29,8 @@ pub struct Server {
     pub tool: String,
     /// Why it could not be asked, or not to the end.
     pub away: Option<String>,
+    /// It was not sent the password, because its address goes back to a Sentinel hello message, which any client can publish.
+    pub is_unverified: bool,
     /// Questions that it does not answer, or not to this user, and its reason.
     pub unseen: Vec<(String, String)>,
     pub info: Fields,
@@ -66,6 +72,19 @@ impl Picture {
         self.servers.iter().filter(|server| server.is_sentinel())
     }
 
+    /// The `site-name` of the first server that has one.
+    pub fn site_name(&self) -> Option<&str> {
+        self.data().find_map(|server| server.info.get("site_name"))
+    }
+
+    /// For tools that change servers: why the deployment must be found from a Sentinel's address instead.
+    pub fn needs_sentinel_address(&self) -> Option<String> {
+        let mut unverified = self.servers.iter().filter(|server| server.is_unverified);
+        let server =
+            unverified.find(|server| server.lacks_login() || !server.info.is_empty() && !server.is_sentinel())?;
+        Some(format!("{}: {UNVERIFIED}", shown(&server.address.to_string())))
+    }
+
     /// The cluster, in the words of the first node that told of it.
     pub fn cluster(&self) -> Option<Cluster> {
         let nodes = &self.data().find(|server| !server.nodes.is_empty())?.nodes;
@@ -79,6 +98,7 @@ impl Server {
             address,
             tool,
             away: None,
+            is_unverified: false,
             unseen: Vec::new(),
             info: Fields::default(),
             config: Fields::default(),
@@ -104,9 +124,15 @@ impl Server {
         }
     }
 
+    /// Whether it requires the password that was withheld from it.
+    pub fn lacks_login(&self) -> bool {
+        self.is_unverified && self.info.is_empty() && !self.unseen.is_empty()
+    }
+
     /// Why nothing is known about it.
     pub fn silence(&self) -> String {
         match (&self.away, self.unseen.first()) {
+            _ if self.lacks_login() => UNVERIFIED.to_owned(),
             (Some(why), _) => shown(why),
             (None, Some((_, why))) if why.starts_with("NOAUTH") => {
                 "authentication required (use --askpass or set REDISCLI_AUTH)".to_owned()

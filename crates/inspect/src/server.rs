@@ -1,12 +1,13 @@
 //! What one server is asked, and how its answers are read. All questions of this crate stand here and in `hello.rs`.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use client::{Address, Client, Error, Value};
 use discovery::{Fields, Node, sentinel};
 use runtime::clock::unix_ms;
 
-use crate::access::Access;
+use crate::access::{Access, ConnectError};
 use crate::facts;
 use crate::picture::Server;
 use crate::text::shown_bytes;
@@ -29,36 +30,75 @@ pub struct Depth {
 
 const WHOLE: Depth = Depth { settings: true, clients: true, nodes: true };
 
-/// Asks a server that was not asked before.
-pub fn look(access: &Access, address: &Address) -> Server {
-    let mut server = Server::new(address.clone(), access.tool());
-    match access.connect(address) {
-        Ok(mut client) => ask(&mut client, &mut server, WHOLE),
-        Err(why) => server.away = Some(why.to_string()),
+/// Is called with each command before it is sent.
+pub type Observer = dyn Fn(&Address, &[&str]) + Send + Sync;
+
+/// What a server has refused. A repeated survey does not try that again, because each attempt is an entry in `ACL LOG`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Refusals {
+    pub login: Option<String>,
+    commands: BTreeMap<String, String>,
+}
+
+/// Connects to a server and asks it everything.
+pub(crate) fn look(access: &Access, address: &Address, refusals: &mut Refusals, observer: &Observer) -> Server {
+    let mut server = Server { away: refusals.login.clone(), ..Server::new(address.clone(), access.tool()) };
+    if server.away.is_some() {
+        return server;
+    }
+    match connect(access, address, observer) {
+        Ok(mut client) => Questions { client: &mut client, server: &mut server, refusals, observer }.run(WHOLE),
+        Err(why) => {
+            server.away = Some(why.to_string());
+            refusals.login = server.away.clone().filter(|_| matches!(why, ConnectError::Login(_)));
+        }
     }
     server
 }
 
-/// Asks on a connection that stands. What goes wrong with it is told by `away`.
+pub(crate) fn connect(access: &Access, address: &Address, observer: &Observer) -> Result<Client, ConnectError> {
+    if access.server.password.is_some() {
+        observer(address, &["AUTH"]);
+    }
+    access.connect(address)
+}
+
+/// Asks on an open connection. If that fails, `away` has the reason.
 pub fn ask(client: &mut Client, server: &mut Server, depth: Depth) {
-    let result = Questions { client, server }.all(depth);
-    server.away = result.err().map(|error| match error {
-        Error::TimedOut => "timed out".to_owned(),
-        other => other.to_string(),
-    });
+    Questions { client, server, refusals: &mut Refusals::default(), observer: &|_, _| () }.run(depth);
 }
 
 struct Questions<'a> {
     client: &'a mut Client,
     server: &'a mut Server,
+    refusals: &'a mut Refusals,
+    observer: &'a Observer,
 }
 
 impl Questions<'_> {
+    fn run(mut self, depth: Depth) {
+        self.server.away = self.all(depth).err().map(|error| match error {
+            Error::TimedOut => "timed out".to_owned(),
+            other => other.to_string(),
+        });
+    }
+
     /// The reply, or null if it is an error, which is recorded.
     fn ask(&mut self, words: &[&str]) -> Result<Value, Error> {
-        let reply = self.client.call(words)?;
-        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(reply) };
-        self.server.unseen.push((words.join(" "), refusal));
+        let command = words.join(" ");
+        let refusal = match self.refusals.commands.get(&command) {
+            Some(refusal) => refusal.clone(),
+            None => {
+                (self.observer)(&self.server.address, words);
+                let reply = self.client.call(words)?;
+                let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(reply) };
+                refusal
+            }
+        };
+        if refusal.starts_with("NOPERM") {
+            self.refusals.commands.insert(command.clone(), refusal.clone());
+        }
+        self.server.unseen.push((command, refusal));
         Ok(Value::Null)
     }
 

@@ -1,11 +1,14 @@
-//! Who belongs to a deployment: from one server to all others, by what each of them says.
+//! Finds and queries all servers of a deployment, starting from one.
 //!
 //! ```text
-//!   asked ─► replicas, primary, nodes of the cluster ─► those they name ─► … ─► no new ones ─► their Sentinels ─► …
+//!   seeds ─► replicas, primary, cluster nodes ─► … ─► no new ones ─┬─► Sentinels, by their hello messages ─► …
+//!                     with the password                            └─ without it from here on
 //! ```
 //!
-//! A round asks its servers at the same time, so that one that does not answer costs its patience once.
+//! Any client can publish a hello message. So neither its sender nor a server that only its sender names gets the password.
+//! A round queries its servers in parallel, so that those that hang cost one timeout together.
 
+use std::collections::BTreeMap;
 use std::thread;
 
 use client::Address;
@@ -14,55 +17,108 @@ use crate::access::Access;
 use crate::hello;
 use crate::machine;
 use crate::picture::{Picture, Server, order};
-use crate::server;
+use crate::server::{self, Observer, Refusals};
 
 /// Servers that are asked at the same time, and in all.
 const AT_ONCE: usize = 32;
 const MOST: usize = 500;
 
-/// Looks at the server that was named, and at all that belong to it.
+/// Looks at the server that was named, and at all that belong to it. Other active-active sites do not.
 pub fn survey(access: &Access) -> Picture {
-    let mut picture = Picture::default();
-    let mut known = vec![access.server.address()];
-    let mut next = known.clone();
-    let mut has_listened = false;
-    while !next.is_empty() {
-        for batch in next.chunks(AT_ONCE) {
-            let seen: Vec<Server> = thread::scope(|scope| {
-                let asked: Vec<_> = batch.iter().map(|address| scope.spawn(|| server::look(access, address))).collect();
-                asked.into_iter().filter_map(|thread| thread.join().ok()).collect()
-            });
-            seen.into_iter().for_each(|server| add(&mut picture, server));
+    Surveyor::new(access, &|_, _| ()).survey(&[access.server.address()])
+}
+
+/// Makes surveys, and remembers what is slow or pointless to repeat.
+pub(crate) struct Surveyor<'a> {
+    access: &'a Access,
+    observer: &'a Observer,
+    refusals: BTreeMap<Address, Refusals>,
+    /// The Sentinels that were heard, by server and the number of Sentinels connected to it.
+    heard: BTreeMap<(Address, usize), Vec<Address>>,
+}
+
+impl<'a> Surveyor<'a> {
+    pub fn new(access: &'a Access, observer: &'a Observer) -> Self {
+        Surveyor { access, observer, refusals: BTreeMap::new(), heard: BTreeMap::new() }
+    }
+
+    /// Lets the next survey log in to these servers even if they have refused that.
+    pub fn retry_logins(&mut self, addresses: &[Address]) {
+        self.refusals.retain(|address, refusals| refusals.login.is_none() || !addresses.contains(address));
+    }
+
+    /// The first seed is the first server of the result.
+    pub fn survey(&mut self, seeds: &[Address]) -> Picture {
+        let (mut picture, mut known) = (Picture::default(), Vec::new());
+        self.explore(self.access, seeds.to_vec(), &mut known, &mut picture);
+        picture.verified = known.clone();
+        let verified = picture.servers.len();
+        let sentinels = self.listen(&picture);
+        self.explore(&self.access.anonymous(), sentinels, &mut known, &mut picture);
+        for server in &mut picture.servers[verified..] {
+            server.is_unverified = self.access.server.password.is_some();
         }
-        next = picture.servers.iter().flat_map(neighbours).collect();
-        if next.iter().all(|address| known.contains(address)) && !has_listened && picture.sentinels().next().is_none() {
-            has_listened = true;
-            let watched = picture.data().find(|server| hello::expected(server) > 0);
-            next = watched.map(|server| hello::listen(access, server)).unwrap_or_default();
+        if let Some((_, others)) = picture.servers.split_first_mut() {
+            others.sort_by_key(|server| order(&server.address));
         }
-        let mut fresh = Vec::new();
-        for address in next {
-            if !known.contains(&address) {
-                known.push(address.clone());
-                fresh.push(address);
+        for server in &mut picture.servers {
+            server.process = machine::process(&server.info, &server.config);
+        }
+        if picture.servers.iter().any(|server| !server.process.is_empty()) {
+            picture.machine = Some(machine::machine());
+        }
+        picture
+    }
+
+    /// Adds the servers at `next`, and those that they name, until all are known.
+    fn explore(&mut self, access: &Access, mut next: Vec<Address>, known: &mut Vec<Address>, picture: &mut Picture) {
+        loop {
+            let before = known.len();
+            for address in next {
+                if !known.contains(&address) {
+                    known.push(address);
+                }
             }
+            let room = MOST.saturating_sub(picture.servers.len()).min(known.len() - before);
+            let (fresh, left_out) = known[before..].split_at(room);
+            picture.left_out += left_out.len();
+            if fresh.is_empty() {
+                return;
+            }
+            for batch in fresh.chunks(AT_ONCE) {
+                for (server, refusals) in self.look(access, batch) {
+                    self.refusals.insert(server.address.clone(), refusals);
+                    add(picture, server);
+                }
+            }
+            next = picture.servers.iter().flat_map(neighbours).collect();
         }
-        let room = MOST.saturating_sub(picture.servers.len());
-        picture.left_out += fresh.len().saturating_sub(room);
-        fresh.truncate(room);
-        next = fresh;
     }
-    // The one that was named stays the first.
-    if let Some((_, others)) = picture.servers.split_first_mut() {
-        others.sort_by_key(|server| order(&server.address));
+
+    fn look(&self, access: &Access, addresses: &[Address]) -> Vec<(Server, Refusals)> {
+        let look = |address: &Address| {
+            let mut refusals = self.refusals.get(address).cloned().unwrap_or_default();
+            (server::look(access, address, &mut refusals, self.observer), refusals)
+        };
+        thread::scope(|scope| {
+            // This may run inside a server, which must survive a lack of threads.
+            let spawn = |address| (address, thread::Builder::new().spawn_scoped(scope, move || look(address)));
+            let asked: Vec<_> = addresses.iter().map(spawn).collect();
+            let seen = asked.into_iter().filter_map(|(address, thread)| match thread {
+                Ok(thread) => thread.join().ok(),
+                Err(_) => Some(look(address)),
+            });
+            seen.collect()
+        })
     }
-    for server in &mut picture.servers {
-        server.process = machine::process(&server.info, &server.config);
+
+    /// The Sentinels that announce themselves, unless one is known already.
+    fn listen(&mut self, picture: &Picture) -> Vec<Address> {
+        let watched = picture.data().find(|server| hello::expected(server) > 0);
+        let Some(server) = watched.filter(|_| picture.sentinels().next().is_none()) else { return Vec::new() };
+        let heard = self.heard.entry((server.address.clone(), hello::expected(server)));
+        heard.or_insert_with(|| hello::listen(self.access, server, self.observer)).clone()
     }
-    if picture.servers.iter().any(|server| !server.process.is_empty()) {
-        picture.machine = Some(machine::machine());
-    }
-    picture
 }
 
 /// A server may have several addresses; its run id tells that it was seen already.

@@ -12,6 +12,7 @@
 mod board;
 mod durability;
 mod figures;
+mod health;
 mod screen;
 mod table;
 mod view;
@@ -29,8 +30,8 @@ use view::{Choice, View};
 /// The size of a picture for a pipe.
 const PLAIN: (usize, usize) = (80, 1000);
 
-/// How much longer than its interval a picture for a pipe waits for slow servers.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How much longer than its interval a picture for a pipe waits for slow servers and for the verdict.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Runs until it is left; the text is what is to be printed then. The error says why there is nothing to show.
 pub fn run(request: &Request) -> Result<String, String> {
@@ -38,7 +39,7 @@ pub fn run(request: &Request) -> Result<String, String> {
         .map_err(|server| format!("{}: {}", shown(&server.address.to_string()), server.silence()))?;
     if request.once {
         board.wait(Instant::now() + request.interval + PATIENCE);
-        let lines = view::draw(&board.seats(), &Choice::default(), PLAIN);
+        let lines = view::draw(&board.seats(), board.verdict().as_deref(), &Choice::default(), PLAIN);
         return Ok(lines.iter().map(|line| format!("{}\n", line.text().trim_end())).collect());
     }
     live(&board, request.interval).map(|()| String::new())
@@ -49,7 +50,7 @@ fn live(board: &Board, interval: Duration) -> Result<(), String> {
     let mut choice = Choice::default();
     loop {
         board.watch_clients(choice.view == View::Clients);
-        let lines = view::draw(&board.seats(), &choice, screen.size());
+        let lines = view::draw(&board.seats(), board.verdict().as_deref(), &choice, screen.size());
         screen.show(&lines).map_err(|error| error.to_string())?;
         let until = Instant::now() + interval.min(Duration::from_secs(1));
         // A key is answered at once; everything else waits for the next figures.

@@ -29,7 +29,8 @@ fn old(deployment: &Deployment) -> impl Iterator<Item = &Server> {
 fn address(deployment: &Deployment, server: &Server) -> Address {
     let Address::Tcp { port, .. } = server.address else { return server.address.clone() };
     let port = i64::from(port);
-    let watched = deployment.picture.sentinels().flat_map(|sentinel| &sentinel.watched);
+    let sentinels = deployment.picture.sentinels().filter(|sentinel| !sentinel.is_unverified);
+    let watched = sentinels.flat_map(|sentinel| &sentinel.watched);
     let watched = watched.filter_map(|primary| Some((primary.get("ip")?, primary.int("port")?)));
     let followed = deployment.picture.data().filter(|other| other.is_replica());
     let followed = followed.filter_map(|other| Some((other.info.get("master_host")?, other.info.int("master_port")?)));

@@ -25,6 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub struct Fleet {
     pub seats: Vec<Seat>,
     starter: Starter,
+    /// If some servers are unverified: the only addresses that get the password.
+    verified: Option<Vec<Address>>,
 }
 
 /// Where a server is, whichever process serves there.
@@ -49,7 +51,7 @@ impl Fleet {
             Target::Folder(path) => {
                 let group = Group::open(path)?;
                 let seats = group.nodes.iter().map(|(node, files)| seat(node, files)).collect::<Result<_, _>>()?;
-                Ok(Fleet { seats, starter: Starter::Folder(group) })
+                Ok(Fleet { seats, starter: Starter::Folder(group), verified: None })
             }
             Target::Servers(access, restart) => {
                 let picture = survey(access);
@@ -58,13 +60,15 @@ impl Fleet {
                     let why = picture.servers.first().map(Server::silence).unwrap_or_default();
                     return Err(format!("{}: {why}", shown(&access.server.address().to_string())));
                 }
+                picture.needs_sentinel_address().map_or(Ok(()), Err)?;
+                let verified = picture.servers.iter().any(|server| server.is_unverified).then_some(picture.verified);
                 let seat = |server: Server| Seat {
                     name: shown(&server.address.to_string()),
                     address: server.address,
-                    access: (**access).clone(),
+                    access: if server.is_unverified { access.anonymous() } else { (**access).clone() },
                 };
                 let starter = restart.clone().map_or(Starter::Nobody, Starter::Command);
-                Ok(Fleet { seats: picture.servers.into_iter().map(seat).collect(), starter })
+                Ok(Fleet { seats: picture.servers.into_iter().map(seat).collect(), starter, verified })
             }
         }
     }
@@ -91,6 +95,9 @@ impl Fleet {
 
     /// The run ID of the server that answers at an address, which may be another name of one of the seats.
     pub fn run_id_at(&self, address: &Address) -> Option<String> {
+        if self.verified.as_ref().is_some_and(|verified| !verified.contains(address)) {
+            return None;
+        }
         let info = Link::open(&self.seats.first()?.access, address).ok()?.info().ok()?;
         info.get("run_id").map(str::to_owned)
     }

@@ -10,7 +10,7 @@ const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power)
 /** `lines` maps keys of the backend's series to labels. The y axis runs from 0 to at least `floor`. */
 const CHARTS = [
   { title: 'Commands/s', lines: { ops: '' }, format: count },
-  { title: 'Errors/s', lines: { errors: '' }, format: rate },
+  { title: 'Errors/s', lines: { errors: 'all', redirections: 'redirections' }, format: rate },
   { title: 'Hit rate', lines: { hits: '' }, format: percent, tick: percent, floor: 1, limit: 1 },
   { title: 'Memory', lines: { memory: '' }, format: size, tick: size, steps: BYTE_STEPS, floor: 1024 },
   { title: 'Evictions/s', lines: { evicted: 'evicted', expired: 'expired' }, format: rate },

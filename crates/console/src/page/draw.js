@@ -75,19 +75,6 @@ export const short = text => called ? text.replace(called, '') : text
 /** A status icon, which differs in shape as well as in colour. */
 export const status = kind => h('span', { class: `dot ${kind}`, 'aria-hidden': 'true' }, { bad: '✕', warning: '!', note: '·', good: '✓' }[kind])
 
-/** The first `limit` findings, each with its severity. */
-export function findings(list, limit) {
-  if (list.length === 0) return h('p', { class: 'faint' }, 'No problems found.')
-  const severities = { bad: 'Critical', warning: 'Warning', note: 'Notice', good: 'OK' }
-  return [
-    h('ul', { class: 'findings' }, list.slice(0, limit).map(one => h('li', { class: one.weight },
-      h('strong', {}, severities[one.weight]), ' ',
-      one.nodes.some(node => !one.text.includes(node)) ? [short(one.nodes.join(', ')), ': '] : null,
-      short(one.text), ' ', h('span', { class: 'faint' }, one.help)))),
-    list.length > limit ? h('p', { class: 'faint' }, `and ${list.length - limit} more`) : null
-  ]
-}
-
 /** `head` has `[heading, class]` for each column; `none` is shown instead of an empty table. */
 export function table(head, rows, none) {
   if (rows.length === 0) return h('p', { class: 'faint' }, none)

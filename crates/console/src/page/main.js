@@ -33,12 +33,15 @@ function summary(state) {
   const roles = [['primary', 'primary', 'primaries'], ['replica', 'replica'], ['sentinel', 'Sentinel'], ['proxy', 'proxy', 'proxies']]
     .map(([role, one, many]) => [having(node => node.role === role && node.state === 'up'), one, many])
     .filter(([number]) => number > 0).map(role => several(...role))
+  if (state.sites.length > 0) roles.unshift(`${state.sites[0].name} of ${several(state.sites.length, 'site')}`)
+  const cut = state.sites.flatMap(site => site.links).filter(link => !link.healthy).length
   const down = having(node => node.state === 'down')
   const unlinked = having(node => node.state === 'up' && node.link === false)
   const [kind, health] = down > 0 ? ['bad', `${several(down, 'node')} unreachable`]
     : state.slots.some(([, , owner]) => owner === null) ? ['bad', 'Slots unassigned']
       : unlinked > 0 ? ['warning', `${several(unlinked, 'replication link')} down`]
-        : having(node => node.state === 'new') > 0 ? ['note', 'Connecting…'] : ['good', state.nodes.length === 1 ? 'Reachable' : 'All reachable']
+        : cut > 0 ? ['warning', `${several(cut, 'site link')} down or behind`]
+          : having(node => node.state === 'new') > 0 ? ['note', 'Connecting…'] : ['good', state.nodes.length === 1 ? 'Reachable' : 'All reachable']
   show($('summary'), status(kind), ' ', health, roles.length > 0 ? h('span', { class: 'faint' }, ` · ${roles.join(', ')}`) : null)
 }
 
@@ -53,6 +56,7 @@ async function round() {
     $('trouble').hidden = false
     show($('trouble'), error.message)
   }
+  $('loading').hidden = true
   // A hidden tab polls less often.
   clearTimeout(timer)
   timer = setTimeout(round, document.hidden ? 5000 : 1000)

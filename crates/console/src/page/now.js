@@ -3,8 +3,9 @@
 import { refresh, request } from './api.js'
 import * as charts from './charts.js'
 import * as commands from './commands.js'
-import { $, bytes, findings, h, nodeOptions, short, show, table } from './draw.js'
-import { clock, count, duration, micros, percent, several, size } from './format.js'
+import { $, bytes, h, nodeOptions, short, show, table } from './draw.js'
+import { clock, count, duration, micros, percent, rate, several, size } from './format.js'
+import { health } from './health.js'
 import { reveal } from './keys.js'
 
 const chosen = () => $('now-node').value
@@ -54,10 +55,11 @@ export async function draw(state) {
   const hasReplicas = state.nodes.some(one => one.role === 'replica')
   show($('now-about'), node ? [node.version ?? '', node.state === 'up' ? `, ${node.role}, uptime ${duration(node.uptime)}` : ', unreachable']
     : hasReplicas ? 'Totals of all nodes. Commands/s counts primaries only, and replication lag is the maximum.' : '')
-  show($('reasons'), findings(state.findings.filter(one => !place || one.nodes.includes(place)), 5))
+  show($('reasons'), health(state, 5, place))
   const load = await request('now', { node: place })
   if (place !== chosen()) return
   charts.draw(load.series, state.events)
+  show($('errors'), 'Errors/s by code: ', load.errors.map(one => `${one.code} ${rate(one.rate)}`).join(', ') || 'none')
   commands.draw(load.commands)
   show($('slow'), slowLog(load.slow))
   show($('clients'), clients(load.clients))

@@ -1,10 +1,12 @@
-// The Topology view: findings, slots, and a card for each shard.
+// The Topology view: findings, sites, slots, and a card for each shard.
 
 import { known, refresh, request } from './api.js'
 import { dialog } from './dialog.js'
-import { $, facts, findings, h, short, show, status } from './draw.js'
+import { $, facts, h, short, show, status } from './draw.js'
 import { clock, count, percent, several, size } from './format.js'
+import { health } from './health.js'
 import * as plans from './plans.js'
+import { sites } from './sites.js'
 import { SLOTS, bar, swatch } from './slots.js'
 import * as timeline from './timeline.js'
 
@@ -128,7 +130,7 @@ function shards(state) {
   const cards = ordered.map(([name, nodes]) => {
     const head = byPlace.get(name)
     const has = head?.slots ?? 0
-    const title = !state.cluster ? (nodes.length > 1 ? 'Replication group' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
+    const title = !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
     return h('section', { class: 'shard', 'data-id': name, 'aria-label': `${title}: ${name}` },
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))
@@ -143,7 +145,8 @@ function shards(state) {
 }
 
 export function draw(state) {
-  show($('findings'), findings(state.findings, 8), state.full ? h('p', { class: 'faint' }, `Only the first ${state.nodes.length} nodes are monitored.`) : null)
+  show($('findings'), health(state, 8), state.full ? h('p', { class: 'faint' }, `Only the first ${state.nodes.length} nodes are monitored.`) : null)
+  show($('sites'), sites(state.sites))
   show($('slots'), slots(state))
   plans.draw(state)
   show($('shards'), shards(state))

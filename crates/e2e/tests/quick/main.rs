@@ -55,4 +55,5 @@ mod topology;
 mod tutorial;
 mod types;
 mod vectors;
+mod verdict;
 mod waiting;

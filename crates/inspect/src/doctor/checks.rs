@@ -42,6 +42,16 @@ pub enum Gravity {
     Advice,
 }
 
+impl Gravity {
+    pub fn label(self) -> &'static str {
+        match self {
+            Gravity::Danger => "CRITICAL",
+            Gravity::Warning => "WARNING",
+            Gravity::Advice => "NOTICE",
+        }
+    }
+}
+
 /// What a check looks at. A fact that is missing ends the look without a case.
 pub enum Look {
     /// Each server that holds data and answers.

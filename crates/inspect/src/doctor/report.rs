@@ -13,7 +13,9 @@ use plaintext::json::printable;
 use serde_json::{Value, json};
 
 use super::checks::{Case, Finding, Gravity, Remedy};
-use crate::picture::{Picture, Server};
+use super::verdict::Verdict;
+use crate::picture::Server;
+use crate::sites::Site;
 use crate::text::{bytes, several, shown, span};
 
 /// Where sentences begin, and where they are wrapped.
@@ -24,25 +26,31 @@ const WIDTH: usize = 100;
 const PLACES: usize = 4;
 const REMEDIES: usize = 6;
 
-pub fn text(picture: &Picture, findings: &[Finding]) -> String {
+pub fn text(verdict: &Verdict) -> String {
     let is_bold = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let mut out = String::new();
-    for server in &picture.servers {
-        out.push_str(&format!("{}\n", line(server)));
+    if verdict.sites().next().is_none() {
+        out.extend(verdict.servers().map(|server| format!("{}\n", line(server))));
     }
-    if picture.left_out > 0 {
-        out.push_str(&format!("and {} more servers, not checked\n", picture.left_out));
+    for site in verdict.sites() {
+        let note = if site.unchecked.is_some() { ", not checked" } else { "" };
+        out.push_str(&format!("Site {}{note}\n", shown(&site.name)));
+        out.extend(site.picture.servers.iter().map(|server| format!("{}\n", line(server))));
+        out.extend(site.links().iter().map(|link| format!("  link to {}: {}\n", shown(&link.peer), link.describe())));
     }
-    for finding in findings {
+    if verdict.left_out() > 0 {
+        out.push_str(&format!("and {} more servers, not checked\n", verdict.left_out()));
+    }
+    for finding in &verdict.findings {
         out.push('\n');
         write(&mut out, finding, is_bold);
     }
-    let unseen = unseen(picture);
+    let unseen = verdict.unchecked();
     if !unseen.is_empty() {
         out.push_str("\nNot checked:\n");
         unseen.iter().for_each(|line| wrap(&mut out, line));
     }
-    out.push_str(&end(findings));
+    out.push_str(&end(verdict));
     out
 }
 
@@ -65,11 +73,7 @@ fn line(server: &Server) -> String {
 }
 
 fn write(out: &mut String, finding: &Finding, is_bold: bool) {
-    let label = match finding.check.gravity {
-        Gravity::Danger => "CRITICAL",
-        Gravity::Warning => "WARNING",
-        Gravity::Advice => "NOTICE",
-    };
+    let label = finding.check.gravity.label();
     let (on, off) = match finding.check.gravity {
         _ if !is_bold => ("", ""),
         Gravity::Danger => ("\x1b[1;31m", "\x1b[0m"),
@@ -118,36 +122,10 @@ fn by_fact(cases: &[Case]) -> Vec<(String, &str)> {
     facts.into_iter().map(|(places, fact)| (named(places), fact)).collect()
 }
 
-/// What servers did not answer, each refusal once.
-fn unseen(picture: &Picture) -> Vec<String> {
-    let mut all: Vec<(String, Vec<String>)> = Vec::new();
-    for server in &picture.servers {
-        for (question, why) in &server.unseen {
-            let what = format!("{}: {}", shown(question), shown(why));
-            let place = shown(&server.address.to_string());
-            match all.iter_mut().find(|(known, _)| *known == what) {
-                Some((_, places)) => places.push(place),
-                None => all.push((what, vec![place])),
-            }
-        }
-        if let Some(why) = server.away.as_ref().filter(|_| !server.info.is_empty()) {
-            all.push((format!("remaining checks: {}", shown(why)), vec![shown(&server.address.to_string())]));
-        }
-    }
-    all.into_iter().map(|(what, places)| format!("{} at {}", what, places.join(", "))).collect()
-}
-
-fn end(findings: &[Finding]) -> String {
-    if findings.is_empty() {
-        return "\nNo problems found.\n".to_owned();
-    }
-    let of = |gravity: Gravity| findings.iter().filter(|finding| finding.check.gravity == gravity).count();
-    let numbers = [(Gravity::Danger, "critical problem"), (Gravity::Warning, "warning"), (Gravity::Advice, "notice")];
-    let numbers = numbers.map(|(gravity, name)| (of(gravity), name));
-    let told: Vec<String> = numbers.iter().filter(|(n, _)| *n > 0).map(|(n, name)| several(*n as i64, name)).collect();
-    let mut text = format!("\nFound: {}.\n", told.join(", "));
+fn end(verdict: &Verdict) -> String {
+    let mut text = format!("\n{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
-    if findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
+    if verdict.findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
         text.push_str("CONFIG SET changes are lost on restart. Run CONFIG REWRITE to keep them.\n");
     }
     text
@@ -174,8 +152,8 @@ fn wrap(out: &mut String, text: &str) {
     out.push('\n');
 }
 
-pub fn json(picture: &Picture, findings: &[Finding]) -> String {
-    let servers = picture.servers.iter().map(|server| {
+pub fn json(verdict: &Verdict) -> String {
+    let servers = verdict.servers().map(|server| {
         let (program, version) = server.program();
         let unseen = server.unseen.iter().map(|(question, why)| json!({ "question": question, "why": why }));
         json!({
@@ -187,7 +165,7 @@ pub fn json(picture: &Picture, findings: &[Finding]) -> String {
             "unseen": Value::from_iter(unseen),
         })
     });
-    let findings = findings.iter().map(|Finding { check, cases }| {
+    let findings = verdict.findings.iter().map(|Finding { check, cases }| {
         let gravity = match check.gravity {
             Gravity::Danger => "danger",
             Gravity::Warning => "warning",
@@ -197,7 +175,17 @@ pub fn json(picture: &Picture, findings: &[Finding]) -> String {
         json!({ "check": check.name, "gravity": gravity, "title": check.title, "why": check.why, "cases": cases })
     });
     let (servers, findings) = (Value::from_iter(servers), Value::from_iter(findings));
-    printable(&json!({ "servers": servers, "left_out": picture.left_out, "findings": findings }).to_string()) + "\n"
+    let sites = Value::from_iter(verdict.sites().map(site));
+    let report = json!({ "servers": servers, "left_out": verdict.left_out(), "findings": findings, "sites": sites });
+    printable(&report.to_string()) + "\n"
+}
+
+fn site(site: &Site) -> Value {
+    let links = site.links().into_iter().map(|link| {
+        json!({ "peer": link.peer, "state": link.state(), "reason": link.down, "lag_ms": link.lag_ms, "pending": link.pending })
+    });
+    let servers = Value::from_iter(site.picture.servers.iter().map(|server| server.address.to_string()));
+    json!({ "name": site.name, "unchecked": site.unchecked, "servers": servers, "links": Value::from_iter(links) })
 }
 
 fn case(case: &Case) -> Value {
@@ -213,6 +201,7 @@ fn case(case: &Case) -> Value {
 mod tests {
     use super::*;
     use crate::doctor::checks::{Check, Look};
+    use crate::picture::Picture;
     use client::Address;
 
     const CHECK: Check = Check {
@@ -223,16 +212,19 @@ mod tests {
         look: Look::All(|_| None),
     };
 
-    fn finding() -> Finding {
+    fn verdict(servers: Vec<Server>) -> Verdict {
         let server = Server::new(Address::tcp("h", 1), "cli".to_owned());
         let case =
             |place: &str| Case { place: place.to_owned(), ..Case::new("as \"sky\"").tell(&server, "CONFIG SET a b") };
-        Finding { check: &CHECK, cases: vec![case("a:1"), case("b:2")] }
+        let mut verdict =
+            Verdict::of(vec![Site { picture: Picture { servers, ..Picture::default() }, ..Site::default() }]);
+        verdict.findings = vec![Finding { check: &CHECK, cases: vec![case("a:1"), case("b:2")] }];
+        verdict
     }
 
     #[test]
     fn alike_cases_are_told_once() {
-        let text = text(&Picture::default(), &[finding()]);
+        let text = text(&verdict(Vec::new()));
         let expect = "\nWARNING  It is blue  [too-blue]\n         a:1, b:2: as \"sky\"\n         Nobody likes that.\n\
                       \x20        > cli -h h -p 1 CONFIG SET a b\n\nFound: 1 warning.\nCONFIG SET changes";
         assert!(text.starts_with(expect), "{text}");
@@ -242,7 +234,7 @@ mod tests {
     fn programs_get_every_case() {
         let mut server = Server::new(Address::tcp("h", 1), String::new());
         server.unseen.push(("ACL LIST".to_owned(), "NOPERM".to_owned()));
-        let text = json(&Picture { servers: vec![server], ..Picture::default() }, &[finding()]);
+        let text = json(&verdict(vec![server]));
         assert!(text.contains("\"unseen\":[{\"question\":\"ACL LIST\",\"why\":\"NOPERM\"}]"), "{text}");
         assert!(text.contains("{\"server\":\"b:2\",\"fact\":\"as \\\"sky\\\"\",\"do\":[{\"run\":\"cli "), "{text}");
     }

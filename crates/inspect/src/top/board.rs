@@ -6,14 +6,19 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Address, Client};
+use discovery::Fields;
 
 use crate::access::Access;
+use crate::doctor::{self, Glance, Verdict};
 use crate::picture::Server;
 use crate::server::{self, Depth};
 use crate::survey::neighbours;
 
 /// Servers that are watched at most.
 const MOST: usize = 200;
+
+/// How long an unreachable server stays on the screen. The server that was named always stays.
+const FORGET: Duration = Duration::from_secs(600);
 
 /// A server that was asked, and when.
 #[derive(Clone, Debug)]
@@ -42,6 +47,7 @@ struct Shared {
     access: Access,
     interval: Duration,
     seats: Mutex<Vec<Seat>>,
+    verdict: Mutex<Option<Arc<Verdict>>>,
     /// Something has changed.
     news: Condvar,
     clients: AtomicBool,
@@ -64,6 +70,7 @@ impl Board {
             access: access.clone(),
             interval,
             seats: Mutex::default(),
+            verdict: Mutex::default(),
             news: Condvar::new(),
             clients: AtomicBool::new(false),
         });
@@ -71,7 +78,14 @@ impl Board {
         shared.put(0, first);
         let follower = shared.clone();
         thread::spawn(move || follower.follow(0, client, interval));
+        let checker = shared.clone();
+        thread::spawn(move || checker.check());
         Ok(Board { shared })
+    }
+
+    /// `None` until the checks have run once.
+    pub fn verdict(&self) -> Option<Arc<Verdict>> {
+        self.shared.verdict.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A copy of everything that is known now.
@@ -84,10 +98,10 @@ impl Board {
         self.shared.clients.store(wanted, Relaxed);
     }
 
-    /// Waits until each server has answered twice, or is away.
+    /// Waits for a verdict, and until each server has answered twice, or is away.
     pub fn wait(&self, until: Instant) {
         let mut seats = self.shared.lock();
-        while !seats.iter().all(|seat| seat.before.is_some() || seat.away.is_some()) {
+        while self.verdict().is_none() || !seats.iter().all(|seat| seat.before.is_some() || seat.away.is_some()) {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
@@ -102,6 +116,21 @@ impl Shared {
         self.seats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Runs the checks of `doctor` as long as the program runs.
+    fn check(&self) {
+        let glance = || {
+            let seats = self.lock();
+            let shown = seats.iter().enumerate().filter(|(at, seat)| *at == 0 || !seat.is_gone());
+            Some(shown.map(|(_, seat)| Glance::new(&seat.address, seat.info())).collect())
+        };
+        doctor::repeat(&self.access, &|_, _| (), glance, |verdict| {
+            // Without this lock, `Board::wait` could miss the notification.
+            let _seats = self.lock();
+            *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(verdict));
+            self.news.notify_all();
+        });
+    }
+
     /// Asks one server as long as the program runs.
     fn follow(self: Arc<Self>, at: usize, mut client: Option<Client>, pause: Duration) {
         let address = self.lock()[at].address.clone();
@@ -111,9 +140,8 @@ impl Shared {
             let mut server = Server::new(address.clone(), self.access.tool());
             match client.take().map_or_else(|| self.access.connect(&address), Ok) {
                 Ok(mut open) => {
-                    // The first that answers tells of the others.
-                    let speaks =
-                        self.lock().iter().position(|seat| seat.away.is_none()).is_none_or(|first| first >= at);
+                    // Only the first cluster node that answers is asked for the others.
+                    let speaks = !self.lock()[..at].iter().filter_map(Seat::info).any(Fields::is_cluster);
                     let depth = Depth { settings: false, clients: self.clients.load(Relaxed), nodes: speaks };
                     server::ask(&mut open, &mut server, depth);
                     // After an answer that came too late the next one would be taken for another question's.
@@ -155,6 +183,14 @@ impl Shared {
 }
 
 impl Seat {
+    fn info(&self) -> Option<&Fields> {
+        self.now.as_ref().map(|sample| &sample.server.info)
+    }
+
+    pub fn is_gone(&self) -> bool {
+        self.away.as_ref().is_some_and(|(since, _)| since.elapsed() > FORGET)
+    }
+
     /// The same server may be named by several addresses: it is shown once.
     pub fn is_twin_of(&self, other: &Seat) -> bool {
         let id = |seat: &Seat| seat.now.as_ref().and_then(|sample| sample.server.info.get("run_id").map(str::to_owned));

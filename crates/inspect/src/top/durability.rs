@@ -32,15 +32,7 @@ pub fn lines<'a>(servers: impl Iterator<Item = &'a Server>, most: usize) -> Vec<
             degraded.push(Line::new(Style::Alarm, text));
         }
     }
-    let mut lines: Vec<Line> = stalled.into_iter().chain(degraded).chain(healthy).collect();
-    if lines.len() > most {
-        let hidden = lines.split_off(most.saturating_sub(1)).len();
-        lines.push(Line::new(Style::Plain, format!(" and {hidden} more")));
-    }
-    if !lines.is_empty() {
-        lines.push(Line::default());
-    }
-    lines
+    Line::block(stalled.into_iter().chain(degraded).chain(healthy).collect(), most)
 }
 
 /// The replicas inside or outside the in-sync set, each after a space. Those on the primary's host are shown by their port.

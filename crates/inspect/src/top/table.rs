@@ -21,6 +21,18 @@ impl Line {
         Line(vec![(style, text.into())])
     }
 
+    /// At most `most` of the lines, and an empty one if there are any.
+    pub fn block(mut lines: Vec<Line>, most: usize) -> Vec<Line> {
+        if lines.len() > most {
+            let hidden = lines.split_off(most.saturating_sub(1)).len();
+            lines.push(Line::new(Style::Plain, format!(" and {hidden} more")));
+        }
+        if !lines.is_empty() {
+            lines.push(Line::default());
+        }
+        lines
+    }
+
     pub fn text(&self) -> String {
         self.0.iter().map(|(_, text)| text.as_str()).collect()
     }

@@ -1,17 +1,14 @@
 //! What is drawn: the board as tables, in the order and from the point that were chosen.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::board::Seat;
-use super::durability;
 use super::figures::{Command, Span};
 use super::table::{Cell, Column, Line, Row, Style, Table, width};
+use super::{durability, health};
+use crate::doctor::Verdict;
 use crate::picture::order;
 use crate::text::{bytes, count, micros, several, shortened, shown, span};
-
-/// How long somebody stays on the screen who does not answer. The server that was named stays.
-const FORGET: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum View {
@@ -46,7 +43,9 @@ const HELP: &str = "
   full    used memory as a share of maxmemory
   lag     seconds since the replica's last ACK
   copies  size of the in-sync set, including the primary
-  p50 p99 latency percentiles since startup";
+  p50 p99 latency percentiles since startup
+
+  The totals at the top include replicas, except for ops/s and keys.";
 
 impl View {
     pub const ALL: [View; 5] = [View::All, View::Servers, View::Commands, View::Slow, View::Clients];
@@ -64,11 +63,15 @@ impl Choice {
 }
 
 /// A picture of at most so many columns and lines.
-pub fn draw(seats: &[Seat], choice: &Choice, (columns, lines): (usize, usize)) -> Vec<Line> {
+pub fn draw(seats: &[Seat], verdict: Option<&Verdict>, choice: &Choice, (columns, lines): (usize, usize)) -> Vec<Line> {
     let named = seats.first().map(|seat| seat.address.to_string()).unwrap_or_default();
     let seats = without_twins(seats);
     let spans: Vec<Span<'_>> = seats.iter().filter_map(|seat| Span::of(seat)).collect();
     let mut drawn = head(&named, &seats, &spans, columns);
+    if !choice.help && matches!(choice.view, View::All | View::Servers) {
+        drawn.extend(health::findings(verdict, (lines / 8).max(2)));
+        drawn.extend(health::sites(verdict, (lines / 4).max(2)));
+    }
     if !choice.help {
         drawn.extend(durability::lines(spans.iter().map(|span| span.server), (lines / 6).max(2)));
     }
@@ -113,8 +116,7 @@ pub fn draw(seats: &[Seat], choice: &Choice, (columns, lines): (usize, usize)) -
 fn without_twins(seats: &[Seat]) -> Vec<&Seat> {
     let mut kept: Vec<&Seat> = Vec::new();
     for seat in seats {
-        let is_gone = seat.away.as_ref().is_some_and(|(since, _)| since.elapsed() > FORGET);
-        if kept.is_empty() || !is_gone && !kept.iter().any(|other| seat.is_twin_of(other)) {
+        if kept.is_empty() || !seat.is_gone() && !kept.iter().any(|other| seat.is_twin_of(other)) {
             kept.push(seat);
         }
     }
@@ -136,23 +138,24 @@ fn head(place: &str, seats: &[&Seat], spans: &[Span<'_>], columns: usize) -> Vec
     let blanks = columns.min(200).saturating_sub(width(&bar));
     bar.push_str(&" ".repeat(blanks));
 
-    // Replicas repeat what their primaries do.
+    // As in the console, commands and keys count on primaries only, because replicas repeat them.
     let primaries = || spans.iter().filter(|span| span.server.role() == "primary");
-    let rate = |counter: &str| -> f64 { primaries().filter_map(|span| span.rate(counter)).sum() };
-    let sum = |field: &str| -> i64 { primaries().filter_map(|span| span.server.info.int(field)).sum() };
+    let all = || spans.iter().filter(|span| span.server.holds_data());
+    let rate = |counter: &str| -> f64 { all().filter_map(|span| span.rate(counter)).sum() };
+    let sum = |field: &str| -> i64 { all().filter_map(|span| span.server.info.int(field)).sum() };
     let (hits, misses) = (rate("keyspace_hits"), rate("keyspace_misses"));
     let share = if hits + misses > 0.0 { format!("{:.0}%", hits / (hits + misses) * 100.0) } else { "-".to_owned() };
     let keys: i64 = primaries().map(|span| span.server.keys()).sum();
     let first = format!(
         " {} ops/s   hits {share}   {}   memory {}   clients {}, {} blocked",
-        count(rate("total_commands_processed")),
+        count(primaries().filter_map(|span| span.rate("total_commands_processed")).sum()),
         several(keys, "key"),
         bytes(sum("used_memory")),
         count(sum("connected_clients") as f64),
         count(sum("blocked_clients") as f64),
     );
     let second = format!(
-        " in {}/s   out {}/s   expired {}/s   evicted {}/s   errors {}/s",
+        " in {}B/s   out {}B/s   expired {}/s   evicted {}/s   errors {}/s",
         bytes(rate("total_net_input_bytes") as i64),
         bytes(rate("total_net_output_bytes") as i64),
         count(rate("expired_keys")),
@@ -348,7 +351,7 @@ mod tests {
     use crate::picture::Server;
     use client::Address;
     use discovery::Fields;
-    use std::time::Instant;
+    use std::time::{Duration, Instant};
 
     fn seat(port: u16, before: &str, now: &str) -> Seat {
         let address = Address::tcp("127.0.0.1", port);
@@ -386,7 +389,7 @@ mod tests {
     }
 
     fn text(choice: &Choice, size: (usize, usize)) -> String {
-        let lines = draw(&board(), choice, size);
+        let lines = draw(&board(), None, choice, size);
         assert!(lines.len() <= size.1 && lines.iter().all(|line| width(&line.text()) <= size.0));
         lines.iter().map(|line| format!("{}\n", line.text())).collect()
     }

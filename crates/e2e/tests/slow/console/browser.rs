@@ -8,6 +8,7 @@ use e2e::cluster::{self, Cluster};
 use e2e::{Output, Program, Server, require};
 
 use crate::support::console::{Console, invitation};
+use crate::support::sites::Sites;
 
 /// Runs a script with the URL of a console of the first server, and the ports of all.
 fn browse(script: &str, servers: &[&Server], flags: &[&str]) {
@@ -53,6 +54,11 @@ fn a_sentinel_failover_is_started_from_the_page() {
     replica.wait_for_info("master_link_status", "up");
     let config = format!("bind 127.0.0.1\nport PORT\nsentinel monitor m 127.0.0.1 {} 1\n", primary.port());
     browse("sentinel", &[&Server::sentinel(&Program::ours(), &config), &primary, &replica], &["--write"]);
+}
+
+#[test]
+fn sites_are_shown_with_their_links() {
+    browse("sites", &Sites::start(3, &[]).unwrap().servers.iter().collect::<Vec<_>>(), &[]);
 }
 
 #[test]

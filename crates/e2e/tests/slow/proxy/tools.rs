@@ -26,6 +26,7 @@ fn up_starts_a_proxy_that_the_tools_know() {
         assert!(shows_both(&text) && !text.contains("[proxy-"), "{text}");
         let (_, text) = run(&["top", "--once", &place]).unwrap();
         assert!(shows_both(&text), "{text}");
+        assert_eq!(text.lines().any(|line| line.ends_with(" 5462")), shape == "cluster", "the slots: {text}");
         let console = Console::start(&[&place]);
         wait::until("the console to find the servers", || {
             let state = console.get("api/state");

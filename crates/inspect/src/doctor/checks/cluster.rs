@@ -1,6 +1,6 @@
 //! Whether the cluster serves every key, and would do so without any one of its machines.
 
-use cluster_admin::{Node, Slot};
+use cluster_admin::{Node, Picture as Cluster, Slot};
 
 use super::Gravity::{Danger, Warning};
 use super::{Case, Check, Look};
@@ -95,13 +95,8 @@ pub const CHECKS: &[Check] = &[
         title: "A primary and all of its replicas are on one host",
         why: "If that host fails, the whole shard is unavailable.",
         look: Look::All(|picture| {
-            let cluster = picture.cluster()?;
-            let shares = |primary: &&Node| {
-                let mut replicas =
-                    cluster.nodes.iter().filter(|node| node.primary.as_ref() == Some(&primary.id)).peekable();
-                replicas.peek().is_some() && replicas.all(|replica| replica.host == primary.host)
-            };
-            let shared: Vec<String> = cluster.primaries().filter(shares).map(address).collect();
+            let shared =
+                picture.cluster().map_or_else(|| groups_on_one_host(picture), |cluster| shards_on_one_host(&cluster));
             (!shared.is_empty()).then(|| Case::new(shared.join(", ")).say("Move the replicas to other hosts."))
         }),
     },
@@ -116,6 +111,25 @@ pub const CHECKS: &[Check] = &[
         }),
     },
 ];
+
+fn shards_on_one_host(cluster: &Cluster) -> Vec<String> {
+    let shares = |primary: &&Node| {
+        let mut replicas = cluster.nodes.iter().filter(|node| node.primary.as_ref() == Some(&primary.id)).peekable();
+        replicas.peek().is_some() && replicas.all(|replica| replica.host == primary.host)
+    };
+    cluster.primaries().filter(shares).map(address).collect()
+}
+
+/// The same for the primaries that Sentinels monitor.
+fn groups_on_one_host(picture: &Picture) -> Vec<String> {
+    let shares = |primary: &&Server| {
+        let mut watched = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
+        let Some(entry) = watched.find(|entry| entry.is("runid", primary.info.text("run_id"))) else { return false };
+        let mut replicas = primary.info.numbered("slave").peekable();
+        replicas.peek().is_some() && replicas.all(|(_, replica)| replica.is("ip", entry.text("ip")))
+    };
+    picture.data().filter(shares).map(|primary| shown(&primary.address.to_string())).collect()
+}
 
 fn address(node: &Node) -> String {
     shown(&node.address())
@@ -145,5 +159,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("primary-alone", "node a h:1@2 myself,master - 0 0 1 connected 0-16383"),
     ("few-primaries", "node a h:1@2 myself,master - 0 0 1 connected 0-16383"),
     ("one-host", "node a h:1@2 myself,master - 0 0 1 connected 0-16383; node b h:2@3 slave a 0 0 1 connected"),
+    ("one-host", "slave0:ip=h,port=2,state=online; another; sentinel; watched runid=a ip=h port=1"),
     ("keys-aside", "cluster_keys_set_aside:4"),
 ];

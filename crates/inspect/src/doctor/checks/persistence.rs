@@ -2,8 +2,8 @@
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look};
-use crate::picture::Server;
-use crate::text::{several, span};
+use crate::picture::{Picture, Server, order};
+use crate::text::{several, shown, span};
 
 pub const CHECKS: &[Check] = &[
     Check {
@@ -41,7 +41,7 @@ pub const CHECKS: &[Check] = &[
                 "" if age > interval + 120 => format!("the newest restorable time is {} old", several(age, "second")),
                 "" if lag <= interval + 60 => return None,
                 "" => format!("the oldest unarchived write is {} old", several(lag, "second")),
-                error => crate::text::shown(error),
+                error => shown(error),
             };
             Some(Case::new(fact).tell(server, "ARCHIVE STATUS"))
         }),
@@ -53,7 +53,7 @@ pub const CHECKS: &[Check] = &[
         why: "The archive grows without limit, unless a lifecycle rule of the bucket deletes them.",
         look: Look::Data(|server| {
             let error = Some(server.info.text("archive_retention_error")).filter(|error| !error.is_empty())?;
-            Some(Case::new(crate::text::shown(error)).tell(server, "ARCHIVE STATUS"))
+            Some(Case::new(shown(error)).tell(server, "ARCHIVE STATUS"))
         }),
     },
     Check {
@@ -77,6 +77,13 @@ pub const CHECKS: &[Check] = &[
             (keeps_nothing(server)? && !server.is_replica())
                 .then(|| Case::new(fact).tell(server, "CONFIG SET appendonly yes"))
         }),
+    },
+    Check {
+        name: "shared-files",
+        gravity: Danger,
+        title: "Several servers use the same data file",
+        why: "Each overwrites the data of the others, and loads the wrong data at its next start.",
+        look: Look::Member(shared_files),
     },
     Check {
         name: "nothing-kept",
@@ -147,6 +154,25 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+fn shared_files(picture: &Picture, server: &Server) -> Option<Case> {
+    // Containers on one host have the same paths, but usually also the same process ID.
+    let neighbours = picture.data().filter(|other| {
+        order(&other.address).0 == order(&server.address).0
+            && other.info.get("process_id") != server.info.get("process_id")
+    });
+    let own = data_files(server);
+    let file = neighbours.flat_map(data_files).find(|file| own.contains(file))?;
+    Some(Case::new(shown(&file)).say("Give each server its own dir."))
+}
+
+fn data_files(server: &Server) -> Vec<String> {
+    let config = &server.config;
+    let snapshot = config.get("dbfilename").filter(|_| !config.is("save", "")).map(str::to_owned);
+    let aof = config.get("appendfilename").filter(|_| config.is("appendonly", "yes"));
+    let aof = aof.map(|name| format!("{}/{name}", config.get("appenddirname").unwrap_or(".")));
+    snapshot.into_iter().chain(aof).filter_map(|name| Some(format!("{}/{name}", config.get("dir")?))).collect()
+}
+
 /// Neither snapshots nor a file of changes. `None` when the settings cannot be read.
 fn keeps_nothing(server: &Server) -> Option<bool> {
     Some(server.config.get("save")?.is_empty() && server.config.get("appendonly")? == "no")
@@ -156,7 +182,7 @@ fn keeps_nothing(server: &Server) -> Option<bool> {
 fn with_log(server: &Server, case: Case) -> Case {
     match server.config.text("logfile") {
         "" => case.say("See the server log for the cause."),
-        file => case.say(format!("See the server log for the cause: {}", crate::text::shown(file))),
+        file => case.say(format!("See the server log for the cause: {}", shown(file))),
     }
 }
 
@@ -167,6 +193,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("archive-behind", "archive_lag_seconds:300"),
     ("archive-behind", "archive_lag_seconds:0; archive_restorable_age_seconds:300"),
     ("archive-retention", "archive_retention_error:denied"),
+    ("shared-files", "process_id:7; dir=/d; dbfilename=a; another 10.0.0.1; dir=/d; dbfilename=a"),
+    ("shared-files", "process_id:7; dir=/d; appendfilename=a; another 10.0.0.1; dir=/d; appendfilename=a"),
     ("unsaved-keys", "unsaved_keys:3"),
     ("empty-restart", "save=; appendonly=no; connected_slaves:2"),
     ("nothing-kept", "save=; appendonly=no; connected_slaves:0; maxmemory_policy:noeviction; maxmemory:0"),

@@ -163,8 +163,12 @@ pub const CHECKS: &[Check] = &[
         title: "A server is unreachable",
         why: "No checks were run on it.",
         look: Look::All(|picture| {
-            let away: Vec<String> =
-                picture.servers.iter().filter(|server| server.info.is_empty()).map(reason).collect();
+            let away: Vec<String> = picture
+                .servers
+                .iter()
+                .filter(|server| server.info.is_empty() && !server.lacks_login())
+                .map(reason)
+                .collect();
             let remedy = if away.iter().all(|reason| reason.contains("Connection refused")) {
                 "Nothing listens on that port. Check the server's log and restart it."
             } else {

@@ -16,8 +16,8 @@ pub const CHECKS: &[Check] = &[Check {
 
 fn not_serving(server: &Server) -> Option<Case> {
     let reason = server.info.get("serving_reason").filter(|reason| *reason != "none")?;
-    // `writes-stalled` names these reasons.
-    if durability::stall(&server.info).is_some() {
+    // `writes-stalled` and `site-not-ready` name these reasons.
+    if durability::stall(&server.info).is_some() || reason.starts_with("site-") {
         return None;
     }
     let remedy = match reason {

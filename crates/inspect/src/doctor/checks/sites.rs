@@ -1,8 +1,9 @@
 //! Whether an active-active site exchanges its changes with all of its peers.
 
-use super::Gravity::{Danger, Warning};
+use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look};
 use crate::picture::{Picture, Server};
+use crate::sites::Link;
 use crate::text::shown;
 
 pub const CHECKS: &[Check] = &[
@@ -17,8 +18,38 @@ pub const CHECKS: &[Check] = &[
         name: "site-peer-absent",
         gravity: Warning,
         title: "A site has no link to a peer",
-        why: "Tombstones, undelivered changes and expired keys stay in memory until the peer is back.",
+        why: "The sites do not see each other's writes until the link is back.",
         look: Look::Data(absent),
+    },
+    Check {
+        name: "site-peer-late",
+        gravity: Warning,
+        title: "A peer is behind",
+        why: "Its clients read old data, and the loss of this site would lose the pending changes.",
+        look: Look::Data(late),
+    },
+    Check {
+        name: "site-not-ready",
+        gravity: Warning,
+        title: "A node may lack the data of the other sites",
+        why: "It fails /readyz, and answers LOADING while a peer refills it.",
+        look: Look::Data(|server| {
+            let state = server.info.get("site_state").filter(|state| *state != "serving")?;
+            Some(
+                Case::new(format!("site_state is {}", shown(state)))
+                    .say("Check the links in both directions. If the peers are lost, set site-serve-stale-data yes."),
+            )
+        }),
+    },
+    Check {
+        name: "site-peer-outdated",
+        gravity: Advice,
+        title: "A peer runs an earlier release",
+        why: "Features that it cannot replicate are refused at this site.",
+        look: Look::Data(|server| {
+            let (peer, _) = server.info.family("site_peer_").find(|(_, link)| link.get("protocol").is_some())?;
+            Some(Case::new(shown(peer)).say("Upgrade that site."))
+        }),
     },
     Check {
         name: "site-without-peers",
@@ -57,6 +88,12 @@ fn absent(server: &Server) -> Option<Case> {
     Some(peers(server, |reason| !is_one_sided(reason))?.say(remedy).tell(server, "INFO sites"))
 }
 
+fn late(server: &Server) -> Option<Case> {
+    let link = Link::all(&server.info).filter(Link::is_late).max_by_key(|link| link.lag_ms)?;
+    let fact = format!("the link to {} is {}", shown(&link.peer), link.describe());
+    Some(Case::new(fact).say("Unless it is catching up after an outage, check the peer's load and the network."))
+}
+
 fn without_peers(server: &Server) -> Option<Case> {
     let is_alone = server.info.get("site_name").is_some() && server.info.family("site_peer_").next().is_none();
     is_alone.then(|| {
@@ -82,6 +119,9 @@ fn nodes_differ(picture: &Picture) -> Option<Case> {
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("site-peers-one-sided", "site_peer_us:link=down,lag_ms=0,pending=0,reason=no 'eu' in its site-peers"),
     ("site-peer-absent", "site_peer_us:link=down,lag_ms=0,pending=0,reason=connecting"),
+    ("site-peer-late", "site_peer_us:link=up,lag_ms=60000,pending=7"),
+    ("site-not-ready", "site_state:refilling"),
+    ("site-peer-outdated", "site_peer_us:link=up,lag_ms=0,pending=0,protocol=1"),
     ("site-without-peers", "site_name:eu"),
     ("site-nodes-differ", "site_name:eu; site_peer_us:link=up; another; site_name:eu"),
     ("site-nodes-differ", "site_name:eu; another; role:slave"),

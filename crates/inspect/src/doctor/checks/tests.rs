@@ -9,7 +9,7 @@
 //! | `client id=7 omem=5`, `user default on nopass`, `node <line of CLUSTER NODES>` | lines of lists |
 //! | `slow 90000 HGETALL users`, `event fork 900` | slow log, latency events |
 //! | `watched quorum=2 …`, `process swapped=5`, `machine overcommit=0`, `clock 9000` | the same names as in the picture |
-//! | `another` | the facts behind it are of another server |
+//! | `another`, `another 10.0.0.1` | the facts behind it are of another server |
 //! | `sentinel`, `away refused` | what the server is |
 
 use std::collections::BTreeSet;
@@ -63,7 +63,7 @@ fn healthy() -> Server {
 fn picture(example: &str) -> Picture {
     let machine = "overcommit=1 somaxconn=4096 clocksource=tsc total=16000000000 available=9000000000";
     let machine = Some(Fields::of_words(machine, ' '));
-    let mut picture = Picture { servers: vec![healthy()], machine, left_out: 0 };
+    let mut picture = Picture { servers: vec![healthy()], machine, ..Picture::default() };
     for fact in example.split(';').map(str::trim).filter(|fact| !fact.is_empty()) {
         let number = picture.servers.len();
         let server = picture.servers.last_mut().expect("the first is there");
@@ -95,8 +95,8 @@ fn picture(example: &str) -> Picture {
                 *server = Server::new(server.address.clone(), String::new());
                 server.away = Some(why.to_owned());
             }
-            ("another", _) => {
-                let address = Address::tcp("10.0.0.2", 7000 + number as u16);
+            ("another", host) => {
+                let address = Address::tcp(if host.is_empty() { "10.0.0.2" } else { host }, 7000 + number as u16);
                 picture.servers.push(Server { address, ..healthy() });
             }
             _ => match fact.split_once([':', '=']) {
@@ -117,6 +117,10 @@ fn found(example: &str) -> Vec<&'static str> {
 fn nothing_is_wrong_with_the_healthy() {
     assert_eq!(found(""), [""; 0]);
     assert_eq!(found("another; role:slave; master_link_status:up"), [""; 0]);
+    let first = "process_id:7; dir=/d; dbfilename=a";
+    for other in ["10.0.0.2; process_id:8; dbfilename=a", "10.0.0.1; process_id:8; dbfilename=b"] {
+        assert_eq!(found(&format!("{first}; another {other}; dir=/d")), [""; 0]);
+    }
 }
 
 #[test]

@@ -1,0 +1,49 @@
+//! The lines above the tables that show `doctor`'s verdict, and the active-active sites.
+
+use super::table::{Line, Style};
+use crate::doctor::{Gravity, Verdict};
+use crate::sites::Site;
+use crate::text::{several, shown};
+
+/// The summary and the findings, in at most `most` lines.
+pub fn findings(verdict: Option<&Verdict>, most: usize) -> Vec<Line> {
+    let Some(verdict) = verdict else { return Line::block(vec![Line::new(Style::Plain, " Checking…")], most) };
+    let hint = match (verdict.unchecked().is_empty(), verdict.findings.is_empty()) {
+        (false, _) => " Some checks could not run; see rubellite doctor.",
+        (true, false) => " See rubellite doctor.",
+        (true, true) => "",
+    };
+    let mut lines = vec![Line::new(Style::Plain, format!(" {}{hint}", verdict.summary()))];
+    for check in verdict.findings.iter().map(|finding| finding.check) {
+        let style = if check.gravity == Gravity::Advice { Style::Plain } else { Style::Alarm };
+        lines.push(Line::new(style, format!(" {:9}{}", check.gravity.label(), check.title)));
+    }
+    Line::block(lines, most)
+}
+
+/// Each site with its links. If that takes more than `most` lines, healthy links are only counted.
+pub fn sites(verdict: Option<&Verdict>, most: usize) -> Vec<Line> {
+    let lines = |is_brief| verdict.into_iter().flat_map(Verdict::sites).flat_map(move |one| site(one, is_brief));
+    Line::block(lines(lines(false).count() > most).collect(), most)
+}
+
+fn site(site: &Site, is_brief: bool) -> Vec<Line> {
+    let (name, links, servers) = (shown(&site.name), site.links(), &site.picture.servers);
+    if let Some(why) = &site.unchecked {
+        return vec![Line::new(Style::Alarm, format!(" site {name}  not checked: {why}"))];
+    }
+    let head = format!(
+        " site {name}  {}  {}  {}  links {}/{}  lag {} ms",
+        servers.first().map(|server| shown(&server.address.to_string())).unwrap_or_default(),
+        several(servers.len() as i64, "server"),
+        several(site.keys(), "key"),
+        links.iter().filter(|link| link.down.is_none()).count(),
+        links.len(),
+        links.iter().map(|link| link.lag_ms).max().unwrap_or(0),
+    );
+    let links = links.iter().filter(|link| !(is_brief && link.is_healthy())).map(|link| {
+        let style = if link.is_healthy() { Style::Plain } else { Style::Alarm };
+        Line::new(style, format!("   link to {}: {}", shown(&link.peer), link.describe()))
+    });
+    [Line::new(Style::Bold, head)].into_iter().chain(links).collect()
+}
