@@ -1,8 +1,8 @@
-"""RQ with two queues and a job that depends on another."""
+"""RQ with two queues and a job that depends on another. A separate producer may be at another site, where that is unsafe."""
 
 import os
 
-from driver import TAG, URL, drive
+from driver import IS_PRODUCER, TAG, URL, drive
 from redis import Redis
 
 if TAG:
@@ -17,7 +17,7 @@ def squares(numbers: range, timeout: int) -> list[int]:
     jobs = []
     for n in numbers:
         queue = Queue(["high", "low"][n % 2], connection=connection)
-        jobs.append(queue.enqueue("operator.mul", n, n, depends_on=jobs[0] if n == 1 else None))
+        jobs.append(queue.enqueue("operator.mul", n, n, depends_on=jobs[0] if len(jobs) == 1 and not IS_PRODUCER else None))
     return [result(job, timeout) for job in jobs]
 
 

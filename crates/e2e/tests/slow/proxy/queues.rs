@@ -1,62 +1,13 @@
 //! Job queues with their single-server settings, and with the hash tags of `docs/guide/job-queues.md`.
-//!
-//! Each program starts one worker. For each line of input it submits a batch of jobs, checks their results and prints `working`.
-//! Between lines it keeps the worker busy and ignores errors, because a failure can lose a job that is in flight.
 
-use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 
-use e2e::{Program, Server, require, wait};
+use e2e::{Program, wait};
 
 use super::deployment::{self, Group};
+use crate::support::queues::{Application, node, python};
 
 const TAG: &str = "{jobs}";
-
-struct Application {
-    child: Child,
-    output: BufReader<ChildStdout>,
-}
-
-impl Application {
-    fn start(mut command: Command, proxy: &Server) -> Application {
-        command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slow/proxy/queues"));
-        command.env("REDIS_URL", format!("redis://{}/0", proxy.address()));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let mut application = Application { output: BufReader::new(child.stdout.take().unwrap()), child };
-        application.works_after("the start");
-        application
-    }
-
-    fn works_after(&mut self, event: &str) {
-        writeln!(self.child.stdin.as_mut().unwrap()).unwrap();
-        let mut line = String::new();
-        self.output.read_line(&mut line).unwrap();
-        assert_eq!(line, "working\n", "after {event}");
-    }
-}
-
-impl Drop for Application {
-    fn drop(&mut self) {
-        // Waiting closes the program's input, at which it stops its worker.
-        let _ = self.child.wait();
-    }
-}
-
-/// Each library has its own virtual environment, because they need different versions of redis-py.
-fn python(library: &str) -> Command {
-    let python = std::env::var_os("RUBELLITE_VENVS").map(|all| PathBuf::from(all).join(library).join("bin/python"));
-    let python = python.filter(|python| python.exists());
-    let mut command = Command::new(python.unwrap_or_else(|| require::missing(&format!("$RUBELLITE_VENVS/{library}"))));
-    command.arg(format!("{library}_jobs.py")).env("PYTHONDONTWRITEBYTECODE", "1");
-    command
-}
-
-fn node(library: &str) -> Command {
-    let mut command = require::ioredis();
-    command.arg(format!("{library}_jobs.cjs"));
-    command
-}
 
 fn survives_failovers(command: Command) {
     let mut group = Group::start(&Program::ours(), "");
