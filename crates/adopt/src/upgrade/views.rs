@@ -16,10 +16,10 @@ pub fn disagreement(names: &[&str], servers: &[Server]) -> Option<String> {
         }
         for (observer, _, server) in &members {
             let what = match server.nodes.iter().find(|seen| seen.id == node.id) {
-                None => "does not know",
                 Some(seen) if seen.has_flag("fail") || seen.has_flag("fail?") => "still reports a failure of",
                 Some(seen) if !has_same_role(seen, node) => "has an outdated view of",
-                Some(_) => continue,
+                // An unknown node belongs to the cluster of another site.
+                _ => continue,
             };
             return Some(format!("{observer} {what} {name}"));
         }
