@@ -68,6 +68,15 @@ pub fn stall(info: &Fields) -> Option<Problem> {
             format!("fewer than {} copies are in sync", info.number("durability_min_copies")),
             "Restore a replica, or lower durability-min-copies.",
         ),
+        "awaiting-members" => (
+            "this server has restarted, and waits to compare its data with another in-sync copy".to_owned(),
+            "Start the other servers of the in-sync set. Only if their data are gone, run DURABILITY FORCE on this server.",
+        ),
+        "behind" => (
+            "a replica has data that this server lacks".to_owned(),
+            "Let that replica be promoted. If it is outside the in-sync set, or the group has no witnesses, run \
+             DURABILITY FORCE on it.",
+        ),
         "not-a-member" => (
             "this server may lack committed writes".to_owned(),
             "Bring back a server of the in-sync set. Only if none is left, run DURABILITY FORCE on the server with \

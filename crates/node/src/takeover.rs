@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 
 use authority::{Evidence, Verdict};
 use command::registry::RowId;
-use config::directives::replication::Durability;
 use engine::lease::{Attempt, Taken};
 use resp::error::{self, Error};
 use roster::{Promotion, Reason, Standing};
@@ -18,6 +17,9 @@ use crate::replication::gate;
 use crate::replication::role::change_role;
 use crate::run::{Executor, OwnTask, hooks};
 use crate::server::{LogLevel, Server};
+
+/// How long the witnesses get to record that the mode is off.
+const SWITCH_OFF_MS: i64 = 5_000;
 
 /// A command wants this server to be the primary. Returns false if the role is to change later, when the witnesses have agreed.
 pub(crate) fn request(server: &Server, is_planned: bool) -> Result<bool, Error> {
@@ -36,7 +38,8 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let (server, control) = (executor.server, executor.control());
     let (aof, is_on) = (&server.persistence.aof, server.durability.is_on());
     let is_settled = !control.loading && server.cluster.as_ref().is_none_or(|node| !node.data_arrived());
-    let may_found = is_settled && control.authority.on_writes() == Verdict::Open;
+    let may_found =
+        is_settled && control.authority.on_writes() == Verdict::Open && !(is_on && expects_replicas(server));
     let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
     let is_sound = works && aof.trouble(&control.config).is_none();
     if is_on && !control.is_replica() {
@@ -49,10 +52,17 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
             server.host.log(LogLevel::Warning, "Durability: closing the connections that wait for a commit");
             gate::abandon_replies(server);
         }
-        // A decision of the witnesses can commit what CLUSTER SETSLOT waits for.
+    }
+    if is_on || server.durability.with(|state, _| state.member.stored().roster.is_some()) == Some(true) {
+        // CLUSTER SETSLOT and CONFIG SET wait for decisions of the witnesses.
         server.clients.acknowledged();
     }
     work(executor, attempt);
+}
+
+/// Whether this primary has started empty a moment ago. If it was wiped together with its Sentinels, only a replica knows the roster.
+fn expects_replicas(server: &Server) -> bool {
+    server.watched.with(|it| it.has_just_started_empty(server.sentinel_time()))
 }
 
 /// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's disk.
@@ -139,19 +149,22 @@ fn promote(executor: &mut Executor<'_>) {
     }
 }
 
-/// Whether `CONFIG SET` may make this change.
-pub(crate) fn check_config(server: &Server, old: &config::Config, new: &config::Config) -> Result<(), Error> {
-    let turns_off =
-        old.replication.durability == Durability::Replicated && new.replication.durability == Durability::Async;
-    let refusal = server.durability.with(|state, at| match &state.member {
-        _ if !turns_off => None,
-        member if !member.may_turn_off() => Some(error::replication::DURABILITY_STAYS),
-        member if member.leads() && !member.has_witness_majority(at.now) => {
-            Some(error::replication::cannot_commit(Reason::NoMajority.text()))
-        }
-        _ => None,
+/// Checks `CONFIG SET durability async`. Returns for how many milliseconds its reply may wait for the last roster, if it has to.
+pub(crate) fn check_switch_off(server: &Server, in_exec: bool) -> Result<Option<i64>, Error> {
+    let verdict = server.durability.with(|state, at| match (&state.member, state.member.roster()) {
+        (member, _) if !member.may_turn_off() => Err(error::replication::DURABILITY_STAYS),
+        (member, Some(roster)) if member.leads() => match in_exec {
+            _ if !member.has_witness_majority(at.now) => {
+                Err(error::replication::cannot_commit(Reason::NoMajority.text()))
+            }
+            true if roster.witnesses.is_empty() => Ok(None),
+            true => Err(error::replication::DURABILITY_OFF_IN_EXEC),
+            // A new leader first waits for the lease of its predecessor.
+            false => Ok(Some(i64::from(roster.timeout_ms) + SWITCH_OFF_MS)),
+        },
+        _ => Ok(None),
     });
-    refusal.flatten().map_or(Ok(()), Err)
+    verdict.unwrap_or(Ok(None))
 }
 
 /// `CONFIG SET` is about to publish this configuration. The executor holds the global lock.

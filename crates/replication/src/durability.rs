@@ -162,9 +162,7 @@ impl Durability {
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
-        // No replica is sent what the AOF lacks. Only under `always` does a proof outlast a power failure, which takes unsynced bytes.
-        let holds_all_sent = has_aof && config.aof.appendfsync != AppendFsync::Always;
-        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, end, holds_all_sent };
+        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, end };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
         let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
@@ -208,6 +206,7 @@ impl Durability {
         state.has_diverged &= !state.member.leads();
         let State { member, file, witness_lease, .. } = state;
         if member.unsaved().is_some() {
+            member.limit_floor(self.level(&member.stored().proof));
             file.is_dirty = true;
             self.disk_thread.add_fence(self.disk_thread.request(), at.end);
             member.saved();
@@ -412,6 +411,16 @@ impl State {
         self.member.unsaved().is_some() || self.file.is_saving()
     }
 
+    /// Whether the stream needs a heartbeat. One after the final snapshot would put the replicas ahead of the next process.
+    pub fn wants_heartbeat(&self) -> bool {
+        self.member.wants_heartbeat() && self.final_snapshot.is_none()
+    }
+
+    /// Whether the mode is off for this server, its next process and its witnesses.
+    pub fn is_switched_off(&self, now: u64) -> bool {
+        self.member.is_switched_off(now) && !self.is_saving()
+    }
+
     /// The evidence for the authority. Only a primary has a standing that matters to it.
     pub fn standing(&self, now: u64) -> Standing {
         if self.is_primary { self.member.standing(now) } else { Standing::Off }
@@ -481,6 +490,10 @@ impl State {
     /// A client makes the handshake of a replica. Returns the answer.
     pub fn greet(&mut self, at: Moment, client: u64, greeting: &Greeting) -> Greeting {
         let claim = greeting.claim();
+        if claim.is_none() && self.replicas.contains_key(&client) {
+            // The repetition for earlier releases.
+            return self.member.greeting();
+        }
         let is_duplicate = claim.is_some_and(|claim| {
             let mut holders = self.replicas.values().filter(|other| other.copy == Some(claim.copy));
             holders.any(|other| other.claim.is_none_or(|other| other.process != claim.process))

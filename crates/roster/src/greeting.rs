@@ -1,12 +1,13 @@
 //! The handshake of a replication link.
 //!
 //! ```text
-//!   <role> <roster>                                                           both ends, all releases
-//!   <role> <roster> copy <copy> <process> <end> <data end> <is electable>     a replica describes its copy
-//!   <role> <roster> answer <end> <is rejected>                                the reply to that
+//!   <role> <roster> holds <copy> <former copy> <process> <end> <data end> <is verified> <is redirected>     a replica
+//!   <role> <roster> answer <end> <is rejected>                                                              the reply to that
+//!   <role> <roster>                                                                                         both ends, all releases
 //! ```
 //!
-//! Earlier releases answer the second form with an error, so a replica sends both.
+//! Earlier releases answer the first form with an error, so a replica sends the last one after it. A connection that begins with the
+//! last form is from an earlier release.
 
 use std::fmt;
 use std::str::FromStr;
@@ -27,13 +28,17 @@ pub(crate) enum Role {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Claim {
     pub copy: CopyId,
+    /// The ID that it had before a restart without proof, or a full sync.
+    pub(crate) former: Option<CopyId>,
     pub process: ProcessId,
     /// The end of its stream.
     pub(crate) end: u64,
     /// No committed write comes after this offset.
     pub(crate) data_end: u64,
-    /// Its configuration lets it be promoted automatically.
-    pub(crate) is_electable: bool,
+    /// It has not restarted since it was last level with a leader. If it is a member, it is complete.
+    pub(crate) is_verified: bool,
+    /// A command has pointed it at this server.
+    pub(crate) is_redirected: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,8 +86,9 @@ impl fmt::Display for Greeting {
         write!(f, "{role} {}", Optional(self.roster.as_ref()))?;
         match self.detail {
             Detail::None => Ok(()),
-            Detail::Claim(Claim { copy, process, end, data_end, is_electable }) => {
-                write!(f, " copy {copy} {process} {end} {data_end} {is_electable}")
+            Detail::Claim(Claim { copy, former, process, end, data_end, is_verified, is_redirected }) => {
+                let former = Optional(former.as_ref());
+                write!(f, " holds {copy} {former} {process} {end} {data_end} {is_verified} {is_redirected}")
             }
             Detail::Answer { end, is_rejected } => write!(f, " answer {end} {is_rejected}"),
         }
@@ -103,12 +109,14 @@ impl FromStr for Greeting {
         let roster = fields.optional()?;
         let detail = match fields.word().ok() {
             None => Detail::None,
-            Some("copy") => Detail::Claim(Claim {
+            Some("holds") => Detail::Claim(Claim {
                 copy: fields.value()?,
+                former: fields.optional()?,
                 process: fields.value()?,
                 end: fields.value()?,
                 data_end: fields.value()?,
-                is_electable: fields.value()?,
+                is_verified: fields.value()?,
+                is_redirected: fields.value()?,
             }),
             Some("answer") => Detail::Answer { end: fields.value()?, is_rejected: fields.value()? },
             Some(_) => return Err(Malformed),

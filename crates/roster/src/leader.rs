@@ -11,8 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::str::FromStr;
 
-use crate::greeting::Claim;
-use crate::id::{CopyId, ProcessId, Reign};
+use crate::id::{CopyId, Reign};
 use crate::member::Moment;
 use crate::roster::{MOST_MEMBERS, Roster};
 use crate::text::{Fields, Malformed};
@@ -22,8 +21,6 @@ use crate::weaken::{Rule, is_weak};
 const MOST_COPIES: usize = 4 * MOST_MEMBERS;
 /// How many marks wait for their commit. Later ones are not needed for safety.
 const MOST_MARKS: usize = 64;
-/// How much longer than a timeout an unverified leader waits for the members to connect (rule 9).
-const RECONNECT_MS: u64 = 2_000;
 
 /// A replica's statement that its copy holds the stream of a reign up to an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,10 +90,6 @@ pub(crate) struct Leader {
     pub reseat_at: Option<u64>,
     /// The copies whose resignation that still needs.
     pub asked_to_resign: BTreeSet<CopyId>,
-    /// Until when no member is dropped that has yet to acknowledge in this reign.
-    compares_until: u64,
-    /// The latest processes whose copies were compared with this one.
-    compared: VecDeque<ProcessId>,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
     copies: BTreeMap<CopyId, Progress>,
@@ -136,8 +129,6 @@ impl Leader {
             wants_heartbeat: true,
             reseat_at: None,
             asked_to_resign: BTreeSet::new(),
-            compares_until: 0,
-            compared: VecDeque::new(),
             leases,
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
@@ -147,27 +138,6 @@ impl Leader {
             last_tick: at,
             grew_at: at.now,
         }
-    }
-
-    /// This copy is unverified, so the members get time to show theirs.
-    pub fn await_comparison(&mut self, timeout: u64) {
-        self.compares_until = self.since + timeout + RECONNECT_MS;
-    }
-
-    fn awaits_comparison(&self, now: u64, copy: CopyId) -> bool {
-        now < self.compares_until && self.offset_of(copy).is_none()
-    }
-
-    /// A replica's claim has been accepted.
-    pub fn introduced(&mut self, claim: Claim) {
-        if !self.knows(claim.process) {
-            self.compared.truncate(MOST_COPIES);
-            self.compared.push_front(claim.process);
-        }
-    }
-
-    pub fn knows(&self, process: ProcessId) -> bool {
-        self.compared.contains(&process)
     }
 
     pub fn has_resigned(&self, copy: CopyId) -> bool {
@@ -278,7 +248,7 @@ impl Leader {
         if !may_commit {
             return;
         }
-        if least > self.committed || self.committed >= at.end || at.now < self.compares_until {
+        if least > self.committed || self.committed >= at.end {
             self.progress_at = at.now;
         }
         self.committed = self.committed.max(least);
@@ -330,7 +300,7 @@ impl Leader {
     }
 
     pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {
-        let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout && !self.awaits_comparison(now, copy);
+        let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout;
         self.copies.get(&copy).is_some_and(|it| it.is_leaving || it.has_resigned || it.owes.is_some_and(is_overdue))
     }
 

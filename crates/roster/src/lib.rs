@@ -16,7 +16,7 @@
 //! | Rules 2 to 4 and 8: committing, dropping, adding, the read lease | `leader.rs` |
 //! | Rules 5 and 6: taking over, following | `member.rs`, `member/follow.rs`, `greeting.rs` |
 //! | Rule 7: restarts | `stored.rs` |
-//! | Rules 9 and 10: rolled-back and cloned disks | `member/compare.rs` |
+//! | Rules 9, 10 and 13 to 17: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
@@ -44,6 +44,6 @@ pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::{Member, Moment, Promotion, Settings};
 pub use placement::Place;
 pub use roster::{Announcement, Roster, Seat};
-pub use stored::{Found, Proof, Stored};
+pub use stored::{Found, Marks, Proof, Stored};
 pub use text::{Malformed, is_name};
 pub use witness::{Record, Request, Witnesses};

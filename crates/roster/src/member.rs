@@ -4,6 +4,8 @@
 //!   Idle ── promoted, or restarted as the roster's primary ──► Candidate ── its version is decided ──► Won
 //!    ▲                                                            │                                     │ the role is primary
 //!    ├──────────── not a member, or another server has won ◄──────┘                                     ▼
+//!    ├──────────── a member has more ◄────────────────────────────────────────────────────────────── Comparing
+//!    │                                                                                                  ▼ its copy is verified
 //!    └──────────── learns another reign's version, or becomes a replica ◄──────────────────────────── Leading
 //! ```
 //!
@@ -12,6 +14,7 @@
 //! 1. Calls are serialised, and the [`Moment`] of each is read inside that lock, its time before its offset.
 //! 2. After each call, [`Member::unsaved`] is made durable (or the file removed) before anything else that the call has produced
 //!    takes effect. Then [`Member::committed`] and [`Member::lease_until`] are published, before the lock is released.
+//!    [`Member::limit_floor`] precedes the save.
 //! 3. While [`Member::is_on`] and the server is a primary, a reply leaves only when the offset that it reveals is committed. If the
 //!    lease has expired, it reveals the next byte of the stream too.
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
@@ -31,10 +34,10 @@ use crate::peers::Peers;
 use crate::placement::Place;
 use crate::proposer::{Outcome, Proposer};
 use crate::roster::{Announcement, Roster};
-use crate::stored::{Found, Proof, Stored};
+use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::{Record, Request};
-use compare::Unverified;
+use compare::{Comparison, Premise, Unverified};
 use status::Reason;
 
 /// After so many timeouts a replica gives up a takeover. Whoever asked for it has moved on by then.
@@ -88,6 +91,7 @@ enum State {
         is_forced: bool,
         failed: Option<CopyId>,
     },
+    Comparing(Comparison),
     Leading(Box<Leader>),
 }
 
@@ -99,6 +103,9 @@ pub struct Member {
     process: ProcessId,
     stored: Stored,
     unverified: Option<Unverified>,
+    premise: Option<Premise>,
+    /// When a replica last made the handshake with this server.
+    greeted_at: Option<u64>,
     is_unsaved: bool,
     /// A stronger proof, and the offset up to which the disk has to satisfy it first.
     next_proof: Option<(Proof, u64)>,
@@ -138,12 +145,14 @@ impl Member {
         started: u64,
     ) -> Member {
         let mut random = Random::new(seed);
-        let fresh = Stored { copy: CopyId(random.draw()), roster: None, proof: Proof::None };
+        let fresh = Stored { copy: CopyId(random.draw()), roster: None, proof: Proof::None, marks: Marks::default() };
         let mut member = Member {
             settings,
             process: ProcessId(random.draw()),
             random,
             unverified: None,
+            premise: None,
+            greeted_at: None,
             is_unsaved: false,
             stored: stored.unwrap_or(fresh),
             next_proof: None,
@@ -164,10 +173,13 @@ impl Member {
             drops: 0,
             log: Vec::new(),
         };
-        member.unverified = member.roster().map(|roster| {
-            let is_foremost = found.holds_all_sent && roster.primary == member.stored.copy;
-            Unverified { end: found.end, is_foremost, ahead: None }
-        });
+        if let Some(roster) = member.roster() {
+            member.premise = (is_primary && roster.witnesses.is_empty()).then_some(Premise::LastRoster(roster.rank()));
+            member.unverified = Some(Unverified::default());
+            if is_primary {
+                member.inherit(found.end);
+            }
+        }
         if member.stored.roster.is_some() && !member.stored.survives(found) {
             if member.is_member() {
                 member.warn("this server may have lost acknowledged writes in its restart, and is no longer a member");
@@ -176,8 +188,8 @@ impl Member {
         }
         if member.roster().is_some() && !settings.is_replicated {
             member.warn(
-                "the configuration says async, but this server's group is in the mode, and stays in it. To switch it off, set \
-                 durability to replicated and then to async, on the primary first",
+                "the configuration says async, but this server's group is in the mode, and stays in it. To switch it off, run \
+                 CONFIG SET durability async, on the primary first",
             );
         }
         if matches!(member.stored.proof, Proof::Saved { .. }) {
@@ -209,6 +221,11 @@ impl Member {
     /// Whether the directive may be turned off. Otherwise that would give up a complete copy, or open a primary that cannot lead.
     pub fn may_turn_off(&self) -> bool {
         self.leads() || self.roster().is_none() || !self.is_primary && !self.is_member()
+    }
+
+    /// Whether the mode is off, and all witnesses that answer have recorded that.
+    pub fn is_switched_off(&self, now: u64) -> bool {
+        !self.is_on() && self.stored.roster.as_ref().is_none_or(|last| self.peers.have_learned(now, last))
     }
 
     /// Whether a replica is to change its role now.
@@ -330,6 +347,11 @@ impl Member {
         }
     }
 
+    /// The directive is about to be set to `async`. If a roster binds this server, that counts as a change even if it is none.
+    pub fn expect_switch_off(&mut self) {
+        self.settings.is_replicated |= self.roster().is_some();
+    }
+
     /// Applies changed directives. Returns true if the server has left the mode without a last version.
     pub fn configure(&mut self, at: Moment, settings: Settings) -> bool {
         let before = std::mem::replace(&mut self.settings, settings);
@@ -418,8 +440,12 @@ impl Member {
             self.enter(at.now, State::Idle);
         }
         (self.is_primary, self.is_deposed) = (is_primary, false);
+        self.premise = None;
         if is_primary {
             self.last_committed = 0;
+            if self.is_unverified() {
+                self.inherit(at.end);
+            }
         }
         self.link.redirect();
         self.advance(at);
@@ -433,7 +459,7 @@ impl Member {
         };
         match self.state {
             State::Leading(_) => return Promotion::Now,
-            State::Candidate(_) | State::Won { .. } => return Promotion::Pending,
+            State::Candidate(_) | State::Won { .. } | State::Comparing(_) => return Promotion::Pending,
             State::Idle if !self.is_member() => return Promotion::Refused(Reason::NotMember),
             State::Idle if roster.witnesses.is_empty() && roster.primary != self.stored.copy => {
                 return Promotion::Refused(Reason::NoWitnesses);
@@ -472,16 +498,21 @@ impl Member {
         self.warn(&format!("this copy is declared complete by DURABILITY FORCE, in generation {generation}"));
         self.enter(at.now, State::Won { reign, is_forced: true, failed: None });
         (self.stored.roster, self.foreign, self.is_unsaved) = (Some(roster), None, true);
-        self.unverified = None;
+        (self.unverified, self.premise, self.stored.marks) = (None, None, Marks::default());
         self.peers.restart_requests();
         self.advance(at);
     }
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
+        let Marks { former, inherited, .. } = self.stored.marks;
+        // Of two IDs that the known roster does not list, a later roster can only have added the current one.
+        let former =
+            self.roster().map(|it| former.filter(|copy| it.members.contains(copy)).unwrap_or(self.stored.copy));
+        self.stored.marks = Marks { former, inherited, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
-        (self.link.acked, self.unverified) = (None, None);
+        (self.link.acked, self.unverified, self.premise) = (None, None, None);
         self.enter(now, State::Idle);
     }
 
@@ -532,7 +563,14 @@ impl Member {
         // The next process would not remember the comparison.
         let proof = if self.is_behind() { Proof::None } else { proof };
         self.is_unsaved |= self.stored.proof != proof;
+        self.stored.marks.floor.take_if(|_| !proof.is_aof());
         self.stored.proof = proof;
+    }
+
+    /// This primary does not lead yet, and its stream ends at `end`.
+    fn inherit(&mut self, end: u64) {
+        let earlier = self.stored.marks.inherited.filter(|_| !is_weak(Rule::Inherited));
+        (self.stored.marks.inherited, self.is_unsaved) = (Some(earlier.map_or(end, |it| it.min(end))), true);
     }
 
     fn warn(&mut self, text: &str) {
@@ -551,7 +589,7 @@ impl Member {
     fn leave(&mut self, now: u64) {
         self.discard_copy(now);
         (self.stored.roster, self.foreign, self.is_deposed, self.last_committed) = (None, None, false, 0);
-        self.link.reign = None;
+        (self.link.reign, self.stored.marks) = (None, Marks::default());
         self.peers.forget_answers();
     }
 
@@ -592,6 +630,7 @@ impl Member {
         let before = self.stored.roster.replace(roster.clone());
         (self.is_unsaved, self.proposer, self.unfinished_since) = (true, None, None);
         self.peers.restart_requests();
+        self.update_marks(at, before.as_ref(), roster);
         self.log_change(before.as_ref(), roster);
         let (me, was_active) = (self.stored.copy, before.as_ref().is_some_and(|before| before.is_active));
         let is_member = self.is_member();
@@ -610,6 +649,14 @@ impl Member {
                 let failed = it.replaces.filter(|primary| *primary != me && !it.is_planned);
                 let won = State::Won { reign: it.reign, is_forced: false, failed };
                 self.enter(at.now, won);
+                if before.is_none() && self.shard.is_none() {
+                    self.premise = Some(Premise::NewGroup);
+                }
+            }
+            // The mode was switched off, so the promotion needs no decision.
+            State::Candidate(it) if !roster.is_active && !self.is_primary => {
+                let won = State::Won { reign: it.reign, is_forced: false, failed: None };
+                self.enter(at.now, won);
             }
             State::Candidate(it) if is_member && (roster.primary == me || Some(roster.primary) == it.replaces) => {}
             State::Candidate(_) if !roster.is_active && !was_active => {}
@@ -621,11 +668,13 @@ impl Member {
                     self.warn("takeover refused: this copy is no member, or another has taken over");
                 }
                 self.is_deposed |= is_replaced;
+                self.premise = None;
                 self.enter(at.now, State::Idle);
             }
         }
         if !roster.is_active {
-            (self.last_committed, self.unverified) = (0, None);
+            (self.last_committed, self.unverified, self.premise) = (0, None, None);
+            self.stored.marks = Marks::default();
             self.set_proof(Proof::None);
         }
     }
@@ -653,6 +702,9 @@ impl Member {
 
     /// Makes the transitions that are due. It runs for every acknowledgement, so a leader's path is short.
     fn advance(&mut self, at: Moment) {
+        if self.has_won() && self.is_primary && self.roster().is_none() {
+            self.enter(at.now, State::Idle);
+        }
         if matches!(self.state, State::Idle) {
             self.advance_idle(at.now);
         }
@@ -666,29 +718,43 @@ impl Member {
                 self.propose(at, next);
             }
         }
-        if let (State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
-            let has_predecessor = !is_forced && self.roster().is_some_and(|roster| roster.version > 1);
-            let mut leader = Leader::new(*reign, at, has_predecessor.then_some(self.leases), *failed);
-            if self.unverified.is_some() {
-                leader.await_comparison(self.timeout());
-            }
-            self.enter(at.now, State::Leading(Box::new(leader)));
-            (self.is_deposed, self.wants_announcement) = (false, true);
+        if !self.leads() {
+            self.begin_reign(at);
         }
         if let (State::Leading(leader), Some(terms)) = (&self.state, self.terms())
             && terms.proposal.is_none()
             && let Some(members) = leader.wanted_members(at.now, terms)
         {
-            self.propose(at, Roster { members, ..terms.roster.next() });
+            let next = Roster { members, ..terms.roster.next() };
+            self.stored.marks.dropping = &terms.roster.members - &next.members;
+            self.is_unsaved |= !self.stored.marks.dropping.is_empty();
+            self.propose(at, next);
         }
         if let (State::Leading(leader), Some(terms)) =
             (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
         {
             leader.commit(at, terms);
-            self.unverified.take_if(|_| leader.committed > 0);
         }
         if let Some(proposer) = &mut self.proposer {
             self.peers.ask_for_votes(at.now, proposer);
+        }
+    }
+
+    /// Takes a winner whose role has changed through the comparison to the lead.
+    fn begin_reign(&mut self, at: Moment) {
+        if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
+            let awaited = self.other_copies().filter(|_| self.is_unverified() && !is_weak(Rule::Compare)).collect();
+            self.enter(at.now, State::Comparing(Comparison { reign, is_forced, failed, awaited }));
+            self.is_deposed = false;
+        }
+        let State::Comparing(it) = &self.state else { return };
+        if it.awaited.is_empty() || is_weak(Rule::Await) && at.now > self.state_since + 3 * self.timeout() {
+            let has_predecessor = !it.is_forced && self.roster().is_some_and(|roster| roster.version > 1);
+            let leader = Leader::new(it.reign, at, has_predecessor.then_some(self.leases), it.failed);
+            self.enter(at.now, State::Leading(Box::new(leader)));
+            (self.unverified, self.wants_announcement) = (None, true);
+            let marks = Marks { floor: self.stored.marks.floor, ..Marks::default() };
+            self.is_unsaved |= std::mem::replace(&mut self.stored.marks, marks) != self.stored.marks;
         }
     }
 
@@ -698,7 +764,12 @@ impl Member {
             None => self.settings.is_replicated && !self.is_deposed,
             Some(roster) if roster.primary == self.stored.copy => !self.is_behind(),
             Some(roster) => {
-                self.is_member() && !roster.witnesses.is_empty() && has_waited(self.state_since, RETURN_TIMEOUTS)
+                // Without a replica to compare with, it would only depose a successor that is waiting for it.
+                let can_lead = !self.is_unverified() || self.greeted_at.is_some_and(|at| !has_waited(at, 1));
+                self.is_member()
+                    && can_lead
+                    && !roster.witnesses.is_empty()
+                    && has_waited(self.state_since, RETURN_TIMEOUTS)
             }
         };
         if self.is_primary && stands {

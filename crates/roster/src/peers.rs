@@ -39,6 +39,8 @@ struct Peer {
     electorate: usize,
     /// This Sentinel has closed its connection since its last call.
     is_disconnected: bool,
+    /// This node has become a primary since its last answer, and may deserve a seat.
+    is_promoted: bool,
 }
 
 #[derive(Debug)]
@@ -71,8 +73,9 @@ impl Peers {
         self.cluster_size = Some(nodes.len());
         let mut before = std::mem::take(&mut self.peers);
         for (name, place) in nodes {
-            let peer = Peer { place, ..before.remove(&name).unwrap_or_default() };
-            self.peers.insert(name, peer);
+            let peer = before.remove(&name).unwrap_or_default();
+            let is_promoted = place.is_primary && (peer.is_promoted || !peer.place.is_primary);
+            self.peers.insert(name, Peer { place, is_promoted, ..peer });
         }
     }
 
@@ -94,6 +97,7 @@ impl Peers {
     pub fn heard(&mut self, now: u64, name: &str, record: &Record) -> bool {
         let Some(peer) = self.peers.get_mut(name) else { return false };
         peer.answer = Some(Answer { at: now, id: record.id, newest: record.newest.clone() });
+        peer.is_promoted = false;
         true
     }
 
@@ -126,6 +130,12 @@ impl Peers {
         known.any(|known| known.group == roster.group)
     }
 
+    /// Whether every witness of a roster that is up has it.
+    pub fn have_learned(&self, now: u64, roster: &Roster) -> bool {
+        let mut answers = roster.witnesses.iter().filter_map(|seat| self.peers.get(&seat.name)?.fresh(now));
+        answers.all(|answer| !roster.supersedes(answer.newest.as_ref()))
+    }
+
     /// Queues the proposer's request, if it is due, for those who have yet to vote.
     pub fn ask_for_votes(&mut self, now: u64, proposer: &mut Proposer) {
         let Some(request) = proposer.poll(now) else { return };
@@ -141,12 +151,17 @@ impl Peers {
         let active = roster.filter(|roster| roster.is_active);
         let is_short = active.map_or(is_founding, |roster| self.up(now, Some(roster)) < self.wanted());
         for (name, peer) in &mut self.peers {
-            let is_witness = active.is_some_and(|roster| roster.witnesses.iter().any(|seat| seat.name == *name));
+            let is_seated = roster.is_some_and(|roster| roster.witnesses.iter().any(|seat| seat.name == *name));
+            let is_witness = is_seated && active.is_some();
             let silence = peer.answer.as_ref().map_or(u64::MAX, |answer| now.saturating_sub(answer.at));
             let known = peer.answer.as_ref().and_then(|answer| answer.newest.as_ref());
             let lacks = roster.is_some_and(|roster| roster.supersedes(known));
             let is_due = match responsible {
-                true => lacks || silence > if is_witness || is_short { PROBE_MS } else { SLOW_PROBE_MS },
+                true => {
+                    lacks || silence > if is_witness || is_short || peer.is_promoted { PROBE_MS } else { SLOW_PROBE_MS }
+                }
+                // The primary may have failed right after it switched the mode off.
+                false if active.is_none() => is_seated && lacks,
                 false => is_witness && silence > PROBE_MS,
             };
             if is_due && peer.asked.is_none_or(|asked| now.saturating_sub(asked) >= REPEAT_MS) {
@@ -216,7 +231,7 @@ impl Peers {
         if seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 { seats } else { roster.witnesses.clone() }
     }
 
-    /// As many of the candidates as are wanted, or only three if that keeps one zone or host from holding half of the seats.
+    /// As many of the candidates as are wanted, or only three if that keeps one zone, the replicas or one host from holding half of the seats.
     fn place(&self, candidates: &[Seat]) -> BTreeSet<Seat> {
         if self.cluster_size.is_none() {
             return candidates.iter().take(self.wanted()).cloned().collect();

@@ -4,6 +4,9 @@
 //! under which the next process finds all of that. The proof on disk is weakened before a write is acknowledged under weaker
 //! terms, and strengthened only when the earlier writes satisfy it too.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use statefile::Envelope;
 
 use crate::id::CopyId;
@@ -37,8 +40,6 @@ pub struct Found<'a> {
     pub snapshot: Option<(&'a str, u64)>,
     /// The replication offset of the loaded data; 0 if the files give none.
     pub end: u64,
-    /// Intact files hold all that was sent to replicas, and not only what was acknowledged.
-    pub holds_all_sent: bool,
 }
 
 impl Proof {
@@ -50,6 +51,10 @@ impl Proof {
             Proof::Synced => found.aof,
             Proof::Saved { history, offset } => found.snapshot.is_some_and(|(id, at)| id == history && at >= *offset),
         }
+    }
+
+    pub(crate) fn is_aof(&self) -> bool {
+        matches!(self, Proof::Written { .. } | Proof::Synced)
     }
 
     /// The strongest proof that follows from both.
@@ -64,12 +69,36 @@ impl Proof {
     }
 }
 
+/// What the next process needs to detect a rollback. The members of a group that is in sync have none, so earlier releases can read
+/// their files.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Marks {
+    /// A copy ID that this server has given up, and for which a restarted primary may be waiting (rule 13).
+    pub former: Option<CopyId>,
+    /// The members that this primary has proposed to drop (rule 14).
+    pub dropping: BTreeSet<CopyId>,
+    /// The stream after this offset was appended by a primary that did not lead, and holds nothing committed (rule 15).
+    pub inherited: Option<u64>,
+    /// The AOF had reached this offset when the last other member was dropped (rule 16).
+    pub floor: Option<u64>,
+}
+
+impl fmt::Display for Marks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.former.iter().try_for_each(|copy| write!(f, " former {copy}"))?;
+        self.dropping.iter().try_for_each(|copy| write!(f, " dropping {copy}"))?;
+        self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
+        self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))
+    }
+}
+
 /// The content of a server's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stored {
     pub copy: CopyId,
     pub roster: Option<Roster>,
     pub proof: Proof,
+    pub marks: Marks,
 }
 
 impl Stored {
@@ -77,7 +106,8 @@ impl Stored {
     pub(crate) fn survives(&self, found: &Found<'_>) -> bool {
         // An AOF that is replicated records its offset. It matches none of its checkpoints once it is cut or edited.
         let is_replicated = self.roster.as_ref().is_some_and(|roster| roster.members.len() > 1);
-        self.proof.holds(found) && !(is_replicated && found.aof && found.end == 0)
+        let least = self.marks.floor.filter(|_| !is_weak(Rule::Floor)).unwrap_or(is_replicated.into());
+        self.proof.holds(found) && !(found.aof && found.end < least)
     }
 
     pub fn to_file(&self) -> Vec<u8> {
@@ -87,7 +117,7 @@ impl Stored {
             Proof::Synced => "synced".to_owned(),
             Proof::Saved { history, offset } => format!("saved {history} {offset}"),
         };
-        ENVELOPE.seal(&format!("{} {} {proof}\n", self.copy, Optional(self.roster.as_ref()))).into_bytes()
+        ENVELOPE.seal(&format!("{} {} {proof}{}\n", self.copy, Optional(self.roster.as_ref()), self.marks)).into_bytes()
     }
 
     pub fn from_file(file: &[u8]) -> Result<Stored, Malformed> {
@@ -100,6 +130,16 @@ impl Stored {
             "saved" => Proof::Saved { history: fields.value()?, offset: fields.value()? },
             _ => return Err(Malformed),
         };
-        fields.end(Stored { copy, roster, proof })
+        let mut marks = Marks::default();
+        while let Ok(name) = fields.word() {
+            match name {
+                "former" => marks.former = Some(fields.value()?),
+                "dropping" => _ = marks.dropping.insert(fields.value()?),
+                "inherited" => marks.inherited = Some(fields.value()?),
+                "floor" => marks.floor = Some(fields.value()?),
+                _ => return Err(Malformed),
+            }
+        }
+        Ok(Stored { copy, roster, proof, marks })
     }
 }

@@ -27,12 +27,22 @@ pub enum Rule {
     Reseat,
     /// The read lease that the witnesses give never expires.
     WitnessLease,
+    /// Rule 13: a restarted copy waits only three timeouts for the other members.
+    Await,
+    /// Rule 14: a restarted primary accepts a drop that its file does not record.
+    Intent,
+    /// Rule 15: what a primary has appended while it waited counts as data after its next restart.
+    Inherited,
+    /// Rule 16: the only member accepts an AOF of any length.
+    Floor,
+    /// Rule 17: a primary goes on when a replica's roster shows that it has lost data.
+    Premise,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 11] = [
+    pub const NUMBERED: [(u8, Rule); 16] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -44,6 +54,11 @@ impl Rule {
         (10, Rule::Unique),
         (11, Rule::Reseat),
         (12, Rule::WitnessLease),
+        (13, Rule::Await),
+        (14, Rule::Intent),
+        (15, Rule::Inherited),
+        (16, Rule::Floor),
+        (17, Rule::Premise),
     ];
 }
 

@@ -56,6 +56,11 @@ impl Record {
         self.newest.as_ref().is_some_and(|roster| roster.is_active)
     }
 
+    /// Whether the mode was switched off after the roster of this generation and version.
+    pub fn is_off_since(&self, rank: (u64, u64)) -> bool {
+        self.newest.as_ref().is_some_and(|roster| !roster.is_active && roster.rank() >= rank)
+    }
+
     /// The names of the witnesses of the roster in force.
     pub fn seat_names(&self) -> impl Iterator<Item = &str> {
         self.newest.iter().filter(|it| it.is_active).flat_map(|it| &it.witnesses).map(|seat| seat.name.as_str())

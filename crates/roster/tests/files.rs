@@ -1,13 +1,13 @@
 //! The files of witnesses and servers.
 
-use roster::{Found, Member, Proof, Roster, Settings, Stored, Witnesses};
+use roster::{Found, Marks, Member, Proof, Roster, Settings, Stored, Witnesses};
 
 const ROSTER: &str = "000000000000000a/1/7/000000000000000b/000000000000000c/1000/000000000000000c,000000000000000d/\
                       w0=0000000000000001,w1=0000000000000002,w2=0000000000000003/on";
 
 fn stored(proof: Proof) -> Stored {
     let roster: Roster = ROSTER.parse().unwrap();
-    Stored { copy: roster.primary, roster: Some(roster), proof }
+    Stored { copy: roster.primary, roster: Some(roster), proof, marks: Marks::default() }
 }
 
 /// Every truncation of a file, and every change of one bit.
@@ -68,4 +68,14 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
             assert_eq!(member.unsaved().map(|it| &it.proof), Some(&Proof::None), "the mark counts for one start");
         }
     }
+}
+
+#[test]
+fn marks_follow_the_proof() {
+    let copy = "000000000000000d".parse().unwrap();
+    let marks = Marks { former: Some(copy), dropping: [copy].into(), inherited: Some(7), floor: Some(5) };
+    let stored = Stored { marks, ..stored(Proof::Synced) };
+    let file = String::from_utf8(stored.to_file()).unwrap();
+    assert!(file.contains(&format!("/on synced former {copy} dropping {copy} inherited 7 floor 5\n")), "{file}");
+    assert_eq!(Stored::from_file(file.as_bytes()), Ok(stored));
 }

@@ -1,5 +1,6 @@
 mod files;
 mod maintenance;
 mod model;
+mod rollback;
 mod safety;
 mod scenes;

@@ -7,7 +7,7 @@ use crate::model::{Model, TIMEOUT, Verdict};
 use crate::scenes::{commits, copies, settled};
 
 /// The scene must pass, and must lose a write without the rule.
-fn depends_on(rule: Rule, scene: impl Fn() -> Verdict) {
+pub fn depends_on(rule: Rule, scene: impl Fn() -> Verdict) {
     assert_eq!(scene(), Ok(()));
     weaken::set(Some(rule));
     let why = scene().expect_err("the rule is weakened");
@@ -44,7 +44,7 @@ fn a_rolled_back_primary_leaves_the_lead_to_its_replica() {
         model.pass(2 * TIMEOUT)?;
         model.sides[1] = 0;
         model.run(TIMEOUT)?;
-        assert_eq!(model.standing(0), Standing::Outside(Reason::NotMember));
+        assert_eq!(model.standing(0), Standing::Outside(Reason::Behind));
         model.promote(1, false)?;
         model.follow(0, 1)?;
         model.run(4 * TIMEOUT)?;
@@ -205,9 +205,7 @@ fn the_primary_of_a_cluster_that_shrinks_to_one_node_continues() -> Verdict {
 fn a_replica_that_shuts_down_is_dropped_at_once_unless_it_is_needed() -> Verdict {
     for min_copies in [1, 2] {
         let mut model = settled(2, 3, min_copies)?;
-        let notice = model.servers[1].member.leaving().unwrap().to_string().parse().unwrap();
-        model.crash(1);
-        model.call(0, |member, at| member.acknowledged(at, notice, true))?;
+        model.shut_down(1)?;
         assert_eq!((commits(&mut model, 0, 100)?, copies(&model, 0)), (min_copies == 1, min_copies));
     }
     Ok(())
@@ -235,6 +233,25 @@ fn a_distant_replica_joins_under_writes_if_it_keeps_the_timeout() -> Verdict {
             commits(&mut model, 0, 100)?;
         }
         assert_eq!(copies(&model, 0), expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_shard_continues_when_all_replicas_of_the_cluster_stop() -> Verdict {
+    for (nodes, per_shard, hosts) in [(6, 2, 1), (6, 2, 6), (9, 3, 3), (12, 4, 12), (4, 2, 1), (20, 2, 4)] {
+        let mut model = Model::new(1, 2, nodes, 1);
+        // The other shards fail over after the seats were first given out.
+        for position in [1, 0] {
+            let is_primary = |n: usize| n % per_shard == if n < per_shard { 0 } else { position };
+            let place =
+                |n: usize| Place { host: (n % hosts).to_string(), is_primary: is_primary(n), ..Place::default() };
+            model.set_places((0..nodes).map(place).collect());
+            model.run(5 * TIMEOUT)?;
+        }
+        (0..nodes).filter(|n| n % per_shard > 0).for_each(|n| model.sides[2 + n] = 1);
+        model.shut_down(1)?;
+        assert!(commits(&mut model, 0, 300)?, "{nodes} nodes on {hosts} hosts");
     }
     Ok(())
 }

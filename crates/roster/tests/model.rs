@@ -24,6 +24,8 @@ pub struct Server {
     pub has_aof: bool,
     /// It sends only the plain greeting, and does not resign.
     pub is_earlier_release: bool,
+    /// It has started from an image, so it may lack writes until it is verified.
+    is_restored: bool,
     pub follows: Option<usize>,
     /// Set while its link is up.
     is_linked: bool,
@@ -35,7 +37,8 @@ pub struct Server {
 }
 
 /// A copy of a server's disk.
-pub struct Image(Vec<Entry>, Option<Vec<u8>>);
+#[derive(Clone)]
+pub struct Image(pub Vec<Entry>, pub Option<Vec<u8>>);
 
 enum Packet {
     Request { from: usize, to: usize, text: String },
@@ -55,6 +58,8 @@ pub struct Model {
     pub sides: Vec<u64>,
     /// Writes whose reply has left.
     pub acknowledged: Vec<u64>,
+    /// A server has lost its disk.
+    pub has_wiped: bool,
     numbers: u64,
     decided: BTreeMap<(u64, u64), Roster>,
 }
@@ -86,6 +91,7 @@ impl Model {
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
+            has_wiped: false,
             numbers: 0,
             decided: BTreeMap::new(),
         };
@@ -98,6 +104,7 @@ impl Model {
                 is_up: true,
                 has_aof: true,
                 is_earlier_release: false,
+                is_restored: false,
                 follows: (n > 0).then_some(0),
                 is_linked: false,
                 stream: Vec::new(),
@@ -189,7 +196,7 @@ impl Model {
     pub fn check(&self) -> Verdict {
         let Some(newest) = self.decided.values().next_back().filter(|roster| roster.is_active) else { return Ok(()) };
         for (n, server) in self.servers.iter().enumerate().filter(|(_, server)| server.is_up) {
-            let is_member = server.is_member_of(newest);
+            let is_member = server.is_member_of(newest) && !(server.is_restored && server.member.is_unverified());
             if let Some(write) = self.missing(&server.stream).filter(|_| is_member) {
                 return Err(format!("server {n} is a member of {newest} and lacks write {write}"));
             }
@@ -275,7 +282,7 @@ impl Model {
     fn connect(&mut self, n: usize, primary: usize) -> Verdict {
         let heartbeats =
             self.servers[n].stream.iter().rev().take_while(|it| matches!(it, Entry::Heartbeat(..))).count();
-        let greeting = self.call(n, |member, at| member.introduction(at, heartbeats as u64, true))?;
+        let greeting = self.call(n, |member, at| member.introduction(at, heartbeats as u64))?;
         let greeting = if self.servers[n].is_earlier_release { greeting.plain() } else { greeting };
         let greeting = greeting.to_string().parse().expect("a greeting can be parsed");
         let copy = self.servers[n].member.stored().copy;
@@ -348,9 +355,29 @@ impl Model {
         self.disconnect_replicas(n);
     }
 
+    /// A replica stops cleanly.
+    pub fn shut_down(&mut self, n: usize) -> Verdict {
+        let notice = self.servers[n].member.leaving().zip(self.servers[n].follows);
+        self.crash(n);
+        let Some((notice, primary)) = notice else { return Ok(()) };
+        let notice = notice.to_string().parse().expect("a notice can be parsed");
+        self.call(primary, |member, at| member.acknowledged(at, notice, true))
+    }
+
+    /// Whether a server has every acknowledged write.
+    pub fn has_all(&self, n: usize) -> bool {
+        self.missing(&self.servers[n].stream).is_none()
+    }
+
+    /// Without witnesses, a rolled-back primary decides versions a second time.
+    pub fn forget_decisions(&mut self) {
+        self.decided.clear();
+    }
+
     pub fn wipe(&mut self, n: usize) {
         self.crash(n);
         (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
+        self.has_wiped = true;
     }
 
     pub fn image(&self, n: usize) -> Image {
@@ -360,6 +387,7 @@ impl Model {
     pub fn start_from(&mut self, n: usize, Image(stream, file): Image) -> Verdict {
         self.crash(n);
         (self.servers[n].stream, self.servers[n].file) = (stream, file);
+        self.servers[n].is_restored = true;
         self.restart(n)
     }
 

@@ -1,7 +1,7 @@
 //! Random histories in which an operator promotes and repoints servers at will, while everything else fails too.
 
-use roster::Standing;
 use roster::weaken::{self, Rule};
+use roster::{Reason, Standing};
 
 use crate::model::{Model, TIMEOUT, Verdict};
 
@@ -67,6 +67,11 @@ fn recovers(model: &mut Model) -> Verdict {
         // Its attempt has completed a version that an earlier proposer had left unfinished.
         return recovers(model);
     }
+    if model.standing(primary) == Standing::Stalled(Reason::AwaitingMembers) && model.has_wiped {
+        // A wiped member cannot be told from one that is down.
+        model.call(primary, |member, at| member.force(at, 0))?;
+        model.run(6 * TIMEOUT)?;
+    }
     let status = model.servers[primary].member.status(model.now);
     if status.standing != Standing::Leading || status.members.len() != all.len() {
         return Err(format!("no recovery: {status:?}"));
@@ -117,6 +122,40 @@ fn replacing_lost_witnesses_loses_nothing() {
     assert!((0..500).any(|seed| history_with_lost_witnesses(seed).is_err()));
 }
 
+/// All servers but one are rolled back at any time, to any earlier state. Returns the number of acknowledged writes.
+fn history_with_rollbacks(seed: u64) -> Result<usize, String> {
+    let servers = 2 + seed as usize % 2;
+    let mut model = Model::new(seed, servers, 3, servers);
+    model.run(2 * TIMEOUT)?;
+    let intact = model.below(servers);
+    let mut images: Vec<_> = (0..servers).map(|n| model.image(n)).collect();
+    for _ in 0..400 {
+        let (n, other) = (model.below(servers), model.below(servers));
+        match model.below(100) {
+            0..5 => images[n] = model.image(n),
+            5..8 if n != intact => model.start_from(n, images[n].clone())?,
+            8..10 => model.crash(n),
+            10..13 if model.servers[n].is_up => drop(model.promote(n, false)?),
+            13..25 => model.restart(n)?,
+            25..60 if matches!(model.standing(other), Standing::Leading | Standing::Stalled(_)) => {
+                model.follow(n, other)?
+            }
+            _ => model.write(n)?,
+        }
+        model.run(100)?;
+        model.read(other)?;
+    }
+    Ok(model.acknowledged.len())
+}
+
+#[test]
+fn rollbacks_lose_nothing_while_one_member_keeps_its_disk() {
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 50 * number("RUBELLITE_SCALE", 1));
+    let run = |seed| history_with_rollbacks(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+    let acknowledged: usize = (first..first + count).map(run).sum();
+    assert!(acknowledged as u64 > 5 * count, "only {acknowledged} writes were acknowledged");
+}
+
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
@@ -131,7 +170,7 @@ fn members_hold_every_acknowledged_write_and_reads_are_never_stale() {
 
 #[test]
 fn each_weakened_rule_is_caught() {
-    // The scenes of `maintenance.rs` weaken the later rules.
+    // The scenes of `maintenance.rs` and `rollback.rs` weaken the later rules.
     for (number, rule) in Rule::NUMBERED.into_iter().filter(|(number, _)| *number <= 8) {
         weaken::set(Some(rule));
         let is_unsafe = |why: &String| !why.starts_with("no recovery");

@@ -134,3 +134,18 @@ fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverif
     assert!(matches!(replica.judge(at, Some(&greeting), false), Ok(Upstream::Leader)));
     Ok(())
 }
+
+#[test]
+fn a_replica_that_learns_during_its_takeover_that_the_mode_is_off_is_promoted() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    let off = Settings { is_replicated: false, ..model.servers[0].settings };
+    model.call(0, |member, at| member.configure(at, off))?;
+    assert!(!model.servers[0].member.is_switched_off(model.now));
+    while model.deliver()? {}
+    assert!(model.servers[0].member.is_switched_off(model.now));
+    model.crash(0);
+    assert_eq!(model.promote(1, false)?, Promotion::Pending);
+    model.run(TIMEOUT)?;
+    assert!(commits(&mut model, 1, 2 * TIMEOUT)?);
+    Ok(())
+}

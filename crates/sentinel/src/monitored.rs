@@ -220,6 +220,11 @@ impl Monitored {
         }
     }
 
+    /// Whether this primary has started with nothing, and replicas have not had the time to reconnect.
+    pub fn has_just_started_empty(&self, now: i64) -> bool {
+        self.contact(now, || false) == Contact::Possible
+    }
+
     /// The process has stalled. All reports of one stall have the same `stall`. Returns true if that starts a wait for the Sentinels.
     pub fn stalled(&mut self, now: i64, stall: i64) -> bool {
         self.memory.wait_after_stall(now, stall)

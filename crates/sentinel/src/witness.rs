@@ -36,6 +36,8 @@ pub(crate) struct Part {
     /// `durability_state`; empty for a server without the feature.
     state: Vec<u8>,
     has_roster: bool,
+    /// Its last roster has switched the mode off.
+    is_closed: bool,
     pub is_member: bool,
 }
 
@@ -46,6 +48,7 @@ impl Part {
             match name {
                 b"durability_state" => part.state = value.iter().take(32).copied().collect(),
                 b"durability_version" => part.has_roster = value != b"0",
+                b"durability_copies" => part.is_closed = value == b"0",
                 b"durability_member" => part.is_member = value == b"1",
                 _ => {}
             }
@@ -63,12 +66,15 @@ impl Part {
     }
 }
 
+/// A number in a server's last INFO.
+fn reported<T: TryFrom<i64>>(server: &Instance, wanted: &[u8]) -> Option<T> {
+    let (_, value) = fields(server.info.as_deref()?).find(|(name, _)| *name == wanted)?;
+    T::try_from(resp::integer::parse(value)?).ok()
+}
+
 /// How many witnesses answer a server, if its last INFO says that they are no majority.
 fn reported_shortage(server: &Instance) -> Option<usize> {
-    let number = |wanted: &[u8]| {
-        let (_, value) = fields(server.info.as_deref()?).find(|(name, _)| *name == wanted)?;
-        usize::try_from(resp::integer::parse(value)?).ok()
-    };
+    let number = |name: &[u8]| reported::<usize>(server, name);
     let seats = number(b"durability_witnesses").filter(|seats| *seats > 0)?;
     number(b"durability_witnesses_up").filter(|up| *up <= seats / 2)
 }
@@ -123,8 +129,19 @@ impl Sentinel {
 
     /// Whether only a member may be promoted. The record alone does not decide that: the group's name may have been reused.
     pub(crate) fn is_durable(&self, id: GroupId) -> bool {
-        self.servers(id).any(|server| server.calls.part.is_on() && server.calls.part.has_roster)
-            || self.primary_of(id).info_refresh.is_none() && self.knows_active_roster(id)
+        let record = self.witness.witnesses.get(&self.record_name(id));
+        let is_bound = |server: &Instance| {
+            let number = |name: &[u8]| reported::<u64>(server, name);
+            // A replica keeps its directive when the mode is switched off, and the INFO of a server that is down is old.
+            let is_over = || {
+                let rank = || number(b"durability_generation").zip(number(b"durability_version"));
+                let is_closed =
+                    |record: &Record| !record.is_active() && rank().is_some_and(|it| record.is_off_since(it));
+                server.calls.part.is_closed || record.is_some_and(is_closed)
+            };
+            server.calls.part.is_on() && server.calls.part.has_roster && !is_over()
+        };
+        self.servers(id).any(is_bound) || self.primary_of(id).info_refresh.is_none() && self.knows_active_roster(id)
     }
 
     /// How many witnesses of a group can vote, if that is no majority. `usable` are the other Sentinels that answer.

@@ -68,6 +68,11 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
+    /// `CONFIG SET durability async`: until the witnesses have recorded it.
+    Witnesses {
+        /// When to give up.
+        deadline: Option<UnixMillis>,
+    },
     /// A command that is carried out when so many replicas have it (CLUSTER SETSLOT): it is run again then.
     Replicated {
         /// The command.

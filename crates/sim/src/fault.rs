@@ -46,6 +46,10 @@ pub enum Name {
     RollBack,
     /// The same, but another replica of its group gets that disk.
     Clone,
+    /// A rollback for which the other servers of the group are killed, and stay down for up to six seconds.
+    RollBackAlone,
+    /// A rollback shortly after the other servers of the group have shut down.
+    RollBackLast,
     /// A replica is replaced with an empty server. In a cluster that is a new node.
     ReplaceReplica,
     /// A Sentinel is replaced with one that has a new ID.
@@ -93,6 +97,8 @@ const NAMES: &[(Name, &str)] = &[
     (Name::SlowDisk, "slow-disk"),
     (Name::RollBack, "roll-back"),
     (Name::Clone, "clone"),
+    (Name::RollBackAlone, "roll-back-alone"),
+    (Name::RollBackLast, "roll-back-last"),
     (Name::ReplaceReplica, "replace-replica"),
     (Name::ReplaceSentinel, "replace-sentinel"),
     (Name::Rewrite, "rewrite"),

@@ -226,3 +226,13 @@ fn a_message_that_exceeds_the_backlog_keeps_the_offsets_after_it() {
     assert_eq!(again.backlog().expect("it is awake").start, after);
     assert_eq!(bytes(&again, after, end), bytes(&primary.journal, after, end));
 }
+
+#[test]
+fn messages_after_the_last_checkpoint_count_towards_the_offset() {
+    let (primary, path) = (Primary::start(), Path::new(DIR).join("appendonly.aof.position"));
+    primary.set(0, "a").expect("the disk works");
+    let position = primary.disk.look(&path).expect("it exists");
+    let end = primary.publish("hello");
+    primary.disk.replace(&path, &position).expect("it fits");
+    assert_eq!(restarted(&primary.disk).expect("an offset").end(), end);
+}

@@ -115,7 +115,7 @@ fn a_server_that_refuses_all_writes_fails_every_scenario() {
 fn a_weakened_durability_rule_is_caught() {
     let failures = [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart]
         .map(|rule| (rule, "replicated-sentinel.txt"));
-    let disks = [Rule::Compare, Rule::Unique].map(|rule| (rule, "replicated-disks.txt"));
+    let disks = [Rule::Compare, Rule::Unique, Rule::Await, Rule::Intent].map(|rule| (rule, "replicated-disks.txt"));
     for (rule, file) in failures.into_iter().chain(disks) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);

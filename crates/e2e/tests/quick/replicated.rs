@@ -325,6 +325,51 @@ fn a_rolled_back_primary_does_not_lead_or_wipe_its_replica() {
     assert_eq!(replica.run("GET key").text(), "value");
 }
 
+/// Copies the data of a running server.
+fn image_of(server: &Server) -> Server {
+    let image = Server::prepare(&Program::ours(), &[]);
+    wait::until("the proof", || std::fs::read_to_string(state_file(server)).unwrap().contains("written"));
+    server.signal("STOP");
+    copy_data(server, &image);
+    server.signal("CONT");
+    image
+}
+
+#[test]
+fn a_primary_that_is_rolled_back_after_its_replica_has_stopped_does_not_wipe_it() {
+    for keeps_state_file in [false, true] {
+        let (mut primary, mut replica) = pair(&[PATIENT, AOF].concat());
+        let image = image_of(&primary);
+        primary.connect().expect("SET key value", "OK");
+        assert!(replica.shut_down("NOSAVE").success());
+        primary.wait_for_info("durability_copies", "1");
+        assert!(primary.shut_down("NOSAVE").success());
+        if keeps_state_file {
+            std::fs::copy(state_file(&primary), state_file(&image)).unwrap();
+        }
+        copy_data(&image, &primary);
+        primary.boot();
+        replica.boot();
+        primary.wait_for_info("durability_state", "outside");
+        replica.connect().expect("DURABILITY FORCE", "OK");
+        replica.connect().expect("GET key", "\"value\"");
+    }
+}
+
+#[test]
+fn a_restarted_primary_leads_when_its_replica_is_back() {
+    for arguments in [AOF, &[]] {
+        let (mut primary, mut replica) = pair(&[PATIENT, arguments].concat());
+        primary.connect().expect("SET key value", "OK");
+        assert!(primary.shut_down("SAVE").success() && replica.shut_down("SAVE").success());
+        primary.boot();
+        primary.wait_for_log("roster version 3");
+        assert_eq!(primary.info("durability_state"), "taking-over");
+        replica.boot();
+        primary.wait_for_info("durability_state", "leading");
+    }
+}
+
 #[test]
 fn a_replica_that_shuts_down_is_not_waited_for() {
     for words in ["NOSAVE", "SAVE"] {
@@ -354,6 +399,8 @@ fn a_restart_without_the_directive_keeps_the_mode() {
     let replica = follower(&primary, MODE);
     replica.wait_for_info("durability_member", "1");
     assert_eq!(primary.info("durability_state"), "leading");
+    primary.connect().expect("CONFIG SET durability async", "OK");
+    assert_eq!(primary.info("durability_state"), "off");
 }
 
 #[test]

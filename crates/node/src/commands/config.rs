@@ -6,8 +6,11 @@
 
 use std::sync::Arc;
 
+use config::directives::replication::Durability;
 use config::{Config, Effect, Origin, Reason, Refusal, SetError};
+use keyspace::UnixMillis;
 use resp::error;
+use session::{Flag, Waiting};
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::control::Control;
@@ -47,7 +50,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         SetError::Refused(refusal) => refusal.error(),
     })?;
     let server = call.executor.server;
-    crate::takeover::check_config(server, &control.config, &update.config)?;
+    let switches_off = update.config.replication.durability == Durability::Async
+        && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));
+    let wait_ms = if switches_off { crate::takeover::check_switch_off(server, call.executor.in_exec())? } else { None };
     let checked = call.file_input().map(drop).map_err(|why| Reason::new(String::from_utf8_lossy(&why).into_owned()));
     let _blocking = update.touches("dir").then(|| moves::leave_directory(server));
     let mut changed = server.host.config_changed(&control.config, &mut update.config, &update.changed);
@@ -74,6 +79,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
     }
     let config = Arc::new(update.config);
+    if switches_off {
+        server.durability.with(|state, _| state.member.expect_switch_off());
+    }
     crate::takeover::configure(call.executor, &config);
     call.executor.publish_control(|control| *control = control.with_config(config.clone()));
     crate::takeover::apply(call.executor);
@@ -95,7 +103,13 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     }
     // Timeouts and limits of clients are looked at again.
     server.recheck();
-    call.client.out.ok();
+    match wait_ms {
+        Some(ms) => {
+            call.client.waiting = Waiting::Witnesses { deadline: Some(UnixMillis(server.engine.now().0 + ms)) };
+            call.client.info.set(Flag::Blocked, true);
+        }
+        None => call.client.out.ok(),
+    }
     Ok(())
 }
 

@@ -30,6 +30,10 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
         server.enter_shard(state, at);
         state.greet(at, client, &greeting)
     });
+    // A replica that knew a roster which the next process does not would be evidence of a rollback.
+    if server.durability.with(|state, _| state.is_saving()) == Some(true) {
+        call.executor.await_files(server.files.thread.request());
+    }
     call.client.out.bulk(answer.ok_or_else(loading)?.to_string().as_bytes());
     Ok(())
 }

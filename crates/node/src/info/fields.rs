@@ -246,7 +246,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "`off`, `leading`, `stalled` (a primary that cannot commit), `taking-over`, `following`, or `outside` (a primary that cannot lead, or a replica that takes no part). With `off`, only the version follows."),
         ("durability_version durability_generation", "The newest roster known; 0 without one."),
         ("durability_reason",
-            "Why it is `stalled` or `outside`: `too-few-witnesses`, `no-witness-majority`, `too-few-copies`, `not-a-member`, `replaced`, `handed-over` or `other-group`. `no-leader` on a replica that refuses its primary; otherwise `none`."),
+            "Why it is `stalled` or `outside`: `too-few-witnesses`, `no-witness-majority`, `too-few-copies`, `awaiting-members`, `behind`, `not-a-member`, `replaced`, `handed-over` or `other-group`. `no-leader` on a replica that refuses its primary; otherwise `none`."),
         ("durability_member", "1 if this copy holds every committed write."),
         ("durability_copy", "ID of this copy of the data."),
         ("durability_copies durability_min_copies", "In-sync copies, including the primary, and how many a commit needs."),

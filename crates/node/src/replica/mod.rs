@@ -214,15 +214,9 @@ impl Local for Applier<'_> {
         (self.generation, self.check) = (generation, Check::of(self.server));
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
         let durability = &self.server.durability;
-        let (config, keepalive_bytes) =
-            (self.server.control.load().config.clone(), self.server.replication.keepalive_bytes());
-        let is_electable = if config.cluster.enabled {
-            !config.cluster.replica_no_failover
-        } else {
-            config.replication.replica_priority != 0
-        };
+        let keepalive_bytes = self.server.replication.keepalive_bytes();
         let own = durability.with(|it, at| {
-            it.member.is_on().then(|| (it.member.introduction(at, keepalive_bytes, is_electable), it.needs_full_sync()))
+            it.member.is_on().then(|| (it.member.introduction(at, keepalive_bytes), it.needs_full_sync()))
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();

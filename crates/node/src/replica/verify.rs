@@ -46,7 +46,7 @@ impl Check {
             Check::Sentinel => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
-        let forms = greeting.into_iter().flat_map(|it| [it.plain(), it.clone()]);
+        let forms = greeting.into_iter().flat_map(|it| [it.clone(), it.plain()]);
         let handshake = forms.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it.to_string()]);
         own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
     }
@@ -54,7 +54,7 @@ impl Check {
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (others, [plain, full]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let (others, [full, plain]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
         let greeting: Option<Greeting> =
             full.as_ref().or(plain.as_ref()).and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
         let hands_over = server.replication.with(|state| state.is_handing_over());

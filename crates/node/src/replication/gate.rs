@@ -54,7 +54,7 @@ pub(crate) fn update(executor: &mut Executor<'_>) {
 pub(crate) fn wants_heartbeat(executor: &mut Executor<'_>) -> bool {
     let control = executor.control();
     let may_append = !control.is_replica() && control.pauses[PauseReason::Failover as usize].what == Pause::None;
-    may_append && executor.server.durability.with(|state, _| state.member.wants_heartbeat()) == Some(true)
+    may_append && executor.server.durability.with(|state, _| state.wants_heartbeat()) == Some(true)
 }
 
 /// Appends a heartbeat if one is due. The executor is inside the barrier.

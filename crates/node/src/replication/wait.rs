@@ -1,4 +1,4 @@
-//! Clients that wait for replicas, disks or other sites (WAIT, WAITAOF, SITE WAIT).
+//! Clients that wait for replicas, disks, other sites or witnesses (WAIT, WAITAOF, SITE WAIT, CONFIG SET durability async).
 
 use resp::error;
 use session::{Client, Flag, Waiting};
@@ -39,6 +39,17 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
                 return false;
             }
             client.out.length(reached);
+        }
+        Waiting::Witnesses { .. } => {
+            if server.durability.with(|state, at| state.is_switched_off(at.now)) == Some(true) {
+                client.out.ok();
+            } else if timed_out {
+                let error = error::replication::DURABILITY_STILL_ON;
+                executor.note_error(error.code());
+                client.out.error(&error);
+            } else {
+                return false;
+            }
         }
         Waiting::Replicated { wanted, offset, .. } => {
             // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.

@@ -78,9 +78,11 @@ impl Server {
         for node in view.nodes() {
             *primaries.entry(&node.availability_zone).or_default() += usize::from(node.is_primary);
         }
+        let owners: std::collections::BTreeSet<_> = view.ranges().iter().map(|(.., at)| view.node(*at).id).collect();
         let nodes = view.nodes().iter().map(|node| {
             let [host, zone] = [&node.ip, &node.availability_zone].map(|it| String::from_utf8_lossy(it).into_owned());
-            (node.id.to_string(), roster::Place { host, zone, zone_primaries: primaries[&node.availability_zone[..]] })
+            let (zone_primaries, is_primary) = (primaries[&node.availability_zone[..]], owners.contains(&node.id));
+            (node.id.to_string(), roster::Place { host, zone, zone_primaries, is_primary })
         });
         let shard = roster::GroupId::named(view.me().shard.as_bytes());
         state.member.set_cluster(at.now, shard, view.me().id.to_string(), nodes.collect());

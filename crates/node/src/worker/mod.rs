@@ -559,9 +559,11 @@ impl<'s> Worker<'s> {
     fn end(&mut self, client: &mut Client, who: WaitState) -> bool {
         match client.waiting {
             Waiting::Keys(..) => waiting::end_wait(&mut self.executor, client, who, None),
-            Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. } => {
-                crate::replication::wait::is_over(&self.executor, client, true)
-            }
+            Waiting::Replicas { .. }
+            | Waiting::Durable { .. }
+            | Waiting::Sites { .. }
+            | Waiting::Witnesses { .. }
+            | Waiting::Replicated { .. } => crate::replication::wait::is_over(&self.executor, client, true),
             Waiting::Reader(_) => {
                 // It cannot read what is held, so it has not shown that it ignores its replies.
                 if limits::holds_too_much(client) {

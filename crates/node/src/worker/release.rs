@@ -62,7 +62,11 @@ impl Held {
 pub(super) fn awaits_acks(client: &Client) -> bool {
     matches!(
         client.waiting,
-        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. }
+        Waiting::Replicas { .. }
+            | Waiting::Durable { .. }
+            | Waiting::Sites { .. }
+            | Waiting::Witnesses { .. }
+            | Waiting::Replicated { .. }
     )
 }
 

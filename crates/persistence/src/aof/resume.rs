@@ -28,6 +28,8 @@ use platform::disk::{self, Disk, DiskError};
 const READ: usize = 1 << 20;
 /// The backlog is collected in pieces of about this size.
 const PIECE: usize = 64 * 1024;
+/// No checkpoint bounds the length of a message in the surplus.
+const LONGEST_GAP: u64 = 1 << 30;
 
 /// Called between two reads, so that the server answers INFO and PING meanwhile.
 pub type Pause<'p, E> = &'p mut dyn FnMut() -> Result<(), E>;
@@ -173,6 +175,11 @@ fn recover<E: From<DiskError>>(
                                 backlog.fill(len, in_transaction);
                                 verified = backlog.end();
                             }
+                        } else if let Some(len) = messages::gap(annotation).filter(|len| *len <= LONGEST_GAP)
+                            && (index > 0 || at >= checkpoint.len)
+                        {
+                            // Servers compare offsets to find the newest data, so the surplus keeps its length.
+                            backlog.fill(len, in_transaction);
                         }
                         continue;
                     }

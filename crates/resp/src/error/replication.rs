@@ -107,6 +107,11 @@ pub fn cannot_take_over(reason: &str) -> Error {
 pub const DURABILITY_STAYS: Error = Error::fixed(
     "ERR durability can be switched off only on the primary that leads, and then on its replicas. If none can lead, use DURABILITY FORCE first",
 );
+pub const DURABILITY_STILL_ON: Error = Error::fixed(
+    "NOREPLICAS The witnesses have not recorded that durability is switched off. That can still happen: repeat the command to find out",
+);
+pub const DURABILITY_OFF_IN_EXEC: Error =
+    Error::fixed("ERR durability cannot be switched off in a transaction, because that waits for the witnesses");
 pub const NOT_WHILE_DURABLE: Error = Error::fixed(
     "ERR This would change data outside the replication stream, which durability replicated does not allow",
 );

@@ -1,101 +1,194 @@
-//! Checks a copy that has come from a disk against the other members (rules 9 and 10).
+//! Checks a copy that has come from a disk against the other members (rules 9, 10 and 13 to 17).
 //!
 //! A proof cannot show that the whole directory was rolled back or cloned, because it is part of that directory. But the stream of one
 //! copy ID only grows, so such a disk holds a prefix of it, and its offset shows that.
 //!
 //! ```text
-//!   restart ─► unverified ─┬─ follows, and reaches the leader's offset ───────────► verified
-//!                          ├─ follows, below its earlier acknowledgement ─────────► a new copy ID
-//!                          ├─ leads, and commits ─────────────────────────────────► verified
-//!                          └─ leads, and a member has more ─► behind ─ follows ─► …
+//!   restart ─► unverified ─┬─ follows, and reaches the leader's offset ─────────────────► verified
+//!                          ├─ follows, below its earlier acknowledgement ───────────────► a new copy ID
+//!                          ├─ learns of a version that its file should have recorded ───► a new copy ID
+//!                          └─ wins ─► comparing ─┬─ all members, or a verified one, ────► verified, and leads
+//!                                                │  have no more
+//!                                                └─ a member has more ─► behind ─ follows ─► …
 //! ```
+//!
+//! No timer ends the comparison: a member that is silent may be the only complete copy.
+
+use std::collections::BTreeSet;
 
 use super::{Member, Moment, State};
 use crate::greeting::{Claim, Detail, Greeting};
-use crate::id::CopyId;
+use crate::id::{CopyId, Reign};
 use crate::roster::Roster;
 use crate::stored::Proof;
 use crate::weaken::{Rule, is_weak};
 
 /// A copy that has kept its ID through a restart, and has not been compared since.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Unverified {
-    /// What it has loaded or acknowledged. Bytes that it has appended as a primary do not count.
-    pub end: u64,
-    /// With intact files, no member could have more.
-    pub is_foremost: bool,
     /// A member that has more.
-    pub ahead: Option<CopyId>,
+    ahead: Option<CopyId>,
+}
+
+/// A primary whose reign is decided, and begins when its copy is verified.
+#[derive(Debug)]
+pub(super) struct Comparison {
+    pub reign: Reign,
+    pub is_forced: bool,
+    /// The former primary, if that is to be dropped at once.
+    pub failed: Option<CopyId>,
+    /// The copies that have yet to show their offset.
+    pub awaited: BTreeSet<CopyId>,
+}
+
+/// What a primary has had to assume, because no witness could confirm it. A replica's roster can disprove it (rule 17).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Premise {
+    /// The group is new: neither this server nor its Sentinels knew a roster. It is settled when a replica has joined.
+    NewGroup,
+    /// The roster of this rank, which has no witnesses, was the last that the previous process decided.
+    LastRoster((u64, u64)),
 }
 
 impl Member {
+    /// Whether this copy has kept its ID through a restart, and has not been compared since.
+    pub fn is_unverified(&self) -> bool {
+        self.unverified.is_some()
+    }
+
     /// Whether this copy has left the lead to a member that has more. It keeps its ID, in case that member turns out to be dropped.
     pub fn is_behind(&self) -> bool {
-        let ahead = self.unverified.and_then(|it| it.ahead);
-        ahead.zip(self.roster()).is_some_and(|(ahead, roster)| roster.members.contains(&ahead))
+        self.unverified.and_then(|it| it.ahead).is_some_and(|ahead| self.other_copies().any(|copy| copy == ahead))
+    }
+
+    /// The copies that may hold committed writes which this one lacks.
+    pub(super) fn other_copies(&self) -> impl Iterator<Item = CopyId> {
+        let members = self.roster().into_iter().flat_map(|roster| &roster.members);
+        members.chain(&self.stored.marks.dropping).copied().filter(|copy| *copy != self.stored.copy)
+    }
+
+    /// The end of the stream, without what this server has appended as a primary that does not lead.
+    fn comparable_end(&self, at: Moment) -> u64 {
+        self.stored.marks.inherited.map_or(at.end, |inherited| inherited.min(at.end))
     }
 
     /// A replica's greeting. The last `keepalive_bytes` of its stream change no data.
-    pub fn introduction(&self, at: Moment, keepalive_bytes: u64, is_electable: bool) -> Greeting {
-        let end = self.unverified.map_or(at.end, |it| it.end);
-        let data_end = end.min(at.end.saturating_sub(keepalive_bytes));
-        let claim = Claim { copy: self.stored.copy, process: self.process, end, data_end, is_electable };
+    pub fn introduction(&self, at: Moment, keepalive_bytes: u64) -> Greeting {
+        let end = self.comparable_end(at);
+        let claim = Claim {
+            copy: self.stored.copy,
+            former: self.stored.marks.former,
+            process: self.process,
+            end,
+            data_end: end.min(at.end.saturating_sub(keepalive_bytes)),
+            is_verified: !self.is_unverified(),
+            is_redirected: self.link.is_ordered,
+        };
         Greeting { detail: Detail::Claim(claim), ..self.greeting() }
     }
 
-    /// Answers a replica's greeting. A primary that was replaced or wiped learns so here at the latest. `is_duplicate`: another
-    /// process is connected under the copy ID that it claims.
+    /// Answers the first greeting on a replica's connection. A primary that was replaced or wiped learns so here at the latest.
+    /// `is_duplicate`: another process is connected under the copy ID that it claims.
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
+        self.greeted_at = Some(at.now);
         if let Some(roster) = &greeting.roster {
+            self.check_premise(at.now, roster, greeting.claim());
             self.learn(at, roster);
             self.advance(at);
+            if self.roster().is_some_and(|own| own.group == roster.group) {
+                self.compare(at, greeting.claim());
+                self.advance(at);
+            }
         }
         let Some(claim) = greeting.claim() else { return self.greeting() };
-        self.compare(at.now, claim);
         let mut is_rejected = false;
-        if let State::Leading(leader) = &mut self.state {
+        if let State::Leading(leader) = &self.state {
             let has_shrunk = leader.offset_of(claim.copy).is_some_and(|acknowledged| claim.end < acknowledged);
             is_rejected = (is_duplicate || has_shrunk) && !is_weak(Rule::Unique);
-            if !is_rejected {
-                leader.introduced(claim);
-            }
         }
         Greeting { detail: Detail::Answer { end: at.end, is_rejected }, ..self.greeting() }
     }
 
-    /// An unverified leader steps down for a member that has more.
-    fn compare(&mut self, now: u64, claim: Claim) {
-        let (State::Leading(leader), Some(own), Some(roster)) = (&self.state, self.unverified, self.roster()) else {
-            return;
+    /// Compares this copy with a replica's. Without a claim that runs an earlier release, and would be awaited for ever.
+    fn compare(&mut self, at: Moment, claim: Option<Claim>) {
+        let end = self.comparable_end(at);
+        let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
+        let Some(claim) = claim else {
+            comparison.awaited.clear();
+            return self.warn("a replica runs an earlier release, so a rollback of this server would go unnoticed");
         };
-        let is_other_member = claim.copy != self.stored.copy && roster.members.contains(&claim.copy);
-        // After its first handshake a replica has bytes of this reign.
-        let has_more = is_other_member && claim.data_end > own.end && !leader.knows(claim.process);
-        // The surplus may be uncommitted. That suspicion is worth a failover, but not stopping the group.
-        let can_take_over = claim.is_electable && !roster.witnesses.is_empty();
-        if has_more && (can_take_over || own.is_foremost) && !is_weak(Rule::Compare) {
+        let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
+        let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
+        if claim.data_end > end {
             self.warn(&format!(
-                "this server has restarted at offset {}, and member {} has data up to {}. It leaves the lead to that member",
-                own.end, claim.copy, claim.data_end
+                "this server has restarted at offset {end}, and copy {} has data up to {}. It leaves the lead to that copy",
+                claim.copy, claim.data_end
             ));
-            self.unverified = Some(Unverified { ahead: Some(claim.copy), ..own });
+            self.unverified = Some(Unverified { ahead: Some(copy) });
             self.set_proof(Proof::None);
-            self.enter(now, State::Idle);
+            return self.enter(at.now, State::Idle);
         }
+        let is_complete = claim.is_verified && copy == claim.copy && roster.members.contains(&copy);
+        comparison.awaited.retain(|it| !is_complete && *it != copy && Some(*it) != claim.former);
+        comparison.failed.take_if(|failed| *failed == claim.copy);
+    }
+
+    /// Stops this primary if a replica's roster shows that it has lost its directory, or an earlier state of it was restored.
+    fn check_premise(&mut self, now: u64, theirs: &Roster, claim: Option<Claim>) {
+        let Some(own) = self.roster().filter(|_| theirs.is_active && !is_weak(Rule::Premise)) else { return };
+        let why = match self.premise {
+            Some(Premise::NewGroup)
+                if theirs.group != own.group && claim.is_some_and(|it| it.data_end > 0 && !it.is_redirected) =>
+            {
+                "a replica has the data of an earlier group at this address, so this server is no longer a member"
+            }
+            Some(Premise::LastRoster(rank))
+                if theirs.primary == self.stored.copy
+                    && theirs.rank() > rank
+                    && (theirs.reign != own.reign || own.rank() == rank) =>
+            {
+                "this server's directory was rolled back, so it is no longer a member"
+            }
+            _ => return,
+        };
+        self.warn(why);
+        self.discard_copy(now);
     }
 
     /// This replica acknowledges a leader's stream up to `offset`.
     pub(super) fn catch_up(&mut self, offset: u64) {
-        let unverified = self.unverified.filter(|_| offset < self.link.leader_end);
-        self.unverified = unverified.map(|it| Unverified { end: it.end.max(offset), is_foremost: false, ..it });
+        self.is_unsaved |= self.stored.marks.inherited.take().is_some();
+        self.unverified.take_if(|_| offset >= self.link.leader_end);
     }
 
     /// Whether a decided roster shows that another process has led under this copy ID. A primary saves each version before it
-    /// proposes the next, so its own file is at most one behind.
+    /// proposes the next, so its own file is at most one behind, and names the members that the next one drops (rule 14).
     pub(super) fn is_outdated_by(&self, roster: &Roster) -> bool {
+        let Some(own) = self.roster() else { return false };
         let is_own_reign = matches!(&self.state, State::Leading(leader) if leader.reign == roster.reign);
-        let skips = self.roster().is_some_and(|own| roster.rank() > (own.generation, own.version + 1));
+        let skips = roster.rank() > (own.generation, own.version + 1);
+        let drops = own.members.difference(&roster.members).any(|copy| !self.stored.marks.dropping.contains(copy));
         let names_this_copy = roster.primary == self.stored.copy && !roster.witnesses.is_empty();
-        names_this_copy && skips && !is_own_reign && !is_weak(Rule::Compare)
+        names_this_copy && (skips || drops && !is_weak(Rule::Intent)) && !is_own_reign && !is_weak(Rule::Compare)
+    }
+
+    /// Updates the marks for a roster that has just been learned.
+    pub(super) fn update_marks(&mut self, at: Moment, before: Option<&Roster>, roster: &Roster) {
+        let (me, leads, marks) = (self.stored.copy, self.leads(), &mut self.stored.marks);
+        if self.unverified.is_none() || roster.primary != me {
+            marks.dropping.clear();
+        }
+        marks.former.take_if(|former| !roster.members.contains(former) || roster.members.contains(&me));
+        if roster.members.len() > 1 || roster.primary != me {
+            marks.floor = None;
+            self.premise.take_if(|premise| *premise == Premise::NewGroup);
+        } else if leads && before.is_some_and(|before| before.members.len() > 1) && self.stored.proof.is_aof() {
+            marks.floor = Some(at.end);
+        }
+    }
+
+    /// The AOF satisfies the proof up to `level`. The file that is about to be saved must demand no more of it.
+    pub fn limit_floor(&mut self, level: u64) {
+        self.stored.marks.floor = self.stored.marks.floor.map(|floor| floor.min(level));
     }
 }

@@ -43,7 +43,7 @@ pub(super) struct Link {
     /// The copy ID that this replica has given up at the request of this reign.
     pub resigned: Option<(Reign, CopyId)>,
     /// A command has named the primary since the last handshake that succeeded.
-    is_ordered: bool,
+    pub is_ordered: bool,
     /// The last handshake was refused.
     pub has_refused: bool,
 }
@@ -111,6 +111,7 @@ impl Member {
             if role == Some(Role::Leader) && theirs.primary == self.stored.copy {
                 // This server was started from a copy of the primary's directory.
                 self.discard_copy(at.now);
+                self.stored.marks.former = None;
             }
         }
         let upstream = match (self.roster(), theirs) {

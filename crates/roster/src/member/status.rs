@@ -22,6 +22,8 @@ pub enum Reason {
     OtherGroup,
     HandedOver,
     NoLeader,
+    AwaitingMembers,
+    Behind,
 }
 
 impl Reason {
@@ -37,6 +39,8 @@ impl Reason {
             Reason::OtherGroup => "other-group",
             Reason::HandedOver => "handed-over",
             Reason::NoLeader => "no-leader",
+            Reason::AwaitingMembers => "awaiting-members",
+            Reason::Behind => "behind",
         }
     }
 
@@ -51,6 +55,13 @@ impl Reason {
             Reason::TooFewCopies => "fewer copies are in sync than durability-min-copies requires",
             Reason::NotMember => {
                 "this copy may lack committed writes. If no complete copy is left, use DURABILITY FORCE on the best one"
+            }
+            Reason::AwaitingMembers => {
+                "this server has restarted, and an in-sync copy that has not connected may have newer data. Start that \
+                 server, or use DURABILITY FORCE if its data are gone"
+            }
+            Reason::Behind => {
+                "a replica has data that this server lacks. Promote that replica, with DURABILITY FORCE if it refuses"
             }
             Reason::Replaced => "another copy has been made the primary",
             Reason::HandedOver => {
@@ -157,7 +168,9 @@ impl Member {
                 None if self.foreign.is_some() => Reason::OtherGroup,
                 None => Reason::TooFewWitnesses,
             }),
-            (State::Candidate(_) | State::Won { .. }, _) => Standing::TakingOver,
+            (State::Comparing(_), _) if is_stalled => Standing::Stalled(Reason::AwaitingMembers),
+            (State::Candidate(_) | State::Won { .. } | State::Comparing(_), _) => Standing::TakingOver,
+            (State::Idle, _) if self.is_primary && self.is_behind() => Standing::Outside(Reason::Behind),
             (State::Idle, Some(_)) if self.is_primary && !self.is_member() => Standing::Outside(Reason::NotMember),
             (State::Idle, Some(roster)) if self.is_primary && roster.primary == self.stored.copy => {
                 Standing::TakingOver

@@ -7,10 +7,10 @@
 //! | at the end | each primary leads, all its replicas are members under copy IDs of their own, and its lists complete the history |
 //!
 //! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
-//! must still have every write, and the operator runs `DURABILITY FORCE` on it.
+//! must still have every write, and the operator runs `DURABILITY FORCE` on it. So it does when restarted members wait for one whose
+//! disk is gone.
 //!
-//! A run also stops at its first violation if a server has failed while the group depended on it: it was the only running member that
-//! could expose a rolled-back disk, or a majority of the witnesses had just been replaced.
+//! A run also stops at its first violation if a server has failed just after a majority of the witnesses was replaced.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,12 +134,35 @@ impl World<'_> {
         let Some(watch) = self.durable.as_ref().filter(|_| !self.is_healthy()) else { return };
         let is_unprotected = watch.rosters_in_use().any(|roster| {
             let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
-            let is_listed = |pid: &Pid| watch.copies.get(pid).is_some_and(|(_, copy, _)| roster.members.contains(copy));
-            let is_unchecked = watch.outdated.iter().any(is_listed)
-                && self.members(roster.group).iter().all(|pid| watch.outdated.contains(pid));
-            is_unchecked || retired > 0 && 2 * retired >= roster.witnesses.len()
+            retired > 0 && 2 * retired >= roster.witnesses.len()
         });
         self.durable.iter_mut().for_each(|watch| watch.is_unprotected |= is_unprotected);
+    }
+
+    /// A server's disk is about to be replaced. Notes whether it is the only member.
+    pub(super) fn note_destruction(&mut self, pid: Pid) {
+        let Some(watch) = &mut self.durable else { return };
+        let Some((_, copy, group)) = watch.copies.get(&pid) else { return };
+        if watch.rosters.get(group).is_some_and(|roster| roster.members.iter().eq([copy])) {
+            watch.doomed.insert(*group);
+        }
+    }
+
+    /// Whether each running member of a group has restarted, and needs a comparison with a copy that no server has any more.
+    fn awaits_lost_copy(&self, group: GroupId) -> bool {
+        let state_of = |pid: Pid| {
+            let server = self.processes[pid.index()].server()?.server;
+            server.durability.with(|it, _| (it.member.is_unverified(), it.member.stored().clone()))
+        };
+        let exists = |copy: &CopyId| {
+            let mut all = (0..self.servers).map(|n| state_of(Pid(n as u16)));
+            all.any(|state| state.is_none_or(|(_, it)| it.copy == *copy || it.marks.former == Some(*copy)))
+        };
+        self.members(group).into_iter().all(|pid| {
+            state_of(pid).is_some_and(|(is_unverified, it)| {
+                is_unverified && !it.roster.iter().flat_map(|it| &it.members).chain(&it.marks.dropping).all(exists)
+            })
+        })
     }
 
     /// Why a roster could not survive the failure of a witness that is running.
@@ -176,13 +199,13 @@ impl World<'_> {
         keys.find(is_short).map(|(_, key)| key)
     }
 
-    /// Helps groups that have no member left. Returns true if one of them cannot be helped.
+    /// Helps groups that have no member left that can lead. Returns true if one of them cannot be helped.
     pub(super) fn has_stopped(&mut self) -> Result<bool, String> {
         let Some(watch) = &self.durable else { return Ok(false) };
         let groups: BTreeSet<GroupId> = watch.copies.values().map(|(.., group)| *group).collect();
         let (copies, doomed) = (watch.copies.clone(), watch.doomed.clone());
-        for group in groups.into_iter().filter(|group| self.members(*group).is_empty()).collect::<Vec<_>>() {
-            if doomed.contains(&group) {
+        for group in groups.into_iter().filter(|group| self.awaits_lost_copy(*group)).collect::<Vec<_>>() {
+            if doomed.contains(&group) && self.members(group).is_empty() {
                 return Ok(true);
             }
             let mut servers = copies.iter().filter(|(_, (.., of))| *of == group).map(|(pid, _)| *pid);

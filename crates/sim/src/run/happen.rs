@@ -99,8 +99,10 @@ impl World<'_> {
             Name::Full => self.processes[who.index()].disk.fill(begins),
             Name::Lie => self.processes[who.index()].disk.lie(begins),
             Name::SlowDisk => self.processes[who.index()].disk.set_delay(if begins { fault.amount as u64 } else { 0 }),
-            Name::RollBack | Name::Clone if begins => self.take_image(number, who),
-            Name::RollBack | Name::Clone => self.start_from_image(number, fault.name == Name::Clone),
+            Name::RollBack | Name::RollBackAlone | Name::RollBackLast | Name::Clone if begins => {
+                self.take_image(number, who)
+            }
+            Name::RollBack | Name::RollBackAlone | Name::RollBackLast | Name::Clone => self.start_from_image(number),
             Name::ReplaceReplica if begins => self.replace_replica(fault.side),
             Name::ReplaceSentinel if begins => self.replace_sentinel(fault.side),
             Name::ReplaceReplica | Name::ReplaceSentinel => {}

@@ -9,10 +9,11 @@ use ::cluster::{NodeId, ShardId};
 use super::World;
 use super::cluster::view_of;
 use crate::disk::Image;
+use crate::fault::Name;
 use crate::process::host::CONFIG;
 use crate::process::sentinel::GROUP;
 use crate::process::server::{PORT, address};
-use crate::world::Pid;
+use crate::world::{Event, Pid};
 
 /// The files that a server keeps when it gets the data of another.
 const OWN_FILES: &[&str] = &[CONFIG, "nodes.conf", "nodes.conf.previous", "nodes.conf.witness"];
@@ -22,6 +23,8 @@ const OWN_FILES: &[&str] = &[CONFIG, "nodes.conf", "nodes.conf.previous", "nodes
 pub(super) struct Maintenance {
     /// By the number of the fault: the server, the generation of its machine, and its disk when the fault began.
     images: BTreeMap<usize, (Pid, usize, Image)>,
+    /// The rollbacks whose other servers are shutting down.
+    delayed: BTreeMap<usize, (Pid, Image)>,
     /// The machines that were replaced, with their former Sentinel or node IDs.
     retired: Vec<(Pid, String)>,
     /// New cluster nodes, and the shards that they have yet to join.
@@ -52,7 +55,9 @@ impl World<'_> {
                 .server()
                 .is_some_and(|it| (it.leads() || it.is_in_sync()) && !it.server.life.shutdown.is_under_way())
         };
-        (0..self.servers).all(|n| self.processes[n].is_up() && is_linked(n)) && self.roster_disagreement().is_none()
+        self.maintenance.delayed.is_empty()
+            && (0..self.servers).all(|n| self.processes[n].is_up() && is_linked(n))
+            && self.roster_disagreement().is_none()
     }
 
     fn primary_of(&self, pid: Pid) -> Pid {
@@ -72,17 +77,40 @@ impl World<'_> {
         self.maintenance.images.insert(number, image);
     }
 
-    /// Restarts a server from that image: the same server, or with `is_clone` another replica of its group.
-    pub(super) fn start_from_image(&mut self, number: usize, is_clone: bool) {
+    /// Restarts a server from that image: the same server, or for a clone another replica of its group.
+    pub(super) fn start_from_image(&mut self, number: usize) {
+        if let Some((pid, image)) = self.maintenance.delayed.remove(&number) {
+            self.note_destruction(pid);
+            return self.restore_disk(pid, image, &[]);
+        }
+        let (name, draw) = (self.faults[number].name, self.faults[number].side);
+        let is_clone = name == Name::Clone;
         let Some((source, generation, image)) = self.maintenance.images.remove(&number) else { return };
         let is_sibling = |pid: Pid| pid != source && self.primary_of(pid) == self.primary_of(source);
-        let target = if is_clone { self.some_replica(self.faults[number].side, is_sibling) } else { Some(source) };
+        let target = if is_clone { self.some_replica(draw, is_sibling) } else { Some(source) };
         let is_possible = self.is_healthy() && generation == self.maintenance.generation(source);
         let Some(pid) = target.filter(|_| is_possible) else { return };
+        let siblings: Vec<Pid> = (0..self.servers).map(|n| Pid(n as u16)).filter(|pid| is_sibling(*pid)).collect();
         self.u.trace.say(self.u.now, || format!("server {} gets an earlier disk of server {}", pid.0, source.0));
+        let delay = 1_000 + draw % 300_000;
+        if name == Name::RollBackLast && self.u.now + delay < self.scenario.run_ms * 1000 {
+            siblings.into_iter().for_each(|pid| self.order(pid, &["SHUTDOWN", "SAVE"]));
+            self.maintenance.delayed.insert(number, (pid, image));
+            self.active[number] = Some(pid);
+            return self.u.later(delay, Event::Fault { number, begins: false });
+        }
+        for pid in siblings.into_iter().filter(|_| name == Name::RollBackAlone) {
+            self.processes[pid.index()].stop(true, &mut self.u);
+            let outage = self.u.random.between(1_000, 6_000_000);
+            self.u.later(outage, Event::Start { pid });
+        }
+        self.restore_disk(pid, image, if is_clone { OWN_FILES } else { &[] });
+    }
+
+    fn restore_disk(&mut self, pid: Pid, image: Image, kept: &[&str]) {
         let process = &mut self.processes[pid.index()];
         process.stop(true, &mut self.u);
-        process.disk.restore(image, if is_clone { OWN_FILES } else { &[] });
+        process.disk.restore(image, kept);
         self.durable.iter_mut().for_each(|watch| _ = watch.outdated.insert(pid));
         self.revive(pid);
     }

@@ -7,6 +7,7 @@ mod newer;
 mod peers;
 mod redis_8_8;
 mod replicated;
+mod rollback;
 mod sites;
 mod sites_cluster;
 mod slow_link;

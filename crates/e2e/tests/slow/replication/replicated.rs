@@ -12,7 +12,7 @@ use crate::support::sentinel::{QUICK, field, primary_of, sentinel_conf, server};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A primary, its replica and three Sentinels. The mode is turned on while they run.
-fn group() -> (Server, Server, Vec<Server>) {
+pub fn group() -> (Server, Server, Vec<Server>) {
     let ours = Program::ours();
     let primary = server(&ours, None);
     let replica = server(&ours, Some(primary.port()));
@@ -191,4 +191,52 @@ fn a_cluster_keeps_its_writes_through_resharding_and_failovers() {
     cluster.nodes[1].kill();
     cluster.nodes[unplanned].wait_for_info("durability_state", "leading");
     keys.iter().for_each(|key| client.expect(key, "value", PATIENCE));
+}
+
+#[test]
+fn switching_the_mode_off_succeeds_only_when_the_witnesses_have_recorded_it() {
+    let (primary, _replica, sentinels) = group();
+    sentinels.iter().for_each(|sentinel| sentinel.signal("STOP"));
+    assert!(primary.run("CONFIG SET durability async").to_string().contains("NOREPLICAS"));
+    sentinels.iter().for_each(|sentinel| sentinel.signal("CONT"));
+    wait::until("the switch", || !primary.run("CONFIG SET durability async").is_error());
+    assert_eq!(primary.info("durability_state"), "off");
+}
+
+#[test]
+fn sentinels_fail_over_after_the_mode_is_switched_off() {
+    for on_replica_too in [false, true] {
+        let (mut primary, replica, sentinels) = group();
+        wait_until_known(&sentinels, 1);
+        primary.connect().expect("SET key value", "OK");
+        primary.connect().expect("CONFIG SET durability async", "OK");
+        replica.wait_for_info("durability_member", "0");
+        primary.kill();
+        if on_replica_too {
+            replica.connect().expect("CONFIG SET durability async", "OK");
+        }
+        wait::until("the failover", || primary_of(&sentinels[0]) == replica.port());
+        wait::until("a read", || replica.run("GET key").to_string().contains("value"));
+    }
+}
+
+/// Waits until the Sentinels know each other and the replicas.
+pub fn wait_until_known(sentinels: &[Server], replicas: usize) {
+    let knows_all =
+        |it: &Server| field(it, "num-other-sentinels") == "2" && field(it, "num-slaves") == replicas.to_string();
+    wait::until("the Sentinels to know the group", || sentinels.iter().all(knows_all));
+}
+
+#[test]
+fn a_cluster_continues_without_all_its_replicas() {
+    let nodes = (0..9).map(|_| cluster::node(&Program::ours(), None, Duration::from_secs(5))).collect();
+    let mut cluster = Cluster::create(nodes, 2);
+    cluster.nodes.iter().rev().for_each(|node| node.connect().expect("CONFIG SET durability replicated", "OK"));
+    cluster.nodes.iter().for_each(|node| node.wait_for_info("durability_copies", "3"));
+    let (primaries, replicas) = cluster.nodes.split_at_mut(3);
+    let ids: Vec<String> = primaries.iter().map(|node| node.run("CLUSTER MYID").text()).collect();
+    let seats_all = |node: &Server| ids.iter().all(|id| node.run("DURABILITY STATUS").to_string().contains(id));
+    wait::until("seats for the primaries", || primaries.iter().all(seats_all));
+    replicas.iter_mut().for_each(Server::kill);
+    primaries.iter().for_each(|node| node.wait_for_info("durability_copies", "1"));
 }
