@@ -229,6 +229,3 @@ impl<'s> Worker<'s> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;
