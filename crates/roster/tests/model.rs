@@ -58,8 +58,6 @@ pub struct Model {
     pub sides: Vec<u64>,
     /// Writes whose reply has left.
     pub acknowledged: Vec<u64>,
-    /// A server has lost its disk.
-    pub has_wiped: bool,
     numbers: u64,
     decided: BTreeMap<(u64, u64), Roster>,
 }
@@ -91,7 +89,6 @@ impl Model {
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
-            has_wiped: false,
             numbers: 0,
             decided: BTreeMap::new(),
         };
@@ -374,10 +371,17 @@ impl Model {
         self.decided.clear();
     }
 
+    /// Whether a server's roster names a copy for which no server answers any more.
+    pub fn lists_lost_copy(&self, n: usize) -> bool {
+        let own = self.servers[n].member.stored();
+        let files = || self.servers.iter().map(|server| server.member.stored());
+        let mut listed = own.roster.iter().flat_map(|roster| &roster.members).chain(&own.marks.dropping);
+        listed.any(|copy| files().all(|it| it.copy != *copy && it.marks.former != Some(*copy)))
+    }
+
     pub fn wipe(&mut self, n: usize) {
         self.crash(n);
         (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
-        self.has_wiped = true;
     }
 
     pub fn image(&self, n: usize) -> Image {

@@ -38,6 +38,9 @@ fn a_primary_is_rolled_back_after_its_replica_has_shut_down() {
 #[test]
 fn a_primary_that_fails_during_a_drop_continues_when_it_has_seen_that_replica() -> Verdict {
     let mut model = settled(2, 3, 1)?;
+    // The replica will lose its copy ID, and learn of its drop before it is compared.
+    model.servers[1].has_aof = false;
+    model.run(100)?;
     model.shut_down(1)?;
     let image = model.image(0);
     model.run(TIMEOUT)?;

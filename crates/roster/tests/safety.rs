@@ -67,7 +67,7 @@ fn recovers(model: &mut Model) -> Verdict {
         // Its attempt has completed a version that an earlier proposer had left unfinished.
         return recovers(model);
     }
-    if model.standing(primary) == Standing::Stalled(Reason::AwaitingMembers) && model.has_wiped {
+    if model.standing(primary) == Standing::Stalled(Reason::AwaitingMembers) && model.lists_lost_copy(primary) {
         // A wiped member cannot be told from one that is down.
         model.call(primary, |member, at| member.force(at, 0))?;
         model.run(6 * TIMEOUT)?;

@@ -157,7 +157,7 @@ pub(crate) fn check_switch_off(server: &Server, in_exec: bool) -> Result<Option<
                 Err(error::replication::cannot_commit(Reason::NoMajority.text()))
             }
             true if roster.witnesses.is_empty() => Ok(None),
-            true => Err(error::replication::DURABILITY_OFF_IN_EXEC),
+            true => Err(error::multi::not_in_multi("config|set durability async")),
             // A new leader first waits for the lease of its predecessor.
             false => Ok(Some(i64::from(roster.timeout_ms) + SWITCH_OFF_MS)),
         },

@@ -178,7 +178,7 @@ impl Member {
         if self.unverified.is_none() || roster.primary != me {
             marks.dropping.clear();
         }
-        marks.former.take_if(|former| !roster.members.contains(former) || roster.members.contains(&me));
+        marks.former.take_if(|_| roster.members.contains(&me));
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;
             self.premise.take_if(|premise| *premise == Premise::NewGroup);
