@@ -14,7 +14,7 @@
 //! | The roster | `roster.rs` |
 //! | Rule 1: deciding a version | `witness.rs`, `proposer.rs`, `peers.rs`, `placement.rs` |
 //! | Rules 2 to 4 and 8: committing, dropping, adding, the read lease | `leader.rs` |
-//! | Rules 5 and 6: taking over, following | `member.rs`, `member/follow.rs`, `greeting.rs` |
+//! | Rules 5 and 6: taking over, following | `member.rs`, `member/advance.rs`, `member/follow.rs`, `greeting.rs` |
 //! | Rule 7: restarts | `stored.rs` |
 //! | Rules 9, 10 and 13 to 17: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |

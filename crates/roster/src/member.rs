@@ -20,6 +20,7 @@
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
 //! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream.
 
+mod advance;
 mod compare;
 pub(crate) mod follow;
 mod reseat;
@@ -42,8 +43,6 @@ use status::Reason;
 
 /// After so many timeouts a replica gives up a takeover. Whoever asked for it has moved on by then.
 const CANDIDACY_TIMEOUTS: u64 = 10;
-/// After so many timeouts a deposed primary that is still a member takes over again: its successor would have dropped it.
-const RETURN_TIMEOUTS: u64 = 5;
 
 /// The time and the end of the stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -691,132 +690,6 @@ impl Member {
         };
         let level = if has_shrunk || !roster.is_active { LogLevel::Warning } else { LogLevel::Notice };
         self.log.push((level, format!("Durability: roster version {version}: {text}")));
-    }
-
-    /// Proposes the next version. Without witnesses, the roster's primary decides it by writing its own file.
-    fn propose(&mut self, at: Moment, next: Roster) {
-        match self.roster() {
-            Some(roster) if roster.witnesses.is_empty() && roster.primary == self.stored.copy => self.learn(at, &next),
-            _ => self.proposer = Some(Proposer::new(self.stored.roster.clone(), Some(next), &mut self.random)),
-        }
-    }
-
-    /// Makes the transitions that are due. It runs for every acknowledgement, so a leader's path is short.
-    fn advance(&mut self, at: Moment) {
-        if self.has_won() && self.is_primary && self.roster().is_none() {
-            self.enter(at.now, State::Idle);
-        }
-        if matches!(self.state, State::Idle) {
-            self.advance_idle(at.now);
-        }
-        if let State::Candidate(candidacy) = self.state
-            && self.proposer.is_none()
-            && let Some(next) = self.candidate_roster(at.now, candidacy)
-        {
-            if is_weak(Rule::TakeOver) && self.roster().is_some() {
-                self.learn(at, &Roster { witnesses: [].into(), ..next });
-            } else {
-                self.propose(at, next);
-            }
-        }
-        if !self.leads() {
-            self.begin_reign(at);
-        }
-        if let (State::Leading(leader), Some(terms)) = (&self.state, self.terms())
-            && terms.proposal.is_none()
-            && let Some(members) = leader.wanted_members(at.now, terms)
-        {
-            let next = Roster { members, ..terms.roster.next() };
-            self.stored.marks.dropping = &terms.roster.members - &next.members;
-            self.is_unsaved |= !self.stored.marks.dropping.is_empty();
-            self.propose(at, next);
-        }
-        if let (State::Leading(leader), Some(terms)) =
-            (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
-        {
-            leader.commit(at, terms);
-        }
-        if let Some(proposer) = &mut self.proposer {
-            self.peers.ask_for_votes(at.now, proposer);
-        }
-    }
-
-    /// Takes a winner whose role has changed through the comparison to the lead.
-    fn begin_reign(&mut self, at: Moment) {
-        if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
-            let awaited = self.other_copies().filter(|_| self.is_unverified() && !is_weak(Rule::Compare)).collect();
-            self.enter(at.now, State::Comparing(Comparison { reign, is_forced, failed, awaited }));
-            self.is_deposed = false;
-        }
-        let State::Comparing(it) = &self.state else { return };
-        if it.awaited.is_empty() || is_weak(Rule::Await) && at.now > self.state_since + 3 * self.timeout() {
-            let has_predecessor = !it.is_forced && self.roster().is_some_and(|roster| roster.version > 1);
-            let leader = Leader::new(it.reign, at, has_predecessor.then_some(self.leases), it.failed);
-            self.enter(at.now, State::Leading(Box::new(leader)));
-            (self.unverified, self.wants_announcement) = (None, true);
-            let marks = Marks { floor: self.stored.marks.floor, ..Marks::default() };
-            self.is_unsaved |= std::mem::replace(&mut self.stored.marks, marks) != self.stored.marks;
-        }
-    }
-
-    fn advance_idle(&mut self, now: u64) {
-        let has_waited = |since: u64, timeouts: u64| now.saturating_sub(since) >= timeouts * self.timeout();
-        let stands = match self.roster() {
-            None => self.settings.is_replicated && !self.is_deposed,
-            Some(roster) if roster.primary == self.stored.copy => !self.is_behind(),
-            Some(roster) => {
-                // Without a replica to compare with, it would only depose a successor that is waiting for it.
-                let can_lead = !self.is_unverified() || self.greeted_at.is_some_and(|at| !has_waited(at, 1));
-                self.is_member()
-                    && can_lead
-                    && !roster.witnesses.is_empty()
-                    && has_waited(self.state_since, RETURN_TIMEOUTS)
-            }
-        };
-        if self.is_primary && stands {
-            self.stand(now, false);
-        } else if self.proposer.is_none() && self.unfinished_since.is_some_and(|since| has_waited(since, 1)) {
-            // The primary may have died after it had added this copy, and before it told anybody.
-            self.proposer = Some(Proposer::new(self.stored.roster.clone(), None, &mut self.random));
-        }
-    }
-
-    /// The version that makes this candidate the primary; `None` while there are too few witnesses for a first one.
-    fn candidate_roster(&mut self, now: u64, candidacy: Candidacy) -> Option<Roster> {
-        let (me, reign) = (self.stored.copy, candidacy.reign);
-        if let Some(roster) = self.roster() {
-            // The old primary stays until this one leads. Another proposer may complete this version after this copy is gone.
-            return Some(Roster { reign, primary: me, ..roster.next() });
-        }
-        if !self.settings.may_found {
-            return None;
-        }
-        let group = self.shard.unwrap_or(GroupId(self.random.draw()));
-        let mut first = self.first_roster(group, reign);
-        if let Some(last) = &self.stored.roster {
-            (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);
-        }
-        first.witnesses = self.peers.choose(now, &first, now);
-        (!first.witnesses.is_empty()).then_some(first)
-    }
-
-    /// Brings the witnesses, the timeout and the mode of the roster up to date, and keeps in touch with the peers.
-    fn review(&mut self, at: Moment) {
-        if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer)
-            && self.has_witness_majority(at.now)
-        {
-            let mut next = Roster { witnesses: self.peers.choose(at.now, roster, leader.since), ..roster.clone() };
-            if leader.is_established() {
-                (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, !self.wants_off);
-            }
-            if next != *roster {
-                self.propose(at, next.next());
-                self.advance(at);
-            }
-        }
-        let has_closed = self.stored.roster.as_ref().is_some_and(|it| !it.is_active && it.primary == self.stored.copy);
-        let responsible = self.is_primary && (has_closed || !matches!(self.state, State::Idle));
-        self.peers.probe(at.now, self.stored.roster.as_ref(), responsible, self.settings.is_replicated);
     }
 }
 

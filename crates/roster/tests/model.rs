@@ -152,7 +152,12 @@ impl Model {
         if server.member.has_won() {
             (server.follows, server.is_linked) = (None, false);
             server.member.role_changed(at, true);
+            // A real server always does this. Only the comparison needs it.
+            if server.member.is_unverified() {
+                self.disconnect_replicas(n);
+            }
         }
+        let server = &mut self.servers[n];
         server.member.stores(at, &if server.has_aof { Proof::Synced } else { Proof::None }, at.end);
         if let Some(stored) = server.member.unsaved() {
             server.file = Some(stored.to_file());

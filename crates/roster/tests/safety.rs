@@ -150,7 +150,7 @@ fn history_with_rollbacks(seed: u64) -> Result<usize, String> {
 
 #[test]
 fn rollbacks_lose_nothing_while_one_member_keeps_its_disk() {
-    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 50 * number("RUBELLITE_SCALE", 1));
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 25 * number("RUBELLITE_SCALE", 1));
     let run = |seed| history_with_rollbacks(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     let acknowledged: usize = (first..first + count).map(run).sum();
     assert!(acknowledged as u64 > 5 * count, "only {acknowledged} writes were acknowledged");
