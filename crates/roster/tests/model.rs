@@ -58,8 +58,6 @@ pub struct Model {
     pub sides: Vec<u64>,
     /// Writes whose reply has left.
     pub acknowledged: Vec<u64>,
-    /// A server has lost its disk.
-    pub has_wiped: bool,
     numbers: u64,
     decided: BTreeMap<(u64, u64), Roster>,
 }
@@ -91,7 +89,6 @@ impl Model {
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
-            has_wiped: false,
             numbers: 0,
             decided: BTreeMap::new(),
         };
@@ -155,7 +152,12 @@ impl Model {
         if server.member.has_won() {
             (server.follows, server.is_linked) = (None, false);
             server.member.role_changed(at, true);
+            // A real server always does this. Only the comparison needs it.
+            if server.member.is_unverified() {
+                self.disconnect_replicas(n);
+            }
         }
+        let server = &mut self.servers[n];
         server.member.stores(at, &if server.has_aof { Proof::Synced } else { Proof::None }, at.end);
         if let Some(stored) = server.member.unsaved() {
             server.file = Some(stored.to_file());
@@ -374,10 +376,17 @@ impl Model {
         self.decided.clear();
     }
 
+    /// Whether a server's roster names a copy for which no server answers any more.
+    pub fn lists_lost_copy(&self, n: usize) -> bool {
+        let own = self.servers[n].member.stored();
+        let files = || self.servers.iter().map(|server| server.member.stored());
+        let mut listed = own.roster.iter().flat_map(|roster| &roster.members).chain(&own.marks.dropping);
+        listed.any(|copy| files().all(|it| it.copy != *copy && it.marks.former != Some(*copy)))
+    }
+
     pub fn wipe(&mut self, n: usize) {
         self.crash(n);
         (self.servers[n].stream, self.servers[n].file) = (Vec::new(), None);
-        self.has_wiped = true;
     }
 
     pub fn image(&self, n: usize) -> Image {

@@ -44,7 +44,7 @@ pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) ->
             if server.durability.with(|state, at| state.is_switched_off(at.now)) == Some(true) {
                 client.out.ok();
             } else if timed_out {
-                let error = error::replication::DURABILITY_STILL_ON;
+                let error = error::replication::cannot_commit(roster::Reason::NoMajority.text());
                 executor.note_error(error.code());
                 client.out.error(&error);
             } else {
