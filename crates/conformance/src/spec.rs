@@ -99,7 +99,7 @@ impl fmt::Display for Malformed {
 /// Every page beside the data commands, the control commands and those of a Sentinel.
 pub fn all_pages() -> Vec<Spec> {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let control = ["node/src/commands", "sentinel/src/commands"];
+    let control = ["service/src/commands", "sentinel/src/commands"];
     data_pages().into_iter().chain(control.iter().flat_map(|folder| collect(&crates.join(folder)))).collect()
 }
 

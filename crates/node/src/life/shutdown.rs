@@ -1,4 +1,4 @@
-//! The state of a shutdown in progress. `crate::shutdown` takes its steps.
+//! The state of a shutdown in progress. `service::shutdown` takes its steps.
 
 use std::time::Duration;
 
