@@ -24,6 +24,7 @@ mod fleet;
 mod hand_over;
 mod look;
 mod run;
+mod views;
 mod words;
 
 use std::ffi::OsString;

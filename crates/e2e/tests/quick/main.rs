@@ -56,4 +56,5 @@ mod topology;
 mod tutorial;
 mod types;
 mod vectors;
+mod verdict;
 mod waiting;
