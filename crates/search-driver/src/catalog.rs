@@ -17,7 +17,7 @@ pub type Stamp = Vec<u8>;
 
 #[derive(Clone, Default, PartialEq)]
 pub struct Catalog {
-    /// Grows with each change in a cluster; 0 elsewhere.
+    /// Grows with each change in a cluster.
     pub epoch: u64,
     pub indexes: BTreeMap<Vec<u8>, Arc<Definition>>,
     /// The name of each alias's index.

@@ -173,9 +173,12 @@ impl CatalogOwner for Search {
     }
 
     fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog) {
-        let epoch = if space.map().is_by_slot() { stored.epoch } else { 0 };
         self.install(space, Catalog::default(), false);
-        self.install(space, Catalog::load(epoch, stored.record.as_ref()).expect("the loader has checked it"), true);
+        self.install(
+            space,
+            Catalog::load(stored.epoch, stored.record.as_ref()).expect("the loader has checked it"),
+            true,
+        );
         let _exclusive = self.installed.write();
         self.has_loaded.store(true, Relaxed);
     }

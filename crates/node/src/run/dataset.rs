@@ -31,7 +31,7 @@ impl Executor<'_> {
     }
 
     /// Replaces the definitions of indexes. The executor holds the global lock.
-    pub(crate) fn restore_catalog(&mut self, catalog: &StoredCatalog) {
+    pub fn restore_catalog(&mut self, catalog: &StoredCatalog) {
         if let Some(owner) = &self.server.features.catalog {
             owner.restore(&mut self.lease.space(DbIndex(0)), catalog);
         }

@@ -109,7 +109,7 @@ async fn offer(
     peers::ask(&caller.task, peers::request(control, view.node(node), &words, 0)).await
 }
 
-async fn accept(caller: &Caller, mut catalog: Catalog, base: Option<Stamp>) -> Stamp {
+async fn accept(caller: &Caller, catalog: Catalog, base: Option<Stamp>) -> Stamp {
     let (stamp, obeys) = (catalog.stamp(), caller.obeys);
     if caller.installed.stamp == stamp {
         return stamp;
@@ -122,9 +122,6 @@ async fn accept(caller: &Caller, mut catalog: Catalog, base: Option<Stamp>) -> S
         }
         call.executor.log(DbIndex(0), &[b"FT._SYNC", &catalog.encode()], false);
         call.executor.scratch.count_dirty(1);
-        if control.cluster.is_none() {
-            catalog.epoch = 0;
-        }
         search(call).install(&mut call.executor.lease.space(DbIndex(0)), catalog, true);
         stamp
     });

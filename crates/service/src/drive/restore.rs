@@ -62,6 +62,7 @@ impl<'s> Restore<'s> {
         if let Some(site) = &self.executor.server.features.shadows {
             site.restore(summary.site_state.as_deref());
         }
+        self.executor.restore_catalog(&summary.catalog);
         inherit_origin(&mut self.executor, summary.writer);
         Ok(())
     }

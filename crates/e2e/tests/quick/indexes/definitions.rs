@@ -75,6 +75,15 @@ fn in_an_archive() {
     define(&server);
     flush(&server);
     assert_defined(&archive.restore(&[])[0]);
+
+    // The first base of this archive has them.
+    let (archive, mut server) = (Archive::in_directory(), start(&[]).unwrap());
+    define(&server);
+    ok(&server, "SAVE");
+    server.add_arguments(&["--archive-url", &archive.url]);
+    server.kill_and_restart();
+    flush(&server);
+    assert_defined(&archive.restore(&[])[0]);
 }
 
 #[test]
