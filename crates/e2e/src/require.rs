@@ -31,6 +31,15 @@ pub fn python() -> &'static str {
     ["/usr/bin/python3", "python3"].into_iter().find(has_client).unwrap_or_else(|| missing("python3 with redis-py"))
 }
 
+/// The Python of a virtual environment in `$RUBELLITE_VENVS`.
+pub fn virtual_environment(name: &str) -> Command {
+    let python = std::env::var_os("RUBELLITE_VENVS").map(|all| PathBuf::from(all).join(name).join("bin/python"));
+    let python = python.filter(|python| python.exists());
+    let mut command = Command::new(python.unwrap_or_else(|| missing(&format!("$RUBELLITE_VENVS/{name}"))));
+    command.env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
 /// Node, with ioredis on `NODE_PATH`.
 pub fn ioredis() -> Command {
     if !succeeds(tool("node").args(["-e", "require('ioredis')"])) {

@@ -70,7 +70,10 @@ fn answer(
     let polls = Cell::new(0);
     let context = Context { now_ms: 0, visible: None, should_stop: &|| polls.replace(polls.get() + 1) > 100 };
     let mut matches = request.run(index, &context, false)?;
-    (0..matches.wanted()).for_each(|at| matches.load(at, Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])])));
+    for at in 0..matches.wanted() {
+        let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
+        matches.fill(at, source.map(|source| request.load(source, 0)));
+    }
     let own = matches.finish(&context)?;
     let mut answer = request.merge(other(&own).into_iter().chain([own]).collect(), &context)?;
     answer.write(1, &mut Reply::new(Proto::Resp2));

@@ -10,16 +10,20 @@ use crate::error;
 use crate::index::Index;
 use crate::matching::{self, Found, Hit, View};
 use crate::part::Part;
-use crate::pipeline::Table;
+use crate::pipeline::{Step, Table};
 use crate::request::{Origin, Request};
 use crate::selection::select;
 use crate::source::Source;
 
+/// A `GROUPBY` that needs no documents is reduced in batches of this size, so that it never holds a row for every match.
+const BATCH_CELLS: usize = 1 << 14;
+
 pub struct Matches {
     request: Request,
-    now_ms: i64,
     part: Part,
     wanted: Vec<Wanted>,
+    /// The partial groups of the batches.
+    reduced: Vec<Row>,
     /// An error once the documents have exceeded the memory limit, or one could not be read.
     bytes_left: Result<usize, Error>,
 }
@@ -43,26 +47,35 @@ impl Request {
         let meter = Meter::new(context.should_stop, plan.settings.max_bytes);
         let found = matching::find(view, &plan.query, plan.scorer, plan.settings.max_expansions, &meter.budget)?;
         let (hits, skipped) = select(plan, view, &found, is_whole, &meter.budget)?;
-        let (mut rows, mut wanted) = (Vec::with_capacity(hits.len()), Vec::new());
-        for hit in hits {
-            let row: Row =
-                plan.inputs().iter().map(|column| indexed_value(&column.origin, hit, view, &found)).collect();
-            meter.allocate(size_of::<Row>() + row_bytes(&row))?;
-            if row.iter().any(is_pending) {
-                let entry = view.contents.entry(hit.doc);
-                wanted.push(Wanted { row: rows.len(), key: entry.key.clone(), stamp: entry.stamp, is_filled: false });
+        let steps = plan.split_steps().0;
+        let ends_in_group = matches!(steps.last(), Some(Step::Group(_)));
+        let (mut rows, mut wanted, mut reduced) = (Vec::new(), Vec::new(), Vec::new());
+        for batch in hits.chunks(BATCH_CELLS / plan.inputs().len().max(1)) {
+            let mut complete = Table::default();
+            for &hit in batch {
+                let row: Row = plan.inputs().iter().map(|it| indexed_value(&it.origin, hit, view, &found)).collect();
+                if row.iter().any(is_pending) {
+                    let entry = view.contents.entry(hit.doc);
+                    wanted.push(Wanted {
+                        row: rows.len(),
+                        key: entry.key.clone(),
+                        stamp: entry.stamp,
+                        is_filled: false,
+                    });
+                } else if ends_in_group {
+                    complete.rows.push(row);
+                    continue;
+                }
+                meter.allocate(size_of::<Row>() + row_bytes(&row))?;
+                rows.push(row);
             }
-            rows.push(row);
+            meter.budget.spend(complete.rows.len() * plan.inputs().len())?;
+            steps.iter().try_for_each(|step| step.start(&mut complete, &meter))?;
+            reduced.append(&mut complete.rows);
         }
         let table = Table { rows, total: found.hits.len(), skipped };
         let part = Part { table, hit_expansion_limit: found.hit_expansion_limit };
-        Ok(Matches {
-            request: self.clone(),
-            now_ms: context.now_ms,
-            part,
-            wanted,
-            bytes_left: Ok(plan.settings.max_bytes),
-        })
+        Ok(Matches { request: self.clone(), part, wanted, reduced, bytes_left: Ok(plan.settings.max_bytes) })
     }
 
     pub fn load(&self, source: Source<'_>, now_ms: i64) -> Loaded {
@@ -105,9 +118,9 @@ fn is_pending(value: &Datum) -> bool {
 }
 
 impl Matches {
-    /// The number of rows.
+    /// The number of rows, or of values that groups have collected: a measure of the remaining work.
     pub fn len(&self) -> usize {
-        self.part.table.rows.len()
+        self.part.table.rows.len() + self.reduced.iter().flatten().map(|state| state.items().len()).sum::<usize>()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -126,12 +139,6 @@ impl Matches {
     /// The document's stamp in the version that the query ran on.
     pub fn stamp(&self, at: usize) -> u64 {
         self.wanted[at].stamp
-    }
-
-    pub fn load(&mut self, at: usize, source: Option<Source<'_>>) {
-        if self.bytes_left.is_ok() {
-            self.fill(at, source.map(|source| self.request.load(source, self.now_ms)));
-        }
     }
 
     /// Only the first value for a document counts. A row that gets none is dropped.
@@ -160,6 +167,7 @@ impl Matches {
         let mut positions = 0..;
         table.rows.retain(|_| positions.next().and_then(|at| gone.next_if_eq(&at)).is_none());
         self.request.0.split_steps().0.iter().try_for_each(|step| step.start(table, &meter))?;
+        table.rows.append(&mut self.reduced);
         Ok(self.part)
     }
 }

@@ -131,9 +131,11 @@ impl<'a> Parser<'a> {
         if is_open && !self.starts_word() {
             return Ok(Node::All);
         }
+        // The value of a parameter must not make its clause disappear.
+        let is_literal = !self.rest().starts_with(b"$");
         let word = if self.adjoins("-") { [b"-", &self.word()?[..]].concat() } else { self.word_or_parameter()? };
         Ok(match self.affix(is_open, fold_case(word)) {
-            Some(Pattern::Exact(word)) if self.is_stop_word(&word) => Node::StopWord,
+            Some(Pattern::Exact(word)) if is_literal && self.is_stop_word(&word) => Node::StopWord,
             Some(Pattern::Exact(word)) if !self.syntax.is_verbatim => {
                 text(Pattern::Stemmed { stem: self.syntax.language.stem(&word).unwrap_or_else(|| word.clone()), word })
             }

@@ -65,6 +65,7 @@ fn expansions_rows_and_time_are_limited() {
         assert!(matches!(outcome, Err(Failure::Stopped)), "{query}");
     }
     store.settings.max_bytes = 100_000;
+    assert_eq!(store.aggregate("* LOAD 1 t GROUPBY 0 REDUCE MAX 1 n AS r"), "[1 [r 2999]]");
     let doubling = "APPLY format('%s%s',@t,@t) AS t ".repeat(100);
     for line in ["* LOAD *".into(), format!("@t:{{tag1}} {doubling}")] {
         assert!(store.aggregate(&line).starts_with("Query needs too much memory"));

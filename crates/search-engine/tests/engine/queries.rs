@@ -39,6 +39,7 @@ fn parameters_stay_values() {
     for value in ["*", "re*", "x|red", "-x", "%rad%", "$p", "w'*'"] {
         assert_eq!(store.keys(&format!("`$p | @t:{{$p}}` PARAMS 2 p {value}")), "", "{value}");
     }
+    assert_eq!(store.keys("`red @a:$p` PARAMS 2 p the"), "");
     assert_eq!(store.keys("@t:{$p} PARAMS 2 p `x} | *`"), "2");
     assert_eq!(store.keys("@n:[$p] PARAMS 2 p `0 5`"), "Invalid numeric value: 0 5");
 }

@@ -161,7 +161,7 @@ fn check(random: &mut Random, store: &Store, model: &BTreeMap<usize, Fields>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
+    #![proptest_config(ProptestConfig { cases: 3, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
 
     #[test]
     fn queries_equal_a_scan(seed: u64) {

@@ -93,7 +93,7 @@ impl Store {
             let context = if shards == 1 { context } else { Context { visible: Some(&owns), ..context } };
             let mut matches = request.run(&self.index, &context, shards == 1)?;
             for at in 0..matches.wanted() {
-                matches.load(at, Source::of(&self.values[matches.key(at)]));
+                matches.fill(at, Source::of(&self.values[matches.key(at)]).map(|it| request.load(it, self.now_ms)));
             }
             parts.push(Part::decode(&matches.finish(&context)?.encode()).unwrap());
         }

@@ -1,3 +1,4 @@
 //! Third-party client libraries.
 
+mod frameworks;
 mod libraries;

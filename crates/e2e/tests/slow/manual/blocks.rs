@@ -42,7 +42,7 @@ fn blocks(page: &str) -> Vec<(usize, String)> {
 /// Runs all blocks of a page; the error is what the shell has said.
 fn run(page: &Path, blocks: &[(usize, String)]) -> Result<(), String> {
     let folder = tempfile::tempdir().expect("a folder for the page");
-    let mut script = format!("set -e -o pipefail\n{PROLOGUE}");
+    let mut script = format!("set -e -o pipefail\npython3() {{ command {} \"$@\"; }}\n{PROLOGUE}", e2e::python());
     for (line, block) in blocks {
         script.push_str(&format!("echo '--- line {line}'\n{block}"));
     }

@@ -4,7 +4,6 @@
 //! Between lines it keeps the worker busy and ignores errors, because a failure can lose a job that is in flight.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use e2e::{Program, Server, require, wait};
@@ -45,10 +44,8 @@ impl Drop for Application {
 
 /// Each library has its own virtual environment, because they need different versions of redis-py.
 fn python(library: &str) -> Command {
-    let python = std::env::var_os("RUBELLITE_VENVS").map(|all| PathBuf::from(all).join(library).join("bin/python"));
-    let python = python.filter(|python| python.exists());
-    let mut command = Command::new(python.unwrap_or_else(|| require::missing(&format!("$RUBELLITE_VENVS/{library}"))));
-    command.arg(format!("{library}_jobs.py")).env("PYTHONDONTWRITEBYTECODE", "1");
+    let mut command = require::virtual_environment(library);
+    command.arg(format!("{library}_jobs.py"));
     command
 }
 
