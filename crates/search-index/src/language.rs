@@ -17,7 +17,8 @@ const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
     ("finnish", Some(Algorithm::Finnish)),
     ("french", Some(Algorithm::French)),
     ("german", Some(Algorithm::German)),
-    ("greek", Some(Algorithm::Greek)),
+    // The Greek stemmer of rust-stemmers 1.2 panics on words such as "αντιθετε".
+    ("greek", None),
     ("hindi", None),
     ("hungarian", Some(Algorithm::Hungarian)),
     ("italian", Some(Algorithm::Italian)),

@@ -101,3 +101,8 @@ fn a_word_of_any_script_is_found_in_every_language() {
         }
     }
 }
+
+#[test]
+fn a_document_in_a_language_without_a_stemmer_is_indexed() {
+    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l greek a αντιθετε"]).keys("ΑΝΤΙΘΕΤΕ"), "1");
+}
