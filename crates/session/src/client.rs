@@ -68,6 +68,11 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
+    /// `CONFIG SET durability async`: until the witnesses have recorded it.
+    Witnesses {
+        /// When to give up.
+        deadline: Option<UnixMillis>,
+    },
     /// A command that is carried out when so many replicas have it (CLUSTER SETSLOT): it is run again then.
     Replicated {
         /// The command.
@@ -191,6 +196,8 @@ pub struct Client {
     pub rerun: Option<Box<Rerun>>,
     /// What another thread makes for its command in progress.
     pub unpacked: Option<Unpacked>,
+    /// The state of its parked command, if that runs in steps.
+    pub task: Option<Box<dyn std::any::Any + Send>>,
     /// What the disk thread has read for its parked command, or why it could not.
     pub file_input: Option<Arc<FileRead>>,
     /// End offset of its own newest write, for WAIT.
@@ -257,6 +264,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(client_id),
             retry_at: None,
+            task: None,
             is_postponed: false,
             throttled: None,
             debugs: false,

@@ -23,8 +23,8 @@ mod effects;
 mod fleet;
 mod hand_over;
 mod look;
-mod order;
 mod run;
+mod views;
 mod words;
 
 use std::ffi::OsString;

@@ -1,4 +1,4 @@
-//! Clients that wait for replicas, disks or other sites (WAIT, WAITAOF, SITE WAIT).
+//! Clients that wait for replicas, disks, other sites or witnesses (WAIT, WAITAOF, SITE WAIT, CONFIG SET durability async).
 
 use resp::error;
 use session::{Client, Flag, Waiting};
@@ -6,7 +6,7 @@ use session::{Client, Flag, Waiting};
 use crate::run::Executor;
 
 /// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
-pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
+pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
     let server = executor.server;
     let start = client.out.len();
     match client.waiting {
@@ -34,11 +34,22 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
             }
         }
         Waiting::Sites { stamp, .. } => {
-            let (reached, peers) = server.site.as_ref().map_or((0, 0), |site| site.acknowledged(stamp));
+            let (reached, peers) = server.features.shadows.as_ref().map_or((0, 0), |owner| owner.acknowledged(stamp));
             if reached < peers && !timed_out {
                 return false;
             }
             client.out.length(reached);
+        }
+        Waiting::Witnesses { .. } => {
+            if server.durability.with(|state, at| state.is_switched_off(at.now)) == Some(true) {
+                client.out.ok();
+            } else if timed_out {
+                let error = error::replication::cannot_commit(roster::Reason::NoMajority.text());
+                executor.note_error(error.code());
+                client.out.error(&error);
+            } else {
+                return false;
+            }
         }
         Waiting::Replicated { wanted, offset, .. } => {
             // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.

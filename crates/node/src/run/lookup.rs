@@ -10,7 +10,7 @@ use crate::run::Executor;
 
 impl Executor<'_> {
     /// The command that a request names, if this server has it.
-    pub(crate) fn find(&self, args: &Args<'_>) -> Result<RowId, Error> {
+    pub fn find(&self, args: &Args<'_>) -> Result<RowId, Error> {
         let server = self.server;
         let unknown_sub = || error::common::unknown_subcommand(args.at(0), args.at(1));
         match server.registry.lookup(args) {
@@ -31,7 +31,7 @@ impl Executor<'_> {
     }
 }
 
-/// The prefix of a command that belongs to a well-known Redis module which is not built in: `FT` for `ft.search`.
+/// The prefix of an unknown command that belongs to a well-known Redis module: `GRAPH` for `graph.query`.
 fn module_prefix(name: &[u8]) -> Option<&'static str> {
     const PREFIXES: [&str; 2] = ["FT", "GRAPH"];
     let prefix = &name[..name.iter().position(|byte| *byte == b'.')?];

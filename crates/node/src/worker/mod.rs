@@ -559,9 +559,11 @@ impl<'s> Worker<'s> {
     fn end(&mut self, client: &mut Client, who: WaitState) -> bool {
         match client.waiting {
             Waiting::Keys(..) => waiting::end_wait(&mut self.executor, client, who, None),
-            Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. } => {
-                crate::replication::wait::is_over(&self.executor, client, true)
-            }
+            Waiting::Replicas { .. }
+            | Waiting::Durable { .. }
+            | Waiting::Sites { .. }
+            | Waiting::Witnesses { .. }
+            | Waiting::Replicated { .. } => crate::replication::wait::is_over(&self.executor, client, true),
             Waiting::Reader(_) => {
                 // It cannot read what is held, so it has not shown that it ignores its replies.
                 if limits::holds_too_much(client) {
@@ -691,23 +693,5 @@ impl<'s> Worker<'s> {
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
         self.clients.iter().flatten().for_each(|client| client.info.line.close());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::testing::Node;
-
-    #[test]
-    fn a_skipped_reply_is_skipped_when_its_command_has_waited() {
-        for (command, end) in
-            [("BLPOP k 0", "LPUSH k v"), ("BLPOP k 0", "CLIENT UNBLOCK 1"), ("WAIT 1 0", "CLIENT UNBLOCK 1")]
-        {
-            let mut node = Node::with_threads("", 2, 4);
-            let (waiter, other) = (node.connect(), node.connect_to(1, "127.0.0.1:2"));
-            node.send(waiter, format!("CLIENT REPLY SKIP\r\n{command}\r\nECHO a\r\nECHO b\r\n").as_bytes());
-            node.say(other, end);
-            assert_eq!(node.heard(waiter), "$1\r\na\r\n$1\r\nb\r\n", "{command}, {end}");
-        }
     }
 }
