@@ -455,6 +455,9 @@ impl State {
         self.has_diverged &= !is_primary;
         self.replicas.values_mut().for_each(|it| it.ack = None);
         self.member.role_changed(at, is_primary);
+        for claim in self.replicas.values().filter_map(|it| it.claim) {
+            self.member.still_connected(at, claim);
+        }
         self.check_fitness(at);
     }
 

@@ -16,7 +16,7 @@
 //! | Rules 2 to 4 and 8: committing, dropping, adding, the read lease | `leader.rs` |
 //! | Rules 5 and 6: taking over, following | `member.rs`, `member/advance.rs`, `member/follow.rs`, `greeting.rs` |
 //! | Rule 7: restarts | `stored.rs` |
-//! | Rules 9, 10 and 13 to 17: rolled-back, cloned and wiped disks | `member/compare.rs` |
+//! | Rules 9, 10 and 13 to 18: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.

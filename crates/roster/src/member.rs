@@ -38,7 +38,7 @@ use crate::roster::{Announcement, Roster};
 use crate::stored::{Found, Marks, Proof, Stored};
 use crate::weaken::{Rule, is_weak};
 use crate::witness::{Record, Request};
-use compare::{Comparison, Premise, Unverified};
+use compare::{Comparison, Premise, Provisional, Unverified};
 use status::Reason;
 
 /// After so many timeouts a replica gives up a takeover. Whoever asked for it has moved on by then.
@@ -102,6 +102,7 @@ pub struct Member {
     process: ProcessId,
     stored: Stored,
     unverified: Option<Unverified>,
+    provisional: Option<Provisional>,
     premise: Option<Premise>,
     /// When a replica last made the handshake with this server.
     greeted_at: Option<u64>,
@@ -150,6 +151,7 @@ impl Member {
             process: ProcessId(random.draw()),
             random,
             unverified: None,
+            provisional: None,
             premise: None,
             greeted_at: None,
             is_unsaved: false,
@@ -400,6 +402,7 @@ impl Member {
         if let Some(roster) = &record.newest {
             self.learn(at, roster);
         }
+        self.confirm_verification(name, record);
         let adds_me = record.accepted.as_ref().is_some_and(|(_, next)| next.members.contains(&self.stored.copy));
         if adds_me && !self.is_member() && record.newest == self.stored.roster {
             self.unfinished_since.get_or_insert(at.now);
@@ -497,7 +500,7 @@ impl Member {
         self.warn(&format!("this copy is declared complete by DURABILITY FORCE, in generation {generation}"));
         self.enter(at.now, State::Won { reign, is_forced: true, failed: None });
         (self.stored.roster, self.foreign, self.is_unsaved) = (Some(roster), None, true);
-        (self.unverified, self.premise, self.stored.marks) = (None, None, Marks::default());
+        (self.unverified, self.provisional, self.premise, self.stored.marks) = (None, None, None, Marks::default());
         self.peers.restart_requests();
         self.advance(at);
     }
@@ -512,7 +515,7 @@ impl Member {
         self.stored.marks = Marks { former, inherited, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
-        (self.link.acked, self.unverified, self.premise) = (None, None, None);
+        (self.link.acked, self.unverified, self.provisional, self.premise) = (None, None, None, None);
         self.enter(now, State::Idle);
     }
 
@@ -630,6 +633,7 @@ impl Member {
         let before = self.stored.roster.replace(roster.clone());
         (self.is_unsaved, self.proposer, self.unfinished_since) = (true, None, None);
         self.peers.restart_requests();
+        self.review_verification(roster);
         self.update_marks(at, before.as_ref(), roster);
         self.log_change(before.as_ref(), roster);
         let (me, was_active) = (self.stored.copy, before.as_ref().is_some_and(|before| before.is_active));

@@ -37,12 +37,14 @@ pub enum Rule {
     Floor,
     /// Rule 17: a primary goes on when a replica's roster shows that it has lost data.
     Premise,
+    /// Rule 18: a leader verifies a replica even if it has been replaced.
+    Confirm,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 16] = [
+    pub const NUMBERED: [(u8, Rule); 17] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -59,6 +61,7 @@ impl Rule {
         (15, Rule::Inherited),
         (16, Rule::Floor),
         (17, Rule::Premise),
+        (18, Rule::Confirm),
     ];
 }
 

@@ -198,7 +198,10 @@ impl Model {
     pub fn check(&self) -> Verdict {
         let Some(newest) = self.decided.values().next_back().filter(|roster| roster.is_active) else { return Ok(()) };
         for (n, server) in self.servers.iter().enumerate().filter(|(_, server)| server.is_up) {
-            let is_member = server.is_member_of(newest) && !(server.is_restored && server.member.is_unverified());
+            let is_misled =
+                server.follows.is_some() && server.member.roster().is_some_and(|it| it.reign != newest.reign);
+            let is_member =
+                server.is_member_of(newest) && !(server.is_restored && (server.member.is_unverified() || is_misled));
             if let Some(write) = self.missing(&server.stream).filter(|_| is_member) {
                 return Err(format!("server {n} is a member of {newest} and lacks write {write}"));
             }

@@ -114,6 +114,45 @@ fn two_rolled_back_copies_do_not_verify_each_other() {
 }
 
 #[test]
+fn a_replaced_primary_does_not_verify_a_rolled_back_replica() {
+    depends_on(Rule::Confirm, || {
+        let (mut model, image) = with_image(3, 2)?;
+        model.sides[0] = 1;
+        model.promote(1, false)?;
+        model.follow(2, 1)?;
+        model.run(2 * TIMEOUT)?;
+        let image = Image(model.image(0).0, image.1);
+        assert!(commits(&mut model, 1, 200)?);
+        model.crash(1);
+        model.sides[2] = 1;
+        model.start_from(2, image)?;
+        model.follow(2, 0)?;
+        model.pass(TIMEOUT)?;
+        model.crash(0);
+        model.sides[2] = 0;
+        model.pass(TIMEOUT)?;
+        model.promote(2, false)?;
+        model.run(5 * TIMEOUT)?;
+        assert_eq!(model.standing(2), Standing::Stalled(Reason::AwaitingMembers));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_primary_that_hands_over_verifies_its_successor() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.crash(1);
+    model.restart(1)?;
+    let claim = model.call(0, |member, at| member.introduction(at, u64::MAX))?.claim().unwrap();
+    model.promote(1, true)?;
+    while model.deliver()? {}
+    assert_eq!(model.standing(1), Standing::TakingOver);
+    model.call(1, |member, at| member.still_connected(at, claim))?;
+    assert_eq!(model.standing(1), Standing::Leading);
+    Ok(())
+}
+
+#[test]
 fn one_member_that_has_not_restarted_ends_the_wait() -> Verdict {
     let mut model = settled(3, 3, 1)?;
     model.crash(0);

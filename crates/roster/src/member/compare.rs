@@ -1,4 +1,4 @@
-//! Checks a copy that has come from a disk against the other members (rules 9, 10 and 13 to 17).
+//! Checks a copy that has come from a disk against the other members (rules 9, 10 and 13 to 18).
 //!
 //! A proof cannot show that the whole directory was rolled back or cloned, because it is part of that directory. But the stream of one
 //! copy ID only grows, so such a disk holds a prefix of it, and its offset shows that.
@@ -22,12 +22,21 @@ use crate::id::{CopyId, Reign};
 use crate::roster::Roster;
 use crate::stored::Proof;
 use crate::weaken::{Rule, is_weak};
+use crate::witness::Record;
 
 /// A copy that has kept its ID through a restart, and has not been compared since.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Unverified {
     /// A member that has more.
     ahead: Option<CopyId>,
+}
+
+/// A replica has caught up with a leader, which may have been replaced before this replica's disk was rolled back (rule 18).
+#[derive(Debug)]
+pub(super) struct Provisional {
+    reign: Reign,
+    /// The witnesses that have shown the known roster since, and no later proposal.
+    confirmed_by: BTreeSet<String>,
 }
 
 /// A primary whose reign is decided, and begins when its copy is verified.
@@ -81,7 +90,7 @@ impl Member {
             process: self.process,
             end,
             data_end: end.min(at.end.saturating_sub(keepalive_bytes)),
-            is_verified: !self.is_unverified(),
+            is_verified: !self.is_unverified() && self.provisional.is_none(),
             is_redirected: self.link.is_ordered,
         };
         Greeting { detail: Detail::Claim(claim), ..self.greeting() }
@@ -107,6 +116,12 @@ impl Member {
             is_rejected = (is_duplicate || has_shrunk) && !is_weak(Rule::Unique);
         }
         Greeting { detail: Detail::Answer { end: at.end, is_rejected }, ..self.greeting() }
+    }
+
+    /// This server has been promoted while a replica is connected. A primary that hands over does not repeat its handshake.
+    pub fn still_connected(&mut self, at: Moment, claim: Claim) {
+        self.compare(at, Some(claim));
+        self.advance(at);
     }
 
     /// Compares this copy with a replica's. Without a claim that runs an earlier release, and would be awaited for ever.
@@ -158,7 +173,30 @@ impl Member {
     /// This replica acknowledges a leader's stream up to `offset`.
     pub(super) fn catch_up(&mut self, offset: u64) {
         self.is_unsaved |= self.stored.marks.inherited.take().is_some();
-        self.unverified.take_if(|_| offset >= self.link.leader_end);
+        if self.unverified.take_if(|_| offset >= self.link.leader_end).is_some() {
+            let roster = self.roster().filter(|roster| !roster.witnesses.is_empty() && !is_weak(Rule::Confirm));
+            self.provisional = roster.map(|roster| Provisional { reign: roster.reign, confirmed_by: BTreeSet::new() });
+        }
+    }
+
+    /// A majority of the witnesses makes a provisional verification final.
+    pub(super) fn confirm_verification(&mut self, name: &str, record: &Record) {
+        let Some(roster) = &self.stored.roster else { return };
+        if let Some(it) = self.provisional.as_mut().filter(|_| record.confirms(name, roster)) {
+            it.confirmed_by.insert(name.to_owned());
+        }
+        self.provisional.take_if(|it| it.confirmed_by.len() > roster.witnesses.len() / 2);
+    }
+
+    /// So does succeeding that leader directly. Any other reign withdraws it.
+    pub(super) fn review_verification(&mut self, roster: &Roster) {
+        let has_succeeded = matches!(self.state, State::Candidate(it) if it.reign == roster.reign);
+        if self.provisional.take_if(|it| it.reign != roster.reign || !roster.is_active).is_some() && !has_succeeded {
+            self.unverified = Some(Unverified::default());
+        }
+        if let Some(it) = &mut self.provisional {
+            it.confirmed_by.clear();
+        }
     }
 
     /// Whether a decided roster shows that another process has led under this copy ID. A primary saves each version before it
