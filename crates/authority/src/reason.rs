@@ -34,6 +34,8 @@ pub enum Reason {
     CannotCommit(roster::Reason),
     /// A primary that the roster does not let lead.
     CannotLead(roster::Reason),
+    /// An active-active site was emptied or restored, or cannot tell yet.
+    SiteRefilling,
 }
 
 impl Verdict {
@@ -59,6 +61,7 @@ impl Reason {
     pub fn name(self) -> &'static str {
         match self {
             Reason::Loading => "loading",
+            Reason::SiteRefilling => "site-refilling",
             Reason::RestartGuard => "restart-guard",
             Reason::AwaitingSentinels => "awaiting-sentinels",
             Reason::StaleData => "stale-data",
@@ -74,6 +77,7 @@ impl Reason {
     pub fn text(self) -> &'static str {
         match self {
             Reason::Loading => "loading the dataset",
+            Reason::SiteRefilling => "this site has not received its data from a peer yet; see INFO sites",
             Reason::RestartGuard => "this primary has just started, and sentinel-guard-ms has not passed",
             Reason::AwaitingSentinels => "waiting for the Sentinels to confirm that this server is the primary",
             Reason::StaleData => "a replica has data that this primary lacks",

@@ -14,7 +14,7 @@ use structures::{hyperloglog, varint};
 use crate::codec::{self, Codec, Malformed, require};
 use crate::counter::Counter;
 use crate::register::{Content, Register, Write};
-use crate::{Amount, Dot, Kind, Stamp};
+use crate::{Amount, Cancelled, Dot, Kind, Stamp};
 
 /// The size up to which a union of HyperLogLogs stays sparse. It is fixed, because all sites must get the same bytes.
 const SPARSE_UNION: usize = 3000;
@@ -89,10 +89,20 @@ impl Cell {
         self.counter.cancel();
     }
 
-    /// Cancels the entries before `horizon` that `known` lacks: it once had them, so they were deleted and collected.
-    pub fn cancel_unknown(&mut self, known: &Cell, horizon: Stamp) {
-        self.writes.cancel_unknown(&known.writes, horizon);
-        self.counter.cancel_unknown(&known.counter, horizon);
+    /// Cancels the entries that `known` lacks although its node has `seen` them: they were deleted and collected.
+    pub fn cancel_unknown(&mut self, known: &Cell, seen: &dyn Fn(Dot) -> bool) {
+        self.writes.cancel_unknown(&known.writes, seen);
+        self.counter.cancel_unknown(&known.counter, seen);
+    }
+
+    /// What [`Cell::collect`] would drop.
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.writes.cancelled().chain(self.counter.cancelled())
+    }
+
+    /// The live write of a plain cell.
+    pub fn plain_dot(&self) -> Option<Dot> {
+        self.writes.live().next().filter(|_| self.is_plain()).map(|write| write.dot)
     }
 
     /// Adds what the other cell knows.

@@ -48,7 +48,7 @@ pub trait Codec: Sized {
 }
 
 /// Takes bytes that follow their length.
-pub(crate) fn bytes<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
+pub fn bytes<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
     varint::read_bytes(input).ok_or(Malformed)
 }
 
@@ -130,6 +130,20 @@ impl<T: Codec> Codec for Option<T> {
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         bool::decode(input)?.then(|| T::decode(input)).transpose()
+    }
+}
+
+/// The end of a message, which an earlier release neither sends nor accepts.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Tail<T>(pub Option<T>);
+
+impl<T: Codec> Codec for Tail<T> {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.0.iter().for_each(|value| value.encode(out));
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        (!input.is_empty()).then(|| T::decode(input)).transpose().map(Tail)
     }
 }
 

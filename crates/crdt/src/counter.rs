@@ -12,7 +12,7 @@ use structures::extended::Extended;
 use structures::number;
 
 use crate::codec::{Codec, Malformed, require};
-use crate::{Dot, Kind, Stamp, Writer, codec, score_of};
+use crate::{Cancelled, Dot, Kind, Writer, codec, score_of};
 
 /// A sum of increments. The integers are kept apart, so that their sum is exact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -163,9 +163,13 @@ impl Counter {
         self.0.iter_mut().for_each(Run::cancel);
     }
 
-    /// Cancels the runs that began before `horizon` and whose writers `known` does not have.
-    pub fn cancel_unknown(&mut self, known: &Counter, horizon: Stamp) {
-        let is_unknown = |run: &&mut Run| run.dot.born < horizon && known.find(run.dot.writer).is_err();
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.0.iter().filter(|run| !run.is_live()).map(|run| Cancelled::Increments(run.dot))
+    }
+
+    /// Cancels the runs whose first increments were `seen`, and whose writers `known` does not have.
+    pub fn cancel_unknown(&mut self, known: &Counter, seen: &dyn Fn(Dot) -> bool) {
+        let is_unknown = |run: &&mut Run| known.find(run.dot.writer).is_err() && seen(run.dot);
         self.0.iter_mut().filter(is_unknown).for_each(Run::cancel);
     }
 

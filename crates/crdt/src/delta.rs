@@ -1,23 +1,55 @@
 //! What one `SITE MERGE` carries: the root of a key and some of its cells, with their values.
 //!
 //! ```text
-//!   version  sender  horizon  root  (name cell)…        names in ascending order
+//!   1  sender  horizon                 root  (name cell)…        names in ascending order
+//!   2  sender  horizon  direct  patch  root  (name cell)…
 //! ```
 
 use structures::varint;
 
 use crate::codec::{self, Codec, Malformed, require};
+use crate::patch::Patch;
 use crate::{Cell, Kind, Root, Stamp, Writer, position};
 
-const VERSION: u8 = 1;
-
-/// A valid message.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Delta<'a> {
+/// What a message says apart from its cells.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Header {
     /// The node that sent it.
     pub sender: Writer,
     /// The receiver once had every entry that was born before this. Only a stale sender sets it.
     pub horizon: Option<Stamp>,
+    /// The sender's clock, if it sends these cells to all other sites itself.
+    pub direct: Option<Stamp>,
+    /// Takes the place of the string's value.
+    pub patch: Option<Patch>,
+}
+
+impl Codec for Header {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let is_extended = self.direct.is_some() || self.patch.is_some();
+        (1 + u8::from(is_extended), (self.sender, self.horizon)).encode(out);
+        if is_extended {
+            self.direct.encode(out);
+            self.patch.encode(out);
+        }
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let (version, (sender, horizon)) = <(u8, _)>::decode(input)?;
+        let (direct, patch) = match version {
+            1 => (None, None),
+            2 => Codec::decode(input)?,
+            _ => return Err(Malformed),
+        };
+        Ok(Header { sender, horizon, direct, patch })
+    }
+}
+
+/// A valid message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Delta<'a> {
+    /// With a patch, the root is that of a plain string whose value is left empty.
+    pub header: Header,
     /// Its head has been written.
     pub root: Root,
     /// Each has a name that [`Kind::split_name`] accepts.
@@ -28,8 +60,9 @@ impl<'a> Delta<'a> {
     /// Decodes and checks a message.
     pub fn parse(mut bytes: &'a [u8]) -> Result<Self, Malformed> {
         let input = &mut bytes;
-        require(u8::decode(input)? == VERSION)?;
-        let (sender, horizon, root) = (Writer::decode(input)?, Codec::decode(input)?, Root::decode(input)?);
+        let (header, root) = (Header::decode(input)?, Root::decode(input)?);
+        let lacks_value = || root.string.is_plain() && root.string.values().all(<[u8]>::is_empty);
+        require(header.patch.is_none() || root.head.kind() == Some(Kind::String) && lacks_value())?;
         require(root.head.kind().is_some())?;
         let mut elements: Vec<(&[u8], Cell)> = Vec::new();
         while !input.is_empty() {
@@ -41,7 +74,7 @@ impl<'a> Delta<'a> {
             cell.check(kind)?;
             elements.push((name, cell));
         }
-        Ok(Delta { sender, horizon, root, elements })
+        Ok(Delta { header, root, elements })
     }
 }
 
@@ -51,9 +84,8 @@ pub struct DeltaWriter<'o>(&'o mut Vec<u8>);
 
 impl<'o> DeltaWriter<'o> {
     /// Appends a message that has no elements yet.
-    pub fn new(out: &'o mut Vec<u8>, sender: Writer, horizon: Option<Stamp>, root: &Root) -> Self {
-        (VERSION, sender).encode(out);
-        horizon.encode(out);
+    pub fn new(out: &'o mut Vec<u8>, header: &Header, root: &Root) -> Self {
+        header.encode(out);
         root.encode(out);
         DeltaWriter(out)
     }

@@ -3,10 +3,13 @@
 //! The head is written when a key is created or overwritten and when its deadline changes, and is cancelled when the key is
 //! deleted. Of its live writes, the latest creation gives the type and the longest deadline applies. With none live, the latest
 //! cancelled write gives both: elements and increments that survive a delete keep them.
+//!
+//! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
+//! among the deadlines.
 
 use crate::codec::{Codec, Malformed};
 use crate::register::{Content, Register, Write};
-use crate::{Cell, Dot, Stamp, codec};
+use crate::{Cancelled, Cell, Dot, Stamp, codec};
 
 /// The types that can be merged. The number is the first byte of an element's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,7 +58,7 @@ impl Codec for Kind {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct KeyInfo {
     pub kind: Kind,
-    /// When the key was created, if that was before this write.
+    /// When the key was created, if that was before this write. The stamp of the write itself means that it states no deadline.
     pub created: Option<Stamp>,
     /// In milliseconds of Unix time.
     pub deadline: Option<i64>,
@@ -70,6 +73,10 @@ impl Content for KeyInfo {
 impl Write<KeyInfo> {
     fn created(&self) -> Stamp {
         self.content.created.unwrap_or(self.dot.born)
+    }
+
+    fn states_deadline(&self) -> bool {
+        self.content.deadline.is_some() || self.content.created != Some(self.dot.born)
     }
 }
 
@@ -92,8 +99,21 @@ impl Head {
     /// When the key expires, in milliseconds of Unix time.
     pub fn deadline(&self) -> Option<i64> {
         let leader = self.leader()?.content;
-        let mut rivals = self.0.live().filter(|write| write.content.kind == leader.kind);
-        rivals.try_fold(leader.deadline?, |longest, write| Some(longest.max(write.content.deadline?)))
+        let rivals = self.0.live().filter(|write| write.content.kind == leader.kind && write.states_deadline());
+        rivals.map(|write| write.content.deadline).max_by_key(|at| (at.is_none(), *at)).unwrap_or(leader.deadline)
+    }
+
+    /// When the oldest part of the key was created.
+    pub fn created(&self) -> Stamp {
+        self.0.live().chain(self.leader()).map(Write::created).min().unwrap_or_default()
+    }
+
+    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
+    /// the deadline, or without any. The expiry then counts as a delete that came first.
+    pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
+        let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
+        let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
+        rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
     }
 
     /// Whether it has a live write.
@@ -106,10 +126,16 @@ impl Head {
         self.0.write(dot, KeyInfo { kind, created: None, deadline });
     }
 
+    /// The key is created by a command that states no deadline.
+    pub fn create_implicitly(&mut self, dot: Dot, kind: Kind) {
+        self.0.write(dot, KeyInfo { kind, created: Some(dot.born), deadline: None });
+    }
+
     /// The deadline of an existing key is set or removed.
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         if let Some(leader) = self.leader() {
-            self.0.write(dot, KeyInfo { kind: leader.content.kind, created: Some(leader.created()), deadline });
+            let created = Some(leader.created()).filter(|created| *created != dot.born);
+            self.0.write(dot, KeyInfo { kind: leader.content.kind, created, deadline });
         }
     }
 
@@ -145,9 +171,14 @@ impl Root {
     }
 
     /// See [`Cell::cancel_unknown`].
-    pub fn cancel_unknown(&mut self, known: &Root, horizon: Stamp) {
-        self.head.0.cancel_unknown(&known.head.0, horizon);
-        self.string.cancel_unknown(&known.string, horizon);
+    pub fn cancel_unknown(&mut self, known: &Root, seen: &dyn Fn(Dot) -> bool) {
+        self.head.0.cancel_unknown(&known.head.0, seen);
+        self.string.cancel_unknown(&known.string, seen);
+    }
+
+    /// Its cancelled entries.
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.head.0.cancelled().chain(self.string.cancelled())
     }
 
     /// Whether it has cancelled entries.

@@ -22,7 +22,7 @@
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
 //! | The order of list elements | `position.rs` |
-//! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs` |
+//! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
 //!
 //! The crate knows no keyspace, clock or connection.
 
@@ -33,6 +33,7 @@ pub mod codec;
 mod counter;
 mod delta;
 mod head;
+pub mod patch;
 pub mod position;
 mod register;
 mod stamp;
@@ -41,7 +42,7 @@ mod stored;
 pub use cell::{Cell, score_bytes, score_of};
 pub use codec::Malformed;
 pub use counter::Amount;
-pub use delta::{Delta, DeltaWriter};
+pub use delta::{Delta, DeltaWriter, Header};
 pub use head::{Head, Kind, Root};
-pub use stamp::{Dot, Stamp, Writer};
+pub use stamp::{Cancelled, Dot, Stamp, Writer};
 pub use stored::Stored;

@@ -5,7 +5,7 @@
 use smallvec::SmallVec;
 
 use crate::codec::{Codec, Malformed, require};
-use crate::{Dot, Stamp, Writer};
+use crate::{Cancelled, Dot, Writer};
 
 /// What can be written.
 pub(crate) trait Content: Clone + Ord {
@@ -70,9 +70,18 @@ impl<C: Content> Register<C> {
         self.0.iter_mut().filter(|write| condition(write)).for_each(Write::cancel);
     }
 
-    /// Cancels the writes before `horizon` whose writers `known` does not have.
-    pub fn cancel_unknown(&mut self, known: &Self, horizon: Stamp) {
-        self.cancel_if(|write| write.dot.born < horizon && known.find(write.dot.writer).is_err());
+    /// Cancels the writes that were `seen`, and whose writers `known` does not have.
+    pub fn cancel_unknown(&mut self, known: &Self, seen: &dyn Fn(Dot) -> bool) {
+        self.cancel_if(|write| !write.is_cancelled && known.find(write.dot.writer).is_err() && seen(write.dot));
+    }
+
+    /// Whether it has this write, or one that has replaced it.
+    pub fn knows(&self, dot: Dot) -> bool {
+        self.find(dot.writer).is_ok_and(|at| self.0[at].dot >= dot)
+    }
+
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.0.iter().filter(|write| write.is_cancelled).map(|write| Cancelled::Write(write.dot))
     }
 
     pub fn merge(&mut self, other: &Self) {

@@ -45,3 +45,12 @@ pub struct Dot {
     /// Where it happened.
     pub writer: Writer,
 }
+
+/// A cancelled entry of a cell.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cancelled {
+    /// A write.
+    Write(Dot),
+    /// A run of increments, which its writer may have continued.
+    Increments(Dot),
+}

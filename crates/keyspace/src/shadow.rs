@@ -4,6 +4,7 @@
 //!   db 3            cart ─► {apple, pear}          what clients see
 //!   db 3 + 0x4000   cart ─► {field ─► bytes, …}    its shadow: saved, replicated and migrated with it
 //!   db 3 + 0x8000   queue ─► sorted set            an index that is derived from the shadow, and never leaves the server
+//!   db 3 + 0xc000   cart ─► set                    likewise: the live fields of a shadow that has many tombstones
 //! ```
 //!
 //! A key's shard and slot do not depend on its database, so a key and its shadow share a lock. Shadows are ordinary entries, so
@@ -16,10 +17,10 @@ mod note;
 
 use newtypes::Slot;
 use structures::entry::Payload;
-use value::{Hash, Item, Limits, Value, Zset};
+use value::{Hash, Item, Limits, Set, Value, Zset};
 
 pub use self::note::{AUX_FIELD, Fields, Note, NoteWriter};
-use crate::{DbIndex, Deletion, Expiry, Key, Shard, Space, View};
+use crate::{DbIndex, Deletion, Expiry, Key, Shard, ShardId, Space, UnixMillis, View};
 
 /// How many databases a server with shadows can have.
 pub const MAX_DATABASES: usize = 0x4000;
@@ -58,9 +59,13 @@ fn indexes_of(db: DbIndex) -> DbIndex {
     DbIndex(db.0 + 2 * MAX_DATABASES as u16)
 }
 
+fn live_sets_of(db: DbIndex) -> DbIndex {
+    DbIndex(db.0 + 3 * MAX_DATABASES as u16)
+}
+
 /// The hidden databases that belong to one of `databases`.
 pub fn hidden_of(db: DbIndex, databases: usize) -> impl Iterator<Item = DbIndex> {
-    (databases <= MAX_DATABASES).then(|| [shadows_of(db), indexes_of(db)]).into_iter().flatten()
+    (databases <= MAX_DATABASES).then(|| [shadows_of(db), indexes_of(db), live_sets_of(db)]).into_iter().flatten()
 }
 
 /// The fields of one shadow.
@@ -86,6 +91,12 @@ impl<'s> Shadow<'s> {
         fields.filter_map(|it| bytes_of(it.field).zip(bytes_of(it.value))).filter(|(name, _)| *name != ROOT)
     }
 
+    /// How many fields it has beside the root. `O(1)`.
+    pub fn element_count(self) -> usize {
+        let Payload::Value(Value::Hash(hash)) = self.0 else { return 0 };
+        hash.len() - usize::from(hash.contains(ROOT))
+    }
+
     /// The notes that recreate it.
     pub fn notes(self, key: &[u8]) -> Vec<Vec<u8>> {
         let mut writer = NoteWriter::new(key);
@@ -100,7 +111,28 @@ fn bytes_of(item: Item<'_>) -> Option<&[u8]> {
     if let Item::Bytes(bytes) = item { Some(bytes) } else { None }
 }
 
+/// One step of active expiry, for the owner of the shadows to carry out. See [`Shard::due`].
+pub struct DueScan<'s> {
+    /// The locked shard.
+    pub shard: &'s mut Shard,
+    /// Its number.
+    pub id: ShardId,
+    /// The database to search.
+    pub db: DbIndex,
+    /// The present time.
+    pub now: UnixMillis,
+    /// Where the search continues.
+    pub cursor: u64,
+    /// How many buckets it may visit.
+    pub budget: usize,
+}
+
 impl Shard {
+    /// The shadow of a key.
+    pub fn shadow(&self, db: DbIndex, key: &[u8]) -> Option<Shadow<'_>> {
+        self.db(shadows_of(db)).tables.find(&self.map.key(key)).map(|entry| Shadow(View(entry).payload()))
+    }
+
     /// The keys of a cluster slot that have only a shadow.
     pub fn deleted_keys(&self, db: DbIndex, slot: Slot) -> impl Iterator<Item = &[u8]> {
         let names = self.db(shadows_of(db)).slot_views(slot.number()).map(|view| view.key());
@@ -185,10 +217,28 @@ impl Space<'_> {
         }
     }
 
+    /// The set of a key's live fields, if it has one.
+    pub fn live_set(&self, key: &Key<'_>) -> Option<&Set> {
+        self.stored_in(live_sets_of(self.db), key)?.collection().ok()
+    }
+
+    /// Changes that set, or creates it. It must not be left empty.
+    pub fn edit_live_set<R>(&mut self, key: &Key<'_>, edit: impl FnOnce(&mut Set) -> R) -> R {
+        self.in_hidden(live_sets_of(self.db), |space| edit(space.edit_or_create(key).expect("a live set is a set")))
+    }
+
+    /// Removes that set.
+    pub fn remove_live_set(&mut self, key: &Key<'_>) {
+        if self.live_set(key).is_some() {
+            self.in_hidden(live_sets_of(self.db), |space| space.remove(key, Deletion::Lazy));
+        }
+    }
+
     /// Applies a note about a key of the selected database.
     pub fn apply_note(&mut self, note: &Note<'_>, limits: &Limits) {
         let Some(key) = note.key().map(|name| self.key(name)) else { return };
         self.remove_index(&key);
+        self.remove_live_set(&key);
         match note {
             Note::Update(_, fields) => {
                 fields.clone().for_each(|(name, value)| self.set_shadow_field(&key, name, value, limits));

@@ -21,6 +21,9 @@ const FEW: usize = 32;
 /// Changes for each entry of the sparse index.
 const BLOCK: usize = 16;
 
+/// About what a tombstone takes in its shadow, beside its name.
+const TOMBSTONE_BYTES: usize = 64;
+
 /// What a cell holds that must be collected when it settles.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Garbage {
@@ -38,6 +41,8 @@ pub(crate) struct Change {
     pub slot: Slot,
     /// The node from which this very state came, and which therefore does not need it.
     pub origin: Writer,
+    /// `origin` sends it to the other sites itself. See `link/relay.rs`.
+    pub is_direct: bool,
     pub garbage: Garbage,
     is_replaced: bool,
     /// The bytes that it adds to the list's estimate.
@@ -55,6 +60,7 @@ impl Change {
             db,
             slot: Slot::of(&key),
             origin,
+            is_direct: false,
             garbage,
             is_replaced: false,
             bytes: 0,
@@ -71,6 +77,21 @@ impl Change {
     pub fn name(&self) -> &[u8] {
         &self.name
     }
+
+    /// Whether one command has made both changes to one key.
+    pub fn continues(&self, other: &Change) -> bool {
+        Arc::ptr_eq(&self.key, &other.key)
+    }
+
+    /// Its estimated memory, with its tombstone.
+    pub fn memory(&self) -> usize {
+        size_of::<Change>() + self.bytes as usize + self.tombstone_bytes()
+    }
+
+    fn tombstone_bytes(&self) -> usize {
+        let name = if self.name.is_empty() { self.key.len() } else { self.name.len() };
+        if self.garbage == Garbage::Tombstone { TOMBSTONE_BYTES + name } else { 0 }
+    }
 }
 
 #[derive(Default, Debug)]
@@ -84,17 +105,20 @@ pub(crate) struct ChangeList {
     latest: Stamp,
     replaced: usize,
     tombstones: usize,
+    tombstone_bytes: usize,
     name_bytes: usize,
 }
 
 impl ChangeList {
-    /// Adds a change in place of the same cell's one at `previous`, and returns its stamp.
-    pub fn push(&mut self, mut change: Change, previous: Stamp) -> Stamp {
-        self.replace(&change, previous);
+    /// Adds a change in place of the same cell's one at `previous`, and returns its stamp. All peers have the changes up to
+    /// `delivered`.
+    pub fn push(&mut self, mut change: Change, previous: Stamp, delivered: Stamp) -> Stamp {
+        self.replace(&mut change, previous, delivered);
+        self.tombstone_bytes += change.tombstone_bytes();
         self.latest = change.stamp.max(self.latest.next());
         change.stamp = self.latest;
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
-        let is_shared = self.changes.back().is_some_and(|last| Arc::ptr_eq(&last.key, &change.key));
+        let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
         change.bytes = (change.name.len() + if is_shared { 0 } else { change.key.len() }) as u32;
         self.name_bytes += change.bytes as usize;
         if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
@@ -104,14 +128,17 @@ impl ChangeList {
         self.latest
     }
 
-    fn replace(&mut self, new: &Change, previous: Stamp) {
+    fn replace(&mut self, new: &mut Change, previous: Stamp, delivered: Stamp) {
         let Some(block) = self.index.partition_point(|first| *first <= previous).checked_sub(1) else { return };
         let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
         let Some(old) = block.find(|change| change.stamp == previous) else { return };
         if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
             return;
         }
+        // A change that this node must deliver is not left to another.
+        new.is_direct &= old.is_direct || old.stamp <= delivered;
         old.is_replaced = true;
+        self.tombstone_bytes -= old.tombstone_bytes();
         self.tombstones -= usize::from(old.garbage == Garbage::Tombstone);
         self.name_bytes -= old.bytes as usize;
         self.replaced += 1;
@@ -144,6 +171,26 @@ impl ChangeList {
         (self.changes.len() - self.start_after(stamp)).min(self.len())
     }
 
+    /// The stamp of the first of them, even if it was replaced.
+    pub fn first_after(&self, stamp: Stamp) -> Option<Stamp> {
+        self.changes.get(self.start_after(stamp)).map(|change| change.stamp)
+    }
+
+    /// Their share of the memory of the list and its tombstones.
+    pub fn bytes_after(&self, stamp: Stamp) -> usize {
+        let each = size_of::<Change>() + (self.name_bytes + self.tombstone_bytes) / self.changes.len().max(1);
+        (self.changes.len() - self.start_after(stamp)) * each
+    }
+
+    /// No change has a greater stamp.
+    pub fn latest(&self) -> Stamp {
+        self.latest
+    }
+
+    pub fn tombstone_bytes(&self) -> usize {
+        self.tombstone_bytes
+    }
+
     /// The oldest change.
     pub fn oldest(&mut self) -> Option<&Change> {
         while self.changes.front().is_some_and(|change| change.is_replaced) {
@@ -171,6 +218,7 @@ impl ChangeList {
         self.oldest().filter(|change| condition(change))?;
         let change = self.pop()?;
         self.tombstones -= usize::from(change.garbage == Garbage::Tombstone);
+        self.tombstone_bytes -= change.tombstone_bytes();
         self.name_bytes -= change.bytes as usize;
         Some(change)
     }
@@ -196,10 +244,10 @@ mod tests {
     fn a_cell_is_listed_once_however_often_it_changes() {
         let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key.into(), b"", Writer::NONE, garbage);
         let mut list = ChangeList::default();
-        let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER);
-        let cold = list.push(change(b"cold", Garbage::Tombstone), hot);
+        let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER, Stamp::NEVER);
+        let cold = list.push(change(b"cold", Garbage::Tombstone), hot, Stamp::NEVER);
         for _ in 0..1000 {
-            hot = list.push(change(b"hot", Garbage::None), hot);
+            hot = list.push(change(b"hot", Garbage::None), hot, Stamp::NEVER);
         }
         assert_eq!((list.len(), list.tombstones()), (2, 1));
         assert!(list.changes.len() <= 2 + FEW);
@@ -214,11 +262,12 @@ mod tests {
             |key: usize| Change::new(Stamp(1), DbIndex(0), key.to_be_bytes().into(), b"", Writer::NONE, Garbage::None);
         for settled in 0..=3 * BLOCK {
             let mut list = ChangeList::default();
-            let mut stamps: Vec<_> = (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER)).collect();
+            let mut stamps: Vec<_> =
+                (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER, Stamp::NEVER)).collect();
             (0..settled).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
             for _ in 0..4 {
                 for (key, stamp) in stamps.iter_mut().enumerate().rev() {
-                    *stamp = list.push(change(key), *stamp);
+                    *stamp = list.push(change(key), *stamp, Stamp::NEVER);
                 }
                 assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
             }

@@ -10,7 +10,7 @@ use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
 use crate::changes::{Change, Garbage};
-use crate::{Site, shadow, visible};
+use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
 pub type Notes = Vec<(DbIndex, Vec<u8>)>;
@@ -27,13 +27,15 @@ enum RootState {
 
 /// One operation on the shadow of a key in the selected database. It ends with [`Editor::finish`].
 pub(crate) struct Editor<'e> {
-    site: &'e Site,
+    pub site: &'e Site,
     pub key: Key<'e>,
     /// Its name, for the change list.
     listed_key: OnceCell<Arc<[u8]>>,
     pub limits: &'e Limits,
     /// The operation.
     pub dot: Dot,
+    /// See [`Change::is_direct`].
+    pub is_direct: bool,
     root: Stored<Root>,
     root_state: RootState,
     note: NoteWriter,
@@ -48,6 +50,7 @@ impl<'e> Editor<'e> {
             listed_key: OnceCell::new(),
             limits,
             dot: Dot { born: site.clock.tick(), writer: site.writer() },
+            is_direct: false,
             root: shadow::read(space, &key, ROOT),
             root_state: RootState::Unchanged,
             note: NoteWriter::new(key.bytes),
@@ -89,6 +92,7 @@ impl<'e> Editor<'e> {
         self.buffer.clear();
         cell.encode(&mut self.buffer);
         self.store_buffer(space, name, !cell.state.is_empty());
+        live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
@@ -101,7 +105,8 @@ impl<'e> Editor<'e> {
         // A rollback restores the shadow but not the list, so the garbage may come back.
         let garbage = if space.undo.is_some() { garbage.max(Garbage::Entries) } else { garbage };
         let key = self.listed_key.get_or_init(|| self.key.bytes.into()).clone();
-        let change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
+        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
+        change.is_direct = self.is_direct && origin != Writer::NONE;
         self.site.list(space.map().of(self.key.hash), change, previous)
     }
 
@@ -121,14 +126,14 @@ impl<'e> Editor<'e> {
         }
     }
 
-    /// All elements were removed. `O(elements and their tombstones)`.
+    /// All elements were removed. `O(elements)`, amortized.
     pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
-        let live = shadow::cells(space, &self.key).filter(|(_, cell)| cell.state.is_live());
-        let mut names: Vec<Vec<u8>> = live.map(|(name, _)| name.to_vec()).collect();
+        let mut names = live::take_names(space, &self.key);
         // A peer removes the elements of a list fastest from one end.
         names.sort_unstable();
         names.iter().for_each(|name| self.cancel_element(space, name));
         space.remove_index(&self.key);
+        live::begin(space, &self.key, self.limits);
     }
 
     /// The key was deleted. Its elements are cancelled separately.

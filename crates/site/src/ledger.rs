@@ -4,21 +4,29 @@
 //!   settled ≤ what each peer has reported as met,  settle-time ago
 //! ```
 //!
-//! So a peer's `met` is below our `settled` only if the peer has gone back in time: it is new, was restored, or is a replica that
-//! was far behind. That is what starts a full exchange (`link/flow.rs`).
+//! So a peer's `met` is below our `settled` only if the peer has gone back in time (it is new, was restored, or is a replica that
+//! was far behind), or if our backlog has overflowed. That is what starts a full exchange (`link/flow.rs`).
 //!
-//! `settled`, `heard` and `pushed` are journaled after the merges that they speak of, so every copy of the data has values that
+//! `settled`, `heard`, `pushed` and the vector are journaled after the merges that they speak of, so every copy of the data has values that
 //! are true for it. When the role in a slot changes, everything about the slot is forgotten.
 //!
 //! `settled` advances only while there are changes to settle. While no side has any, an old `met` therefore stays good enough, and
 //! nothing is journaled.
 
-use std::collections::{BTreeMap, VecDeque};
+mod refill;
+mod saved;
 
-use crdt::codec::Codec;
-use crdt::{Dot, Stamp, Writer, codec};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crdt::{Dot, Stamp, Writer};
+
+use self::refill::Refill;
+pub use self::refill::Serving;
+pub use self::saved::is_valid_state;
+use crate::backlog::Overflow;
 use crate::message::{Beat, Claim, Standing};
+use crate::round::Cut;
+use crate::vector::VersionVector;
 use crate::{Address, BySlot, Layout, Role};
 
 /// The settle time is kept to within one such part of it.
@@ -31,6 +39,8 @@ const TERMS: usize = 32;
 struct Own {
     role: Role,
     settled: Stamp,
+    /// Keys have left in this term, so the node may lack entries of its own.
+    has_left: bool,
 }
 
 /// One peer in one slot. See [`Standing`].
@@ -40,8 +50,12 @@ struct Contact {
     pushed: Dot,
     /// The peer's `met`, from its last heartbeat.
     reported: Stamp,
-    /// The peer's `settled` when we last sent it the whole slot.
+    /// The peer's wall clock at `heard`.
+    heard_ms: i64,
+    /// The peer's `settled` when we last began to send it the whole slot.
     exchanged: Stamp,
+    /// We may have missed its tombstones before this.
+    missed: Stamp,
     /// The generation of the last reset.
     reset_in: u64,
     must_send: bool,
@@ -52,24 +66,15 @@ impl Contact {
     fn met(self) -> Stamp {
         self.heard.born.min(self.pushed.born)
     }
-}
 
-/// What is journaled.
-#[derive(Default)]
-struct Saved {
-    site: String,
-    clock: Stamp,
-    settled: BySlot<Stamp>,
-    /// `heard` and `pushed`.
-    peers: Vec<(String, BySlot<(Dot, Dot)>)>,
-    terms: Vec<Dot>,
-}
-
-codec!(Saved { site, clock, settled, peers, terms });
-
-/// Whether the payload of a state record can be decoded.
-pub fn is_valid_state(state: &[u8]) -> bool {
-    Saved::from_bytes(state).is_ok()
+    /// We may hold entries that the peer has collected, and it can cancel them only when it sees them. Lowering `pushed` makes our
+    /// link send the whole slot.
+    fn owing(mut self) -> Contact {
+        if self.exchanged < self.missed {
+            self.pushed.born = self.met().min(Stamp(self.missed.0 - 1));
+        }
+        self
+    }
 }
 
 #[derive(Default)]
@@ -83,6 +88,13 @@ pub(crate) struct Ledger {
     /// The writers from which the data descend, oldest first, each with the stamp up to which it had heard from all peers. A
     /// peer's memory of any other writer, or of a later time, is about other data.
     pub terms: Vec<Dot>,
+    pub vector: VersionVector,
+    /// The peers that spoke protocol 1 when they were last reached.
+    old_peers: BTreeSet<String>,
+    /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
+    pub is_untracked: bool,
+    pub refill: Refill,
+    unassigned: BySlot<bool>,
     own: BySlot<Own>,
     /// A peer that is no longer configured stays here until something settles without it.
     peers: BTreeMap<String, BySlot<Contact>>,
@@ -112,19 +124,36 @@ impl Ledger {
         self.configured.iter().any(|peer| peer == name)
     }
 
+    pub fn old_peer(&self) -> Option<&str> {
+        self.configured.iter().find(|name| self.is_old(name)).map(String::as_str)
+    }
+
+    pub fn is_old(&self, peer: &str) -> bool {
+        self.old_peers.contains(peer)
+    }
+
+    pub fn set_old(&mut self, peer: &str, is_old: bool) {
+        self.must_journal |= if is_old { self.old_peers.insert(peer.to_owned()) } else { self.old_peers.remove(peer) };
+    }
+
     fn contacts(&self) -> impl Iterator<Item = &BySlot<Contact>> {
         self.configured.iter().filter_map(|name| self.peers.get(name))
     }
 
     pub fn layout(&self) -> Layout {
-        Layout { roles: self.own.map(|own| own.role), primaries: self.primaries.clone() }
+        Layout {
+            roles: self.own.map(|own| own.role),
+            unassigned: self.unassigned.clone(),
+            primaries: self.primaries.clone(),
+        }
     }
 
     /// The node becomes a primary.
     pub fn activate(&mut self, writer: Writer, layout: Layout) {
-        self.own = self.own.zip(&layout.roles, |own, role| Own { role, ..own });
+        self.own = self.own.zip(&layout.roles, |own, role| Own { role, has_left: false, ..own });
+        self.refill.activate(self.stable());
         self.reset(&layout.roles.map(|role| role != Role::Stable));
-        (self.writer, self.primaries) = (writer, layout.primaries);
+        (self.writer, self.primaries, self.unassigned) = (writer, layout.primaries, layout.unassigned);
         self.must_journal = true;
         self.terms.push(Dot { born: self.terms.last().map_or(Stamp::NEVER, |term| term.born), writer });
         self.terms.drain(..self.terms.len().saturating_sub(TERMS));
@@ -142,12 +171,41 @@ impl Ledger {
     }
 
     /// The slots of a primary may have changed.
-    pub fn change_layout(&mut self, Layout { roles, primaries }: Layout) {
+    pub fn change_layout(&mut self, Layout { roles, unassigned, primaries }: Layout, now_ms: u64) {
         let changes = self.own.zip(&roles, |own, role| (own.role, role));
         self.unscanned = self.unscanned.zip(&changes, |unscanned, (old, new)| unscanned || !old.holds() && new.holds());
+        self.note_left(&changes.map(|(old, new)| old != new && new != Role::Stable));
         self.own = self.own.zip(&roles, |own, role| Own { role, ..own });
         self.reset(&changes.map(|(old, new)| old != new));
-        self.primaries = primaries;
+        self.refill.change_slots(&self.stable(), &self.unassigned, now_ms);
+        (self.primaries, self.unassigned) = (primaries, unassigned);
+    }
+
+    /// Keys of these slots leave without tombstones.
+    pub fn note_left(&mut self, slots: &BySlot<bool>) {
+        self.own =
+            self.own.zip(slots, |own, leaves| Own { has_left: own.has_left || leaves && own.role.holds(), ..own });
+    }
+
+    pub fn stable(&self) -> BySlot<bool> {
+        self.own.map(|own| own.role == Role::Stable)
+    }
+
+    /// The slots in which it has every entry of its own writer that was not deleted.
+    pub fn intact(&self) -> BySlot<bool> {
+        self.own.map(|own| own.role == Role::Stable && !own.has_left)
+    }
+
+    /// No operation is in progress, and later ones will have later stamps.
+    pub fn note_quiescence(&mut self, now: Stamp) {
+        self.vector.advance(Dot { born: now, writer: self.writer }, &self.intact());
+    }
+
+    /// A round has been applied, and all before it.
+    pub fn note_cut(&mut self, peer: &str, cut: &Cut) {
+        let Some(contacts) = self.peers.get(peer).filter(|_| cut.receiver == self.writer) else { return };
+        let valid = contacts.zip(&self.own, |it, own| own.role == Role::Stable && it.reset_in <= cut.basis);
+        self.vector.advance(cut.dot, &valid.zip(&cut.slots, |is_valid, is_complete| is_valid && is_complete));
     }
 
     /// Forgets everything about these slots, so that they are exchanged in full with all peers.
@@ -156,6 +214,7 @@ impl Ledger {
             return;
         }
         (self.generation, self.must_journal) = (self.generation + 1, true);
+        self.vector.forget(slots);
         let forgotten = Contact { reset_in: self.generation, ..Contact::default() };
         self.own =
             self.own.zip(slots, |own, is_reset| if is_reset { Own { settled: Stamp::NEVER, ..own } } else { own });
@@ -180,7 +239,7 @@ impl Ledger {
         let least = |least: BySlot<Stamp>, contacts| least.zip(contacts, |least, it| least.min(met(it)));
         let bounds = self.peers.values().fold(BySlot::all(Stamp::END), least).and(&self.received());
         let contacts = self.peers.get(peer).cloned().unwrap_or_default();
-        self.own.and(&bounds).zip(&contacts, |(Own { role, settled }, (horizon, received)), it| Standing {
+        self.own.and(&bounds).zip(&contacts, |(Own { role, settled, .. }, (horizon, received)), it| Standing {
             role,
             settled,
             heard: it.heard,
@@ -201,28 +260,36 @@ impl Ledger {
             claim.is_some_and(|claim| claim.is_fresh || it.heard.writer != beat.dot.writer)
         };
         self.must_journal |= beat.is_settling || contacts.zip(&claims, is_news).any(|is_news| is_news);
+        let claims = claims.zip(contacts, |claim, it| claim.filter(|_| it.reset_in <= beat.basis));
+        let extension = beat.extension.0.as_ref();
+        let heard_ms = extension.map_or(beat.dot.born.millis(), |it| it.unix_ms);
         *contacts = contacts.zip(&claims, |mut it, claim| {
-            let Some(claim) = claim.filter(|_| it.reset_in <= beat.basis) else { return it };
-            // We have missed changes, or had them from another primary, and so may hold entries that the peer has collected.
-            // It can cancel them only when it sees them. Lowering `pushed` makes our link send the whole slot.
-            let was_stale = it.heard.born < claim.settled || claim.is_fresh && it.heard.writer != beat.dot.writer;
-            if was_stale && it.exchanged < claim.settled {
-                it.pushed.born = it.met().min(Stamp(claim.settled.0 - 1));
+            let Some(claim) = claim else { return it };
+            // We have missed changes, or had them from another primary.
+            if it.heard.born < claim.settled || claim.is_fresh && it.heard.writer != beat.dot.writer {
+                it = Contact { missed: claim.settled, ..it }.owing();
             }
-            Contact { heard: beat.dot, reported: claim.met, must_receive: false, ..it }
+            Contact { heard: beat.dot, heard_ms, reported: claim.met, must_receive: false, ..it }
         });
+        let accepted = claims.map(|claim| claim.is_some());
+        extension.into_iter().for_each(|it| self.vector.merge(&it.vector, &accepted));
+        self.must_journal |=
+            self.refill.hear(peer, &accepted, extension.is_none_or(|it| it.vector.of(self.writer).is_some()));
     }
 
-    /// A peer has accepted our heartbeat in some slots. After a full exchange they have the peer's `settled`.
-    pub fn note_pushed(&mut self, peer: &str, dot: Dot, accepted: &BySlot<Option<Stamp>>) {
+    /// A peer has accepted our heartbeat in some slots. They have its `settled` at the start of a full exchange that has just
+    /// ended, and now.
+    pub fn note_pushed(&mut self, peer: &str, dot: Dot, accepted: &BySlot<Option<(Stamp, Stamp)>>) {
         if let Some(contacts) = self.peers.get_mut(peer) {
-            let is_news = |it: Contact, accepted: Option<Stamp>| {
-                accepted.is_some_and(|at| at != Stamp::NEVER || it.pushed.writer != dot.writer)
+            let is_news = |it: Contact, accepted: Option<(Stamp, Stamp)>| {
+                accepted.is_some_and(|(at, _)| at != Stamp::NEVER || it.pushed.writer != dot.writer)
             };
             self.must_journal |= contacts.zip(accepted, is_news).any(|is_news| is_news);
             *contacts = contacts.zip(accepted, |it, accepted| match accepted {
-                Some(exchanged) => {
-                    Contact { pushed: dot, exchanged: exchanged.max(it.exchanged), must_send: false, ..it }
+                // A peer that has gone back in time will never have settled what we have missed.
+                Some((exchanged, settled)) => {
+                    let (exchanged, missed) = (exchanged.max(it.exchanged), it.missed.min(settled));
+                    Contact { pushed: dot, exchanged, missed, must_send: false, ..it }.owing()
                 }
                 None => it,
             });
@@ -230,7 +297,7 @@ impl Ledger {
     }
 
     /// Advances the current term, and `settled` if there are changes to settle. `now` is a new stamp.
-    pub fn settle(&mut self, now: Stamp, now_ms: u64, settle_ms: u64) {
+    pub fn settle(&mut self, now: Stamp, now_ms: u64, settle_ms: u64, overflow: Option<Overflow>) {
         let received = self.received_in_held_slots().values().flatten().fold(now, Stamp::min);
         if let Some(term) = self.terms.last_mut() {
             term.born = term.born.max(received);
@@ -246,12 +313,40 @@ impl Ledger {
             self.checkpoints.push_back((now_ms, delivered.clone()));
         }
         while let Some((_, then)) = self.checkpoints.pop_front_if(|(at, _)| now_ms - *at >= settle_ms) {
-            let settled = then.zip(&delivered, Stamp::min);
-            let own = self.own.zip(&settled, |own, settled| Own { settled: settled.max(own.settled), ..own });
-            if std::mem::replace(&mut self.own, own) != self.own {
-                self.peers.retain(|name, _| self.configured.contains(name));
-            }
+            self.raise_settled(&then.zip(&delivered, Stamp::min));
         }
+        if let Some(overflow) = overflow {
+            self.raise_settled(&delivered.zip(&self.stable(), |delivered, is_stable| match is_stable {
+                true => overflow.settles(delivered),
+                false => Stamp::NEVER,
+            }));
+        }
+    }
+
+    fn raise_settled(&mut self, settled: &BySlot<Stamp>) {
+        let own = self.own.zip(settled, |own, settled| Own { settled: settled.max(own.settled), ..own });
+        if std::mem::replace(&mut self.own, own) != self.own {
+            self.peers.retain(|name, _| self.configured.contains(name));
+        }
+    }
+
+    /// The primaries of peers that changes have settled without, each with the stamp up to which it is known to have everything.
+    pub fn left_behind(&self) -> Vec<Dot> {
+        let behind = |it: Contact, own: Own| {
+            (it.met() < own.settled).then_some(Dot { born: it.met().min(it.reported), writer: it.heard.writer })
+        };
+        self.contacts().flat_map(|it| it.zip(&self.own, behind).values().flatten().collect::<Vec<_>>()).collect()
+    }
+
+    /// The wall clock of a peer at its last heartbeat.
+    pub fn heard_ms(&self, peer: &str) -> BySlot<i64> {
+        self.peers.get(peer).map(|contacts| contacts.map(|it| it.heard_ms)).unwrap_or_default()
+    }
+
+    /// The oldest last heartbeat from a peer, in any stable slot.
+    pub fn oldest_heard(&self, peer: &str) -> Option<Stamp> {
+        let heard = self.peers.get(peer)?.zip(&self.stable(), |it, is_stable| is_stable.then_some(it.heard.born));
+        heard.values().flatten().min()
     }
 
     /// `settled` in the slots that this node holds.
@@ -266,7 +361,7 @@ impl Ledger {
     }
 
     /// The same in the slots that this node holds.
-    pub fn received_in_held_slots(&self) -> BySlot<Option<Stamp>> {
+    fn received_in_held_slots(&self) -> BySlot<Option<Stamp>> {
         self.own.zip(&self.received(), |own, received| own.role.holds().then_some(received))
     }
 
@@ -296,27 +391,6 @@ impl Ledger {
     /// Whether every key has a shadow, and the change lists have every unsettled cell.
     pub fn is_scanned(&self) -> bool {
         !self.is_scanning && !self.unscanned.any(|is_unscanned| is_unscanned)
-    }
-
-    pub fn save(&self, clock: Stamp) -> Vec<u8> {
-        let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
-        let settled = self.own.map(|own| own.settled);
-        Saved { site: self.site.clone(), clock, settled, peers: peers.collect(), terms: self.terms.clone() }.to_bytes()
-    }
-
-    /// Takes over what [`Ledger::save`] has returned, and returns its clock. Without a readable state nothing is known.
-    pub fn restore(&mut self, state: Option<&[u8]>) -> Stamp {
-        let saved = state.and_then(|state| Saved::from_bytes(state).ok()).unwrap_or_default();
-        if !saved.site.is_empty() {
-            self.site = saved.site;
-        }
-        self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
-        let contact = |(heard, pushed)| Contact { heard, pushed, ..Contact::default() };
-        self.peers = saved.peers.into_iter().map(|(name, marks)| (name, marks.map(contact))).collect();
-        self.terms = saved.terms;
-        let configured = std::mem::take(&mut self.configured);
-        self.configure(configured);
-        saved.clock
     }
 }
 

@@ -4,7 +4,7 @@
 //! ```text
 //!   client's write ─► handler ─► record ─┐                       ┌─► journal: notes for replicas and the AOF
 //!                                        ├─► Editor ─► shadow ───┤
-//!   SITE MERGE ─────► merge ─► key ──────┘                       └─► change list ─► Links ─► SITE MERGE at each peer
+//!   SITE MERGE ─────► merge ─► key ──────┘                       └─► change list ─► Links ─► a round at each peer
 //! ```
 //!
 //! A server uses it through three things:
@@ -18,33 +18,48 @@
 //! Invariants
 //! 1. On a primary, a key's value and deadline are what its shadow shows. A key without a shadow gets one before it is changed.
 //! 2. Replicas copy shadows from notes. They never merge, and have no change lists.
-//! 3. A change stays in its list, and a tombstone in its shadow, until every peer has reported that it has it.
-//! 4. A shard is locked before its change list or the ledger, never after.
+//! 3. A change stays in its list, and a tombstone in its shadow, until every peer has reported that it has it, or the backlog
+//!    is full.
+//! 4. A shard is locked before its change list or the ledger, never after. The ledger is locked before the other mutexes.
 
 #![forbid(unsafe_code)]
 
+mod backlog;
 mod by_slot;
 mod changes;
+mod check;
 mod clock;
 mod editor;
+mod expiry;
+mod flush;
+mod inbound;
 mod ledger;
 mod link;
+mod live;
 mod merge;
 mod message;
+mod outbox;
+mod patches;
+mod receipts;
 mod record;
 mod refusal;
 mod report;
+mod round;
 mod settings;
 mod shadow;
 mod site;
 mod upkeep;
+mod vector;
 mod visible;
 mod walk;
 mod whole;
 
 pub use by_slot::BySlot;
+pub use check::Comparison;
 pub use editor::Notes;
-pub use ledger::is_valid_state;
+pub use flush::check_flush;
+pub use inbound::{Inbound, Round};
+pub use ledger::{Serving, is_valid_state};
 pub use link::{Action, LinkId, Links};
 pub use merge::{MERGE, encode_merge};
 pub use message::Role;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Links ─ Peer (one for each site) ─ Session (one for each address) ─┬─ Flow for each slot: what must be sent
-//!                                                                      ├─ Feed: reads the change lists, or all cells
+//!                                                                      ├─ Feed, Exchange: read the change lists, or all cells
 //!                                                                      └─ Pipeline: requests that await their replies
 //! ```
 //!
@@ -13,10 +13,13 @@
 //! and carries out the actions.
 
 mod down;
+mod exchange;
 mod feed;
 mod flow;
+mod outlet;
 mod peer;
 mod pipeline;
+mod relay;
 mod session;
 
 use std::collections::BTreeMap;
@@ -27,17 +30,22 @@ use crdt::Writer;
 
 pub(crate) use self::down::Down;
 use self::peer::Peer;
+use self::session::Reader;
 use crate::upkeep::{self, Progress, Upkeep};
-use crate::{Address, Keyspace, Settings, Site};
+use crate::{Address, Keyspace, Serving, Settings, Site};
 
 /// The interval of heartbeats, connection attempts and settling.
 const TICK_MS: u64 = 500;
 
 /// While changes keep coming, they are gathered for so long.
-const BATCH_MS: u64 = 1;
+const BATCH_MS: u64 = 4;
 
 /// How soon blocked work is tried again.
 const RETRY_MS: u64 = 20;
+
+const REFILLING: &str =
+    "This site is receiving its data from a peer, and answers LOADING. site-serve-stale-data overrides that";
+const REFILLED: &str = "This site serves clients again";
 
 /// Names a connection. No two have the same.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -56,8 +64,10 @@ pub enum Action {
     Log(String),
     /// Log a warning.
     Warn(String),
-    /// Clients in `SITE WAIT` should look again.
+    /// Clients in `SITE WAIT` and `SITE CHECK` should look again.
     Acknowledged,
+    /// [`Site::serving`] has changed, so commands that wait for it should be admitted again.
+    Recheck,
 }
 
 /// What the parts of the state machine use during one turn.
@@ -88,6 +98,7 @@ pub struct Links {
     next_batch_ms: u64,
     /// Set when the links went to sleep. It is a change that has cleared [`Site::wakes_on_change`] since.
     was_asleep: bool,
+    was_refilling: bool,
     due_ms: u64,
 }
 
@@ -105,6 +116,7 @@ impl Links {
             next_tick_ms: 0,
             next_batch_ms: 0,
             was_asleep: false,
+            was_refilling: false,
             due_ms: 0,
         }
     }
@@ -175,13 +187,21 @@ impl Links {
             self.origin = origin;
         }
         self.due_ms = self.next_tick_ms;
+        if site.has_new_state.swap(false, Ordering::AcqRel) {
+            turn.actions.push(Action::Recheck);
+            let is_refilling = site.serving() == Serving::Refilling;
+            if std::mem::replace(&mut self.was_refilling, is_refilling) != is_refilling {
+                turn.actions.push(Action::Log(if is_refilling { REFILLING } else { REFILLED }.to_owned()));
+            }
+        }
         if writer == Writer::NONE {
+            site.publish_state(&site.ledger.lock());
             return turn.actions;
         }
         if is_tick {
-            self.upkeep.settle(site, turn.keyspace, settings.settle_ms);
+            self.upkeep.settle(site, turn.keyspace, &settings);
         }
-        let mut progress = self.upkeep.work(site, turn.keyspace);
+        let progress = self.upkeep.work(site, turn.keyspace);
         // Asking for a wake before reading the lists loses no change. After one, a timer gathers the next ones.
         let has_changes = self.was_asleep && !site.wakes_on_change.load(Ordering::SeqCst);
         if is_batch_due {
@@ -191,12 +211,8 @@ impl Links {
                 (self.was_asleep, self.next_batch_ms) = (false, now_ms + BATCH_MS);
             }
         }
-        for (name, addresses) in &settings.peers {
-            if !self.peers.contains_key(name) {
-                self.peers.insert(name.clone(), Peer::new(name, addresses));
-            }
-            progress = self.peers.get_mut(name).map_or(progress, |peer| progress.max(peer.turn(addresses, &mut turn)));
-        }
+        let progress = progress.max(send(&mut self.peers, &mut turn));
+        publish(&self.peers, &mut turn);
         self.due_ms = self.due_ms.min(match progress {
             Progress::More => now_ms,
             _ if !self.was_asleep => self.next_batch_ms,
@@ -204,5 +220,36 @@ impl Links {
             Progress::Done => u64::MAX,
         });
         turn.actions
+    }
+}
+
+fn send(peers: &mut BTreeMap<String, Peer>, turn: &mut Turn<'_>) -> Progress {
+    let messages = turn.site.outbox.lock().take();
+    for (name, addresses) in &turn.settings.peers {
+        let peer = peers.entry(name.clone()).or_insert_with(|| Peer::new(name, addresses, turn.now_ms));
+        peer.prepare(addresses, &messages, turn);
+    }
+    if peers.values().flat_map(|peer| &peer.sessions).any(|session| session.wants_cut) {
+        let reader = Reader::of(turn);
+        turn.keyspace.read_all(&mut |space| {
+            peers.values_mut().flat_map(|peer| &mut peer.sessions).for_each(|session| session.cut(reader, space));
+        });
+    }
+    peers.values_mut().map(|peer| peer.send(turn)).max().unwrap_or(Progress::Done)
+}
+
+/// Gives the site what all links together amount to.
+fn publish(peers: &BTreeMap<String, Peer>, turn: &mut Turn<'_>) {
+    let site = turn.site;
+    site.delivered.store(peers.values().map(|peer| peer.state.receipt.1.0).min().unwrap_or(0), Ordering::Relaxed);
+    if site.advance_checks(turn.now_ms) {
+        turn.actions.push(Action::Acknowledged);
+    }
+    let mut ledger = site.ledger.lock();
+    if ledger.writer == turn.writer {
+        let refill = &mut ledger.refill;
+        refill.has_asked |= refill.started_ms.is_some_and(|since| peers.values().all(|peer| peer.was_asked(since)));
+        refill.is_refused = peers.values().any(|peer| peer.state.down > Some(Down::NoPrimary));
+        site.publish_state(&ledger);
     }
 }

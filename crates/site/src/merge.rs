@@ -6,13 +6,14 @@
 
 pub(crate) mod apply;
 mod list;
+pub(crate) mod patch;
 
 use std::borrow::Cow;
 
 use command::binding::{self, Binding};
 use command::context::{Context, Done};
 use command::effects::Propagate;
-use crdt::{Cell, Delta, Kind, Root, Stored, Writer};
+use crdt::{Cell, Delta, Dot, Header, Kind, Root, Stored, Writer};
 use keyspace::shadow::ROOT;
 use keyspace::{DbIndex, OnExpired};
 use resp::{encode, error};
@@ -45,13 +46,18 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
     };
     let is_valid = |delta: &Delta<'_>| is_selected && whole::are_valid(delta, &ctx.env.limits);
     let delta = Delta::parse(&bytes).ok().filter(is_valid).ok_or(error::site::MALFORMED)?;
+    if delta.header.patch.as_ref().is_some_and(|it| !patch::fits(ctx.space, &ctx.key(2), &delta.root, it)) {
+        return Err(error::site::PATCH_MISSED.into());
+    }
     // Stamps far ahead are accepted. Links check the wall clocks, and a site whose clock was corrected still has such stamps:
     // refusing them would cut it off until the time has caught up.
     site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));
+    delta.header.direct.into_iter().for_each(|sent| site.clock.observe(sent));
     ctx.effects.propagate = Propagate::Rewritten;
     // An expired key is merged like any other: the message may extend its deadline.
     let policy = std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey);
     let mut editor = Editor::open(site, ctx.space, ctx.key(2), &ctx.env.limits);
+    editor.is_direct = delta.header.direct.is_some_and(|sent| sent < editor.dot.born);
     editor.adopt(ctx.space);
     merge_key(&mut editor, ctx, &delta);
     let mut notes = Notes::new();
@@ -64,11 +70,28 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'_>) {
-    let key = editor.key;
-    let mut mine = editor.root().state.clone();
-    shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
+    let (site, key, now_ms) = (editor.site, editor.key, ctx.now().0);
+    let Header { sender, horizon, ref patch, .. } = delta.header;
+    let has_expired = patch.is_none() && delta.root.head.expires_before(&editor.root().state.head, now_ms);
+    let is_gone = |dot: Dot| {
+        has_expired
+            || horizon.is_some_and(|horizon| dot.born < horizon)
+            || site.ledger.lock().vector.covers(key.bytes, dot)
+    };
     let mut root = delta.root.clone();
-    delta.horizon.into_iter().for_each(|horizon| root.cancel_unknown(&mine, horizon));
+    root.cancel_unknown(&editor.root().state, &is_gone);
+    if patch.is_none()
+        && editor.root().state.head.expires_before(&root.head, now_ms)
+        && ctx.space.stored(&key).is_some()
+    {
+        apply::delete(ctx, &key);
+        editor.cancel_elements(ctx.space);
+        editor.cancel_root();
+    }
+    let mut mine = editor.root().state.clone();
+    if patch.is_none() {
+        shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
+    }
     root.merge(&mine);
     root.cancel_other_kinds();
     let Some(kind) = root.head.kind() else { return };
@@ -77,8 +100,11 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         editor.cancel_elements(ctx.space);
     }
     let deadline = root.head.deadline();
-    apply_string(ctx, editor, &mine, &root);
-    if let Some(origin) = origin(&root, &mine, &delta.root, delta.sender) {
+    match patch.as_ref().zip(root.string.plain_dot()) {
+        Some((patch, dot)) if Some(dot) != mine.string.plain_dot() => patch::apply(ctx, &key, patch),
+        _ => apply_string(ctx, editor, &mine, &root),
+    }
+    if let Some(origin) = origin(&root, &mine, &delta.root, sender) {
         *editor.edit_root_from(origin) = root;
     }
     let mut difference = Difference::default();
@@ -86,7 +112,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
         shadow::fill(ctx.space, &key, name, &mut mine);
         let mut cell = theirs.clone();
-        delta.horizon.into_iter().for_each(|horizon| cell.cancel_unknown(&mine, horizon));
+        cell.cancel_unknown(&mine, &is_gone);
         cell.merge(&mine);
         match Kind::split_name(name) {
             Some((its_kind, element)) if its_kind == kind => {
@@ -94,7 +120,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
             }
             _ => cell.cancel(),
         }
-        if let Some(origin) = origin(&cell, &mine, theirs, delta.sender) {
+        if let Some(origin) = origin(&cell, &mine, theirs, sender) {
             editor.change_cell(ctx.space, name, Stored { state: cell, listed }, origin);
         }
     }

@@ -1,15 +1,22 @@
 //! The messages that keep track of what has been delivered.
 //!
 //! ```text
-//!   SITE HELLO from to   ─►  Status
-//!   SITE MERGE …         ─►  OK          any number of them
-//!   SITE BEAT from Beat  ─►  Status      sent only when all earlier merges are acknowledged
+//!   SITE HELLO from to protocol  ─►  Status
+//!   SITE ROUND …                 ─►  OK          any number of them (`round.rs`)
+//!   SITE BEAT from Beat          ─►  Status      sent only when all earlier rounds are acknowledged
 //! ```
+//!
+//! Protocol 1 has no argument for the protocol, sends each `SITE MERGE` on its own, and lacks the extensions of the messages.
 
-use crdt::codec::Codec;
+use crdt::codec::{Codec, Tail};
 use crdt::{Dot, Malformed, Stamp, Writer, codec};
 
+use crate::check::Digests;
+use crate::vector::VersionVector;
 use crate::{Address, BySlot};
+
+/// The version of the protocol, as `SITE HELLO` names it.
+pub(crate) const PROTOCOL: u8 = 2;
 
 /// What a primary is to a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -93,7 +100,20 @@ pub(crate) struct Status {
     pub primaries: Vec<Address>,
     /// The writers from which its data descend. See `Ledger::terms`.
     pub terms: Vec<Dot>,
+    pub extension: Tail<StatusExtension>,
 }
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct StatusExtension {
+    /// The version that the link is to use.
+    pub protocol: u8,
+    /// How many keys it could refill another node with.
+    pub keys: u64,
+    /// The answer to [`BeatExtension::check`], once it is ready.
+    pub digests: Option<Digests>,
+}
+
+codec!(StatusExtension { protocol, keys, digests });
 
 impl Status {
     /// Its slots, with `received` limited to what it has in common with the node that `mine` has last heard from.
@@ -105,14 +125,14 @@ impl Status {
     }
 }
 
-codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms });
+codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms, extension });
 
 /// What a heartbeat says about one slot: "you have all that I listed before this heartbeat".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Claim {
     /// It follows a full exchange of the slot.
     pub is_fresh: bool,
-    /// The sender's [`Standing::settled`].
+    /// Changes before this may have settled without being sent to the receiver.
     pub settled: Stamp,
     /// The sender's [`Standing::met`].
     pub met: Stamp,
@@ -131,6 +151,22 @@ pub(crate) struct Beat {
     pub claims: BySlot<Option<Claim>>,
     /// The sender has changes to settle.
     pub is_settling: bool,
+    pub extension: Tail<BeatExtension>,
 }
 
-codec!(Beat { dot, receiver, basis, claims, is_settling });
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct BeatExtension {
+    /// The sender's wall clock and version vector at the stamp of the heartbeat.
+    pub unix_ms: i64,
+    pub vector: VersionVector,
+    /// Counts the sender's resets.
+    pub generation: u64,
+    /// Primaries of the sender's peers, each with the stamp up to which it has acknowledged the sender's direct changes.
+    pub receipts: Vec<Dot>,
+    /// The stamp of a `SITE CHECK`, and that from which on a change may be in flight.
+    pub check: Option<(Stamp, Stamp)>,
+}
+
+codec!(BeatExtension { unix_ms, vector, generation, receipts, check });
+
+codec!(Beat { dot, receiver, basis, claims, is_settling, extension });

@@ -10,6 +10,7 @@
 mod edit;
 pub(crate) mod intent;
 mod list;
+mod ranges;
 
 use command::context::{Context, Done, Handler};
 use command::effects::Propagate;
@@ -23,6 +24,7 @@ use smallvec::SmallVec;
 
 use self::edit::{Before, Edit};
 use self::intent::{Intent, Request};
+use self::ranges::StringEdit;
 use crate::Site;
 use crate::editor::{Editor, Notes};
 use crate::merge::apply;
@@ -33,6 +35,7 @@ struct Target<'a> {
     key: Key<'a>,
     before: Option<Before>,
     edit: Edit<'a>,
+    string: Option<Box<StringEdit>>,
 }
 
 /// Runs a command that is not flagged as a write.
@@ -51,6 +54,13 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         return Err(error::site::unsupported(ctx.row.fullname).into());
     };
     let policy = ctx.space.on_expired;
+    // To its caller this is a read, and a peer may have extended the deadline.
+    if ctx.row.fullname == "getex" && policy != OnExpired::Obey && ctx.space.is_expired(&ctx.key(1)) {
+        ctx.space.on_expired = OnExpired::Hide;
+        let done = handler(ctx);
+        ctx.space.on_expired = policy;
+        return done;
+    }
     if policy == OnExpired::Hide {
         ctx.space.on_expired = OnExpired::Delete;
     }
@@ -85,9 +95,10 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     record_expired(site, ctx, expired, &mut notes);
     if done.is_ok() && (ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname)) {
         let limits = &ctx.env.limits;
-        for Target { db, key, before, edit } in targets {
+        for Target { db, key, before, edit, string } in targets {
             ctx.in_db(db, |ctx| {
                 let mut editor = Editor::open(site, ctx.space, key, limits);
+                string.into_iter().for_each(|string| string.record(&editor, ctx.space));
                 edit.record(&mut editor, ctx, before, &reply);
                 editor.finish(ctx.space, &mut notes);
             });
@@ -128,7 +139,8 @@ fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallV
         ctx.in_db(db, |ctx| {
             let view = ctx.space.peek(&key);
             let before = view.as_ref().map(Before::of);
-            targets.push(Target { db, key, before, edit: intent(&Request { args, nth, view: view.as_ref() }) });
+            let string = view.as_ref().and_then(|view| StringEdit::of(row.fullname, &args, view));
+            targets.push(Target { db, key, before, string, edit: intent(&Request { args, nth, view: view.as_ref() }) });
         });
     }
     targets

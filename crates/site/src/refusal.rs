@@ -17,7 +17,6 @@ pub fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
         return None;
     }
     let is_refused = match row.fullname {
-        "flushall" | "flushdb" => return Some(error::site::unsupported_flush(row.fullname)),
         "swapdb" | "cluster|flushslot" | "trimslots" => true,
         "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" => true,
         "hsetex" => sets_field_ttl(args, 2),

@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use crdt::{Stamp, Writer};
 
-use crate::Site;
 use crate::link::Down;
+use crate::{Serving, Site};
 
 /// What the link to one peer publishes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,6 +16,15 @@ pub(crate) struct LinkState {
     /// It has then also answered a heartbeat as the same primary.
     pub confirmed: Stamp,
     pub is_exchanging: bool,
+    pub is_catching_up: bool,
+    /// The oldest change after `delivered` that the link has noticed. Its cell may have been listed again since.
+    pub pending_since: Option<Stamp>,
+    /// When the link noticed it, on the monotonic clock. Stamps run ahead with the clock of a peer.
+    pub pending_since_ms: Option<u64>,
+    /// Since when active expiry counts the peer as absent.
+    pub absent_since: Option<Stamp>,
+    /// The primaries that it sends to now, and what they all have acknowledged.
+    pub receipt: (Vec<Writer>, Stamp),
 }
 
 impl Default for LinkState {
@@ -25,6 +34,11 @@ impl Default for LinkState {
             delivered: Stamp::NEVER,
             confirmed: Stamp::NEVER,
             is_exchanging: false,
+            is_catching_up: false,
+            pending_since: None,
+            pending_since_ms: None,
+            absent_since: None,
+            receipt: Default::default(),
         }
     }
 }
@@ -34,6 +48,16 @@ impl Default for LinkState {
 pub struct Report {
     /// `site-name`.
     pub name: String,
+    /// What the node does with commands on data.
+    pub serving: Serving,
+    /// The estimated bytes of change lists and tombstones.
+    pub backlog_bytes: usize,
+    /// Their limit.
+    pub backlog_limit: usize,
+    /// Bytes sent to all peers.
+    pub sent_bytes: u64,
+    /// Pub/Sub messages that were not sent to a peer.
+    pub dropped_messages: u64,
     /// Cells in the change lists.
     pub unsettled: usize,
     /// Those of them that are deleted.
@@ -57,6 +81,10 @@ pub struct PeerReport {
     pub lag_ms: i64,
     /// About how many such changes there are. At least 1 during a full exchange.
     pub pending: usize,
+    /// Why operations do not arrive whole and in order, if they do not.
+    pub state: Option<&'static str>,
+    /// The peer speaks protocol 1.
+    pub is_old: bool,
 }
 
 impl Site {
@@ -65,42 +93,48 @@ impl Site {
         let settings = self.settings.lock().clone();
         let mut report = Report {
             name: self.name.clone(),
-            memory: self.shadow_bytes.load(Ordering::Relaxed) + self.change_list_bytes(),
+            serving: self.serving(),
+            backlog_bytes: self.backlog_bytes(),
+            backlog_limit: settings.backlog_bytes,
+            sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
+            dropped_messages: self.dropped_messages.load(Ordering::Relaxed),
+            memory: self.shadow_bytes.load(Ordering::Relaxed),
             full_exchanges: self.full_exchanges.load(Ordering::Relaxed),
             peers: settings.peers.iter().map(|(name, _)| self.report_peer(name)).collect(),
             ..Report::default()
         };
         for list in self.lists.iter().map(|list| list.lock()) {
+            report.memory += list.memory();
             report.unsettled += list.len();
             report.tombstones += list.tombstones();
         }
         report
     }
 
-    /// The memory of the change lists. O(shards).
-    pub fn change_list_bytes(&self) -> usize {
-        self.lists.iter().map(|list| list.lock().memory()).sum()
-    }
-
     fn report_peer(&self, name: &str) -> PeerReport {
         let link = self.links.lock().get(name).cloned().unwrap_or_default();
-        let (mut pending, mut oldest) = (0, Stamp::END);
+        let (mut pending, mut oldest) = (0, link.pending_since.unwrap_or(Stamp::END));
         for list in self.lists.iter().map(|list| list.lock()) {
             pending += list.count_after(link.delivered);
-            oldest = list.after(link.delivered).next().map_or(oldest, |change| oldest.min(change.stamp));
+            oldest = list.first_after(link.delivered).map_or(oldest, |first| oldest.min(first));
         }
         let down = if self.writer() == Writer::NONE { Some(Down::NotPrimary) } else { link.down };
+        let lag_ms = self.clock.unix_millis() - oldest.millis();
         PeerReport {
             name: name.to_owned(),
             down: down.map(|down| down.to_string()),
-            lag_ms: (self.clock.unix_millis() - oldest.millis()).max(0),
+            lag_ms: lag_ms
+                .max(link.pending_since_ms.map_or(0, |since| self.clock.monotonic_ms().saturating_sub(since) as i64)),
+            state: link.is_exchanging.then_some("full-exchange").or(link.is_catching_up.then_some("catching-up")),
+            is_old: self.ledger.lock().is_old(name),
             pending: pending.max(link.is_exchanging.into()),
         }
     }
 
     /// How many peers have all that this node had at a stamp of [`Site::request_beat`], and how many peers there are.
     pub fn acknowledged(&self, stamp: u64) -> (usize, usize) {
-        let (settings, links) = (self.settings.lock().clone(), self.links.lock());
+        let settings = self.settings.lock().clone();
+        let links = self.links.lock();
         let has_it = |name: &String| links.get(name).is_some_and(|link| link.confirmed.0 >= stamp);
         (settings.peers.iter().filter(|(name, _)| has_it(name)).count(), settings.peers.len())
     }

@@ -30,6 +30,10 @@ pub struct Settings {
     pub login: Vec<Vec<u8>>,
     /// `site-settle-time`.
     pub settle_ms: u64,
+    /// The limit of the backlog.
+    pub backlog_bytes: usize,
+    /// `site-serve-stale-data`.
+    pub serves_stale_data: bool,
 }
 
 /// What a primary serves.
@@ -37,6 +41,8 @@ pub struct Settings {
 pub struct Layout {
     /// Its role in each slot.
     pub roles: BySlot<Role>,
+    /// The slots that no node of its cluster owns.
+    pub unassigned: BySlot<bool>,
     /// The primaries of its cluster; none outside of a cluster.
     pub primaries: Vec<Address>,
 }
@@ -44,6 +50,6 @@ pub struct Layout {
 impl Layout {
     /// That of a primary that is not in a cluster.
     pub fn standalone() -> Self {
-        Layout { roles: BySlot::all(Role::Stable), primaries: Vec::new() }
+        Layout { roles: BySlot::all(Role::Stable), unassigned: BySlot::all(false), primaries: Vec::new() }
     }
 }

@@ -9,11 +9,12 @@
 //! the list is first used on a primary.
 
 use crdt::codec::Codec;
-use crdt::{Cell, DeltaWriter, Kind, Root, Stamp, Stored, Writer};
+use crdt::{Cell, DeltaWriter, Header, Kind, Root, Stored};
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
 use value::{Limits, Zset};
 
+use crate::patches::Patcher;
 use crate::visible;
 
 /// A root or a cell, without the value that the key has. It is empty if the shadow lacks it.
@@ -76,8 +77,9 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Box<[u8]>> {
 
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
-    pub sender: Writer,
-    pub horizon: Option<Stamp>,
+    pub header: Header,
+    /// Set if a long string may be sent as a patch.
+    pub patcher: Option<Patcher<'e>>,
     /// A message takes no further element when it has this size.
     pub max_bytes: usize,
     pub limits: &'e Limits,
@@ -94,12 +96,15 @@ impl Exporter<'_> {
         out: &mut Vec<u8>,
     ) -> Option<usize> {
         let mut root = read::<Root>(space, key, ROOT).state;
-        if root.head.kind()? == Kind::List {
+        if root.head.kind()? == Kind::List && visible::list(space, key).is_some() {
             ensure_index(space, key, self.limits);
         }
-        fill(space, key, ROOT, &mut root.string);
+        let patch = self.patcher.as_ref().and_then(|patcher| patcher.patch(space, key, root.string.plain_dot()?));
+        if patch.is_none() {
+            fill(space, key, ROOT, &mut root.string);
+        }
         out.clear();
-        let mut writer = DeltaWriter::new(out, self.sender, self.horizon, &root);
+        let mut writer = DeltaWriter::new(out, &Header { patch, ..self.header }, &root);
         for (at, name) in names.iter().map(AsRef::as_ref).enumerate() {
             let mut cell = read::<Cell>(space, key, name).state;
             fill(space, key, name, &mut cell);

@@ -5,19 +5,21 @@
 //! | Gives keys without a shadow one, and rebuilds the change lists | after a start or a promotion, and for slots that arrive |
 //! | Journals the ledger unless the site is idle, and looks whether the keys that cannot be merged are gone | twice a second |
 //! | Removes settled changes from the lists, and collects their garbage | after that |
+//! | Computes digests | for `SITE CHECK`, here or at a peer |
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crdt::{Cell, Root, Stamp, Writer};
-use keyspace::shadow::ROOT;
+use keyspace::shadow::{Note, ROOT};
 use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
+use crate::backlog::{Backlog, Spared};
 use crate::changes::{Change, Garbage};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Site, Unmergeable, shadow, visible};
+use crate::{BySlot, Settings, Site, Unmergeable, check, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -25,10 +27,19 @@ const PER_HOLD: usize = 256;
 /// Holds of a shard for each task, before the links get their turn.
 const HOLDS: usize = 32;
 
-/// How the background work of a site reaches the data. Each call locks one shard.
+/// For how long the changed ranges of a string are remembered at least, if there is room.
+const EDITS_KEPT_MS: i64 = 1_000;
+
+/// How the background work of a site reaches the data.
 pub trait Keyspace {
     /// Runs `work`, which changes nothing that would have to be journaled.
     fn read(&mut self, shard: ShardId, work: &mut dyn FnMut(&mut Space<'_>));
+
+    /// The same with all shards locked, so that no operation is in progress but long scripts.
+    fn read_all(&mut self, work: &mut dyn FnMut(&mut Space<'_>));
+
+    /// The number of keys.
+    fn keys(&self) -> u64;
 
     /// Runs `work` and journals its notes. Does nothing and returns false if the server may not write now.
     fn write(&mut self, shard: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool;
@@ -68,27 +79,53 @@ pub(crate) struct Upkeep {
     scan: Option<Scan>,
     /// `settled` as it was journaled, and the next shard to collect.
     collection: Option<(BySlot<Option<Stamp>>, u16)>,
+    backlog: Backlog,
+    spared: Spared,
+    check: Option<check::Scan>,
 }
 
 impl Upkeep {
     pub fn new(writer: Writer) -> Self {
-        Upkeep { writer, scan: None, collection: None }
+        Upkeep {
+            writer,
+            scan: None,
+            collection: None,
+            backlog: Backlog::default(),
+            spared: Spared::default(),
+            check: None,
+        }
     }
 
     /// Advances `settled` and journals the ledger. Nothing is collected before the journal says that it has settled.
-    pub fn settle(&mut self, site: &Site, keyspace: &mut dyn Keyspace, settle_ms: u64) {
+    pub fn settle(&mut self, site: &Site, keyspace: &mut dyn Keyspace, settings: &Settings) {
+        let (now_ms, now) = (site.clock.monotonic_ms(), site.clock.tick());
+        let overflow = self.backlog.overflow(site, settings.backlog_bytes, (now_ms, now));
+        // Once each shard has been free, the operations with earlier stamps are journaled.
+        let mut is_quiescent = true;
+        for id in (0..site.map.shards() as u16).map(ShardId) {
+            keyspace.read(id, &mut |space| is_quiescent &= space.shard_ref(id).is_some_and(|it| it.kept.is_empty()));
+        }
         keyspace.write(ShardId(0), &mut |_, notes| {
             let is_settling = site.lists.iter().any(|list| list.lock().len() > 0);
             let mut ledger = site.ledger.lock();
             ledger.site.clone_from(&site.name);
             ledger.is_settling = is_settling;
-            ledger.settle(site.clock.tick(), site.clock.monotonic_ms(), settle_ms);
+            if is_quiescent {
+                ledger.note_quiescence(now);
+            }
+            ledger.settle(now, now_ms, settings.settle_ms, overflow);
+            (self.spared.behind, self.spared.limit) = (ledger.left_behind(), settings.backlog_bytes);
             let next_shard = self.collection.take().map_or(0, |(_, shard)| shard);
             self.collection = Some((ledger.settled(), next_shard));
             let must_journal = std::mem::take(&mut ledger.must_journal);
+            notes.extend(must_journal.then(|| (DbIndex(0), Note::state(&ledger.save(site.clock.latest())))));
             drop(ledger);
-            notes.extend(must_journal.then(|| (DbIndex(0), site.state_note())));
+            self.spared.release(site);
         });
+        for (list, log) in site.lists.iter().zip(&site.edits) {
+            let oldest = list.lock().oldest().map_or(now, |change| change.stamp);
+            log.lock().trim(oldest.min(Stamp::from_micros((now.millis() - EDITS_KEPT_MS) * 1000)));
+        }
     }
 
     /// Does a bounded amount of work.
@@ -96,7 +133,20 @@ impl Upkeep {
         let mut repeat = |step: fn(&mut Self, &Site, &mut dyn Keyspace) -> Progress| {
             (0..HOLDS).map(|_| step(self, site, keyspace)).find(|it| *it != Progress::More).unwrap_or(Progress::More)
         };
-        repeat(Self::scan).max(repeat(Self::collect))
+        repeat(Self::scan).max(repeat(Self::collect)).max(repeat(Self::check))
+    }
+
+    fn check(&mut self, site: &Site, keyspace: &mut dyn Keyspace) -> Progress {
+        if self.check.is_none() {
+            let request = site.checks.lock().next_scan();
+            self.check = request.map(|request| check::Scan::new(site, request));
+        }
+        let Some(scan) = &mut self.check else { return Progress::Done };
+        if let Some(digests) = scan.step(site, keyspace) {
+            site.checks.lock().end_scan(scan.request, digests);
+            self.check = None;
+        }
+        Progress::More
     }
 
     fn scan(&mut self, site: &Site, keyspace: &mut dyn Keyspace) -> Progress {
@@ -142,10 +192,12 @@ impl Upkeep {
             while popped < PER_HOLD {
                 let is_due =
                     |it: &Change| settled.get(it.slot).is_none_or(|at| it.stamp < at) && !is_kept(space, it.key());
-                let Some(change) = site.lists[id.index()].lock().pop_if(is_due) else { break };
+                let Some(change) = site.edit_list(id, |list| list.pop_if(is_due)) else { break };
+                self.check.iter_mut().for_each(|scan| scan.note(&change));
                 popped += 1;
                 if let Some(settled) = settled.get(change.slot).filter(|_| change.garbage != Garbage::None) {
                     space.select(change.db);
+                    let Some(change) = self.spared.offer(site, space, change) else { continue };
                     let mut editor = Editor::open(site, space, space.key(change.key()), &limits);
                     collect(&mut editor, space, change.name(), settled);
                     editor.finish(space, notes);
@@ -199,7 +251,7 @@ fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled:
     if root.listed >= settled || root.state.head.kind().is_none() {
         return;
     }
-    let has_elements = space.shadow(&editor.key).is_some_and(|shadow| shadow.elements().next().is_some());
+    let has_elements = space.shadow(&editor.key).is_some_and(|shadow| shadow.element_count() > 0);
     if has_elements || space.stored(&editor.key).is_some() {
         let mut collected = root.state.clone();
         collected.collect();

@@ -19,6 +19,7 @@ pub(crate) enum Among {
     Shadows,
 }
 
+#[derive(Clone)]
 pub(crate) struct Walk {
     map: ShardMap,
     slots: BySlot<bool>,

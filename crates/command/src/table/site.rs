@@ -13,17 +13,23 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = slot ranges.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI])
         .args(&[string("from"), string("message")]),
+    Row::new("site|check", Group::Server, "9.1.0", -2)
+        .summary("Compare the keys of this node with those of its peers")
+        .complexity("O(N), N = keys and their elements; the comparison runs in the background.")
+        .flags(&[F::ADMIN, F::BLOCKING, F::NOSCRIPT, F::NO_MULTI])
+        .tips(&["request_policy:all_shards"])
+        .args(&[string("peer").optional()]),
     Row::new("site|flush", Group::Server, "9.1.0", 2)
         .summary("Delete the keys of this node at all sites")
         .complexity("O(N), N = keys and their elements.")
         .flags(&[F::WRITE, F::NOSCRIPT, F::NO_MULTI, F::ALL_DBS])
         .categories(&[C::KEYSPACE, C::DANGEROUS])
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"]),
-    Row::new("site|hello", Group::Server, "9.1.0", 4)
+    Row::new("site|hello", Group::Server, "9.1.0", -4)
         .summary("Open a link between two sites (internal)")
         .complexity("O(N), N = slot ranges.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI])
-        .args(&[string("from"), string("to")]),
+        .args(&[string("from"), string("to"), integer("protocol").optional()]),
     Row::new("site|help", Group::Server, "9.1.0", 2)
         .summary("List the subcommands and their syntax")
         .complexity("O(1)")
@@ -40,6 +46,12 @@ pub static ROWS: &[Row] = &[
         .complexity("O(1); the exchange runs in the background.")
         .flags(&[F::ADMIN, F::NOSCRIPT])
         .args(&[string("peer")]),
+    Row::new("site|round", Group::Server, "9.1.0", 5)
+        .summary("Apply another site's merges and messages as one atomic operation (internal)")
+        .complexity("O(N), N = changed elements.")
+        .flags(&[F::WRITE, F::ADMIN, F::NOSCRIPT, F::NO_MULTI])
+        .categories(&[C::KEYSPACE])
+        .args(&[integer("sequence"), integer("remaining"), string("part")]),
     Row::new("site|wait", Group::Server, "9.1.0", 3)
         .summary("Wait until all peers have what this node has now, and count those that do")
         .complexity("O(1)")

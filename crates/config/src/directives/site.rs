@@ -1,8 +1,7 @@
 //! The directives of active-active replication.
 
 use super::Config;
-use super::memory::MaxmemoryPolicy;
-use crate::kind::{Peer, anything, check_site_name, int, optional_text, peers};
+use crate::kind::{Peer, YES_NO, anything, check_site_name, int, memory, optional_text, peers};
 use crate::reason::Reason;
 
 /// The databases above this number hold a site's metadata.
@@ -23,6 +22,11 @@ section! {
     auth: Option<Vec<u8>> = None => "site-auth", optional_text(anything), [sensitive];
     /// Seconds for which delivered changes and tombstones are kept, so that they can be sent again after a failover.
     settle_time: u32 = 10 => "site-settle-time", int(0, 86_400 * 365);
+    /// Memory for the changes and tombstones that a peer has not received; at most a tenth of `maxmemory`. A peer that falls
+    /// further behind catches up by a full exchange.
+    backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64);
+    /// Whether a site that was emptied or restored serves clients before it has received its data from a peer.
+    serve_stale_data: bool = false => "site-serve-stale-data", YES_NO;
 }
 
 impl Config {
@@ -34,10 +38,6 @@ impl Config {
         };
         if self.site.peers.iter().any(|peer| peer.name.as_bytes() == name) {
             return refuse("site-peers", "duplicate site name: site-peers must not contain this site's own site-name");
-        }
-        if self.memory.maxmemory_policy != MaxmemoryPolicy::Noeviction {
-            let text = "'maxmemory-policy' is not supported on an active-active site, unless it is noeviction";
-            return refuse("maxmemory-policy", text);
         }
         if !self.cluster.enabled && self.general.databases > MAX_DATABASES {
             return refuse("databases", "'databases' is not supported on an active-active site above 16384");

@@ -5,13 +5,18 @@ use super::{Error, formatted};
 pub const NOT_A_SITE: Error = Error::fixed("ERR This server is not an active-active site");
 pub const MALFORMED: Error = Error::fixed("ERR Malformed site message");
 pub const ON_REPLICA: Error = Error::fixed("ERR This command cannot be used on a replica of a site");
+pub const OUT_OF_SEQUENCE: Error = Error::fixed("ERR An earlier message of this link is missing");
+pub const PATCH_MISSED: Error = Error::fixed("ERR This site lacks the value that a patch changes");
+pub const REFILLING: Error = Error::fixed("LOADING This site is receiving its data from a peer");
+pub const UNTRACKED: Error =
+    Error::fixed("ERR The data were changed by a primary without site-name. Restart the nodes of this site empty");
+
+pub fn old_peer(what: &str, peer: &str) -> Error {
+    formatted(format_args!("{} until site '{peer}' is upgraded", unsupported(what)))
+}
 
 pub fn unsupported(command: &str) -> Error {
     formatted(format_args!("ERR '{command}' is not supported on an active-active site"))
-}
-
-pub fn unsupported_flush(command: &str) -> Error {
-    formatted(format_args!("{}; use SITE FLUSH", unsupported(command)))
 }
 
 pub fn unsupported_key(key: &[u8], what: &str) -> Error {

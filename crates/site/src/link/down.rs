@@ -17,6 +17,8 @@ pub(crate) enum Down {
     NoPrimary,
     /// With the peer's error reply.
     Refused(String),
+    /// A peer with protocol 1 could not read a merge.
+    NeedsUpgrade,
     NotASite,
     Protocol,
     WrongName,
@@ -25,7 +27,7 @@ pub(crate) enum Down {
         theirs: u16,
     },
     ClockSkew,
-    /// With the error that names a key of this node.
+    /// With the error that says what is wrong with the data of this node.
     Unmergeable(String),
 }
 
@@ -46,6 +48,7 @@ impl fmt::Display for Down {
             Down::Timeout => f.write_str("the peer does not answer"),
             Down::NoPrimary => f.write_str("a primary of the peer is unreachable"),
             Down::Refused(error) => write!(f, "the peer replied {error}"),
+            Down::NeedsUpgrade => f.write_str("the peer must be upgraded for the data types of this site"),
             Down::NotASite => f.write_str("the peer is not an active-active site"),
             Down::Protocol => f.write_str("the peer sent a malformed reply"),
             Down::WrongName => f.write_str("the peer has an unexpected site name"),

@@ -33,6 +33,10 @@ pub(super) struct Flow {
     pub phase: Phase,
     /// The receiver has the changes before this, or gets them by the walk.
     pub base: Stamp,
+    /// `base` at the last heartbeat, or at the start of the walk. No change has been left out since.
+    pub since: Stamp,
+    /// The receiver's `settled` before the walk.
+    pub exchanged: Stamp,
     /// Set while we are stale: the receiver cancels the entries before it that it does not know.
     pub horizon: Option<Stamp>,
 }
@@ -49,14 +53,34 @@ impl Flow {
         } else if is_asked_for || base == Stamp::NEVER || base < mine.settled || mine.met() < theirs.settled {
             Flow::owed(mine, theirs, now)
         } else {
-            Flow { phase: Phase::Current, base, horizon: None }
+            Flow::current(base, base)
         }
+    }
+
+    fn current(base: Stamp, since: Stamp) -> Flow {
+        Flow { phase: Phase::Current, base, since, ..Flow::default() }
+    }
+
+    /// Keeps what the same receiver has acknowledged on an earlier connection.
+    pub fn resume(self, earlier: Flow, mine: Standing) -> Flow {
+        match (self.phase, earlier.phase) {
+            _ if earlier.has_gap(mine) => self,
+            (Phase::Current, Phase::Current) => Flow { base: self.base.max(earlier.base), ..self },
+            (Phase::Owed, Phase::Walking | Phase::Walked) => Flow { horizon: self.horizon, ..earlier },
+            _ => self,
+        }
+    }
+
+    /// The receiver has acknowledged the changes before `stamp` that were still listed.
+    pub fn advance(self, stamp: Stamp, settled: Option<Stamp>) -> Flow {
+        let is_whole = self.phase != Phase::Off && settled.is_some_and(|settled| settled <= self.base);
+        if is_whole { Flow { base: self.base.max(stamp), ..self } } else { self }
     }
 
     fn owed(mine: Standing, theirs: Standing, now: Stamp) -> Flow {
         // A receiver that has settled without us, or without another peer, does not know entries that were never deleted.
         let horizon = (mine.met() < theirs.settled).then(|| mine.horizon.min(theirs.settled).min(theirs.received));
-        Flow { phase: Phase::Owed, base: now, horizon }
+        Flow { phase: Phase::Owed, base: now, since: now, exchanged: theirs.settled, horizon }
     }
 
     /// Whether the change list is all that is left to send.
@@ -64,20 +88,21 @@ impl Flow {
         !matches!(self.phase, Phase::Owed | Phase::Walking)
     }
 
-    /// Whether changes may be missing although the list was read to its end. They can have settled unread only if the peer has two
-    /// primaries.
-    fn has_gap(self, mine: Standing) -> bool {
+    /// Whether changes may be missing although the list was read to its end. They can have settled unread if the backlog has
+    /// overflowed, or if the peer has two primaries.
+    pub fn has_gap(self, mine: Standing) -> bool {
         mine.is_reset || self.base < mine.settled
     }
 
     /// What a heartbeat says, when the receiver has acknowledged the change list.
     pub fn claim(self, mine: Standing) -> Option<Claim> {
         let is_complete = matches!(self.phase, Phase::Walked | Phase::Current) && !self.has_gap(mine);
-        let claim = Claim { is_fresh: self.phase == Phase::Walked, settled: mine.settled, met: mine.met() };
+        let claim =
+            Claim { is_fresh: self.phase == Phase::Walked, settled: mine.settled.min(self.since), met: mine.met() };
         (is_complete && mine.role == Role::Stable).then_some(claim)
     }
 
-    /// After the reply to the heartbeat with stamp `beat`. Also returns, if its claim stands, the receiver's `settled` after a full
+    /// After the reply to the heartbeat with stamp `beat`. Also returns, if its claim stands, [`Flow::exchanged`] after a full
     /// exchange and [`Stamp::NEVER`] otherwise.
     pub fn after_beat(
         self,
@@ -92,11 +117,13 @@ impl Flow {
         if self.phase == Phase::Off || theirs.is_reset || self.has_gap(mine) {
             return (Flow::owed(mine, theirs, now), None);
         }
-        let current = Flow { phase: Phase::Current, base: beat.max(self.base), horizon: None };
+        let current = Flow::current(beat.max(self.base), beat.max(self.since));
         match claim.filter(|_| theirs.role == Role::Stable && self.is_caught_up()) {
             None => (self, None),
-            Some(Claim { is_fresh: true, .. }) => (current, Some(theirs.settled)),
-            Some(_) if mine.pushed.born < theirs.settled => (Flow::owed(mine, theirs, now), None),
+            Some(Claim { is_fresh: true, .. }) => (current, Some(self.exchanged)),
+            Some(_) if mine.pushed.born < theirs.settled => {
+                (Flow { base: current.base, since: current.since, ..Flow::owed(mine, theirs, now) }, None)
+            }
             Some(_) => (current, Some(Stamp::NEVER)),
         }
     }

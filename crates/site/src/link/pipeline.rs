@@ -1,6 +1,7 @@
 //! The requests of one connection that await their replies, and the markers between them.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crdt::Stamp;
 use newtypes::{DbIndex, Slot};
@@ -9,17 +10,25 @@ use resp::value::{Decoder, Limits, Value};
 use structures::number;
 
 use super::Down;
+use super::exchange::Exchange;
+use super::outlet::Body;
 use crate::message::Beat;
+use crate::outbox::Message;
+use crate::round::{self, Item, PART_BYTES};
+use crate::vector::VersionVector;
 
-/// Bytes of requests in flight. It bounds the throughput to this much for each round trip.
-const WINDOW: usize = 4 << 20;
+/// The weight of the requests in flight. It bounds the throughput to this much for each round trip.
+const WINDOW: usize = 8 << 20;
 
 /// How long a reply may take, and how many bytes of its request add a millisecond to that.
 const TIMEOUT_MS: u64 = 5_000;
 const BYTES_PER_MS: u64 = 100;
 
-/// A status has at most 16384 runs.
-const REPLY_LIMITS: Limits = Limits { depth: 1, text: 4 << 20, elements: 1 };
+/// Of the time between two turns, no more than this counts against a reply. The rest was ours.
+const MAX_GAP_MS: u64 = 1_000;
+
+/// A status has at most 16384 runs, and a round a redirection for each item.
+const REPLY_LIMITS: Limits = Limits { depth: 1, text: 64 << 20, elements: 1 };
 
 const OK: &[u8] = b"+OK\r\n";
 
@@ -30,21 +39,51 @@ pub(super) struct Request {
     pub bytes: Vec<u8>,
 }
 
+impl Request {
+    pub fn of(item: &Item<'_>) -> Option<Request> {
+        let (Item::Merge { db, key, delta }, mut bytes) = (item, Vec::new()) else { return None };
+        crate::encode_merge(&mut bytes, *db, key, delta);
+        Some(Request { db: *db, slot: Slot::of(key), bytes })
+    }
+}
+
 /// The point at which the change lists had been read to their ends.
-#[derive(Clone, Copy)]
 pub(super) struct Fence {
     pub stamp: Stamp,
     /// The lists lacked nothing.
     pub is_scanned: bool,
-    /// A heartbeat follows when it is reached.
-    pub beats: bool,
+    /// Changes were listed since the fence before it.
+    pub follows_changes: bool,
+    /// Set if a heartbeat follows when it is reached.
+    pub moment: Option<Box<Moment>>,
+}
+
+/// What a heartbeat says about the time of its fence.
+pub(super) struct Moment {
+    pub unix_ms: i64,
+    pub vector: VersionVector,
+    pub generation: u64,
+    /// The newest change that was left to a third site, and how often the session had gone back for such changes.
+    pub last_skipped: Stamp,
+    pub rewinds: u64,
+}
+
+/// The last part of a round.
+pub(super) struct Sent {
+    sequence: u64,
+    /// It is kept if the peer is a cluster.
+    pub body: Vec<u8>,
+    messages: Vec<Arc<Message>>,
 }
 
 pub(super) enum Pending {
-    /// `AUTH` or `SELECT`.
+    /// `AUTH`, `SELECT`, or a part of a round that is not the last.
     Preamble,
     Hello,
-    /// The request is kept if the peer is a cluster.
+    Round(Sent),
+    /// A request that fails because an earlier one has.
+    Void,
+    /// In protocol 1. The request is kept if the peer is a cluster.
     Merge(Option<Request>),
     /// A merge that another node has answered with `ASK`.
     Forwarded(Slot),
@@ -55,8 +94,16 @@ pub(super) enum Pending {
     },
     /// A marker, which has no reply.
     Fence(Fence),
-    /// A marker after the last cell of a walk.
-    WalkEnd,
+    /// A marker: the changes before this stamp have been sent.
+    Reached(Stamp),
+    /// A marker: a walk has come this far.
+    Walked(Box<Exchange>),
+}
+
+impl Pending {
+    fn is_marker(&self) -> bool {
+        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_))
+    }
 }
 
 pub(super) struct Pipeline {
@@ -66,12 +113,17 @@ pub(super) struct Pipeline {
     used: usize,
     decoder: Decoder,
     is_within_reply: bool,
-    /// With the size of each request.
+    /// With the weight of each request.
     pending: VecDeque<(Pending, usize)>,
     in_flight: usize,
     db: DbIndex,
-    /// When a reply last came, or none was awaited.
-    progress_ms: u64,
+    /// The number of the next part of a round.
+    sequence: u64,
+    /// For how long the next reply had been awaited at `polled_ms`.
+    waited_ms: u64,
+    polled_ms: u64,
+    /// The receiver speaks protocol 1.
+    pub is_old: bool,
     /// Whether merges may be redirected.
     pub keeps_requests: bool,
 }
@@ -87,7 +139,10 @@ impl Pipeline {
             pending: VecDeque::new(),
             in_flight: 0,
             db: DbIndex(0),
-            progress_ms: now_ms,
+            sequence: 0,
+            waited_ms: 0,
+            polled_ms: now_ms,
+            is_old: false,
             keeps_requests: false,
         }
     }
@@ -98,7 +153,20 @@ impl Pipeline {
 
     /// Whether [`Pipeline::next`] has something without waiting for a reply.
     pub fn is_at_marker(&self) -> bool {
-        matches!(self.pending.front(), Some((Pending::Fence(_) | Pending::WalkEnd, _)))
+        self.pending.front().is_some_and(|(pending, _)| pending.is_marker())
+    }
+
+    /// The oldest fence whose changes are not acknowledged.
+    pub fn oldest_fence(&self) -> Option<Stamp> {
+        self.pending.iter().find_map(|(pending, _)| match pending {
+            Pending::Fence(fence) if fence.follows_changes => Some(fence.stamp),
+            _ => None,
+        })
+    }
+
+    /// Whether a heartbeat is unanswered.
+    pub fn has_beat(&self) -> bool {
+        self.pending.iter().any(|(pending, _)| matches!(pending, Pending::Beat { .. }))
     }
 
     fn expect(&mut self, pending: Pending, size: usize) {
@@ -122,13 +190,45 @@ impl Pipeline {
         }
     }
 
-    pub fn merge(&mut self, db: DbIndex, key: &[u8], delta: &[u8]) {
-        self.select(db);
-        let start = self.output.len();
-        crate::encode_merge(&mut self.output, db, key, delta);
-        let request =
-            self.keeps_requests.then(|| Request { db, slot: Slot::of(key), bytes: self.output[start..].to_vec() });
-        self.expect(Pending::Merge(request), self.output.len() - start);
+    /// Sends a round, in which these messages are.
+    pub fn round(&mut self, body: Body, messages: Vec<Arc<Message>>) {
+        if self.is_old {
+            for request in round::items(&body.bytes).map_while(Result::ok).filter_map(|item| Request::of(&item)) {
+                self.select(request.db);
+                self.output.extend_from_slice(&request.bytes);
+                let size = request.bytes.len();
+                self.expect(Pending::Merge(self.keeps_requests.then_some(request)), size);
+            }
+            return;
+        }
+        let Some(last) = body.bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
+        for (piece, remaining) in body.bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
+            let numbers = [self.sequence, remaining].map(number::unsigned);
+            encode::command(
+                &mut self.output,
+                &[&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1], &round::compress(piece)],
+            );
+            self.sequence += 1;
+        }
+        (0..last).for_each(|_| self.expect(Pending::Preamble, 0));
+        let kept = if self.keeps_requests { body.bytes } else { Vec::new() };
+        self.expect(Pending::Round(Sent { sequence: self.sequence - 1, body: kept, messages }), body.weight);
+    }
+
+    /// A round was refused as a whole, and so will all that are in flight. Drops their markers, and returns their messages.
+    pub fn void(&mut self, refused: Sent) -> Vec<Arc<Message>> {
+        let mut messages = refused.messages;
+        self.sequence = refused.sequence;
+        self.pending.retain_mut(|(pending, _)| {
+            if let Pending::Round(sent) = pending {
+                messages.append(&mut sent.messages);
+            }
+            if matches!(pending, Pending::Round(_) | Pending::Preamble) {
+                *pending = Pending::Void;
+            }
+            !pending.is_marker()
+        });
+        messages
     }
 
     pub fn forward(&mut self, request: &Request) {
@@ -148,14 +248,15 @@ impl Pipeline {
 
     /// The next request that is answered, or marker that is reached. `OK` and markers come with [`Value::Null`].
     pub fn next(&mut self, now_ms: u64) -> Result<Option<(Pending, Value)>, Down> {
+        self.waited_ms += (now_ms - std::mem::replace(&mut self.polled_ms, now_ms)).min(MAX_GAP_MS);
         let input = &self.input[self.used..];
         let reply = match self.pending.front() {
             None if input.is_empty() => {
-                self.progress_ms = now_ms;
+                self.waited_ms = 0;
                 return Ok(None);
             }
             None => return Err(Down::Protocol),
-            Some((Pending::Fence(_) | Pending::WalkEnd, _)) => Value::Null,
+            Some((pending, _)) if pending.is_marker() => Value::Null,
             Some(_) if !self.is_within_reply && input.starts_with(OK) => {
                 self.used += OK.len();
                 Value::Null
@@ -168,14 +269,14 @@ impl Pipeline {
                     Some(reply) if reply.is_ok() => Value::Null,
                     Some(reply) if reply.is_null() => return Err(Down::Protocol),
                     Some(reply) => reply,
-                    None if now_ms - self.progress_ms > TIMEOUT_MS + *size as u64 / BYTES_PER_MS => {
+                    None if self.waited_ms > TIMEOUT_MS + *size as u64 / BYTES_PER_MS => {
                         return Err(Down::Timeout);
                     }
                     None => return Ok(None),
                 }
             }
         };
-        self.progress_ms = now_ms;
+        self.waited_ms = 0;
         Ok(self.pending.pop_front().map(|(pending, size)| {
             self.in_flight -= size;
             (pending, reply)

@@ -1,29 +1,40 @@
 //! One connection to one node of a peer.
 //!
 //! ```text
-//!   connect ─► AUTH, HELLO ─► merges … fence ─► (acknowledged) ─► BEAT ─► status ─► merges …
+//!   connect ─► AUTH, HELLO ─► rounds … fence ─► (acknowledged) ─► BEAT ─► status ─► rounds …
 //! ```
 //!
-//! Any error ends the session, except a redirection. A session belongs to one term of each of the two nodes.
+//! Any error ends the session, except a redirection or a missed patch. A session belongs to one term of each of the two nodes.
+//! This file handles replies, `send.rs` makes rounds, and `beat.rs` heartbeats.
+
+mod beat;
+mod send;
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use crdt::codec::Codec;
-use crdt::{Dot, Stamp, Writer};
+use crdt::{Stamp, Writer};
 use discovery::Refusal;
 use newtypes::Slot;
 use resp::error;
 use resp::value::Value;
 
-use super::feed::{Cursors, Exchange, Outlet};
+pub(super) use self::send::Reader;
+use super::exchange::Exchange;
+use super::feed::{Feed, Pace};
 use super::flow::{Flow, Phase};
-use super::pipeline::{Fence, Pending, Pipeline, Request};
+use super::pipeline::{Fence, Pending, Pipeline, Request, Sent};
 use super::{Down, LinkId, Turn};
 use crate::clock::MAX_SKEW_MS;
-use crate::message::{Beat, Status};
-use crate::upkeep::Progress;
-use crate::{Address, BySlot, Unmergeable};
+use crate::ledger::Ledger;
+use crate::message::{PROTOCOL, Standing, Status};
+use crate::outbox::Outbox;
+use crate::round::{self, Redirected};
+use crate::{Address, BySlot};
+
+/// For how long strings are sent whole after a patch has missed its value.
+const NO_PATCHES_MS: u64 = 5_000;
 
 const CONNECT_TIMEOUT_MS: u64 = 3_000;
 
@@ -44,6 +55,15 @@ pub(super) enum Redirection {
     Lost(Slot),
 }
 
+/// What a receiver had acknowledged when its connection broke.
+#[derive(Clone)]
+pub(super) struct Bookmark {
+    /// The receiver, and the generations of the two ledgers.
+    basis: (Writer, u64, u64),
+    flows: BySlot<Flow>,
+    walked: Option<Exchange>,
+}
+
 pub(super) struct Session {
     pub link: LinkId,
     pub address: Address,
@@ -59,10 +79,33 @@ pub(super) struct Session {
     /// The generations of the two ledgers that the flows take into account.
     my_basis: u64,
     their_basis: u64,
-    cursors: Cursors,
+    /// The slots that the node owns.
+    pub owned: BySlot<bool>,
+    /// That of the session before this one, until the node has answered.
+    bookmark: Option<Bookmark>,
+    /// A merge was left to another session, whose outcome a bookmark would not have.
+    has_redirected: bool,
+    feed: Feed,
+    pub outbox: Outbox,
+    /// The open round is to be ended with all shards locked.
+    pub wants_cut: bool,
+    /// The outcome of that, until the round is sent.
+    reading: Option<send::Reading>,
+    /// The writes before this have been sent.
+    last_cut: Stamp,
+    no_patches_until_ms: u64,
+    /// Since when the open round waits for a long script.
+    blocked_since_ms: Option<u64>,
+    /// How far a walk has been sent, and acknowledged.
     exchange: Option<Exchange>,
-    /// A walk has begun, and its end is not acknowledged.
-    is_walking: bool,
+    walked: Option<Exchange>,
+    /// Acknowledged fences that a heartbeat can claim when the receipts of their skipped changes have come.
+    unclaimed: VecDeque<Fence>,
+    rewinds: u64,
+    /// When the node last sent its status.
+    pub status_ms: Option<u64>,
+    /// The last `SITE CHECK` that it has answered.
+    pub checked: Stamp,
     /// Nothing had settled on either side, so the next walk counts as a full exchange only if it finds a key.
     is_first_meeting: bool,
     /// The window was full, or a key was locked.
@@ -79,7 +122,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub fn new(link: LinkId, address: Address, turn: &Turn<'_>) -> Self {
+    pub fn new(link: LinkId, address: Address, bookmark: Option<Bookmark>, turn: &Turn<'_>) -> Self {
         Session {
             link,
             address,
@@ -91,9 +134,22 @@ impl Session {
             flows: BySlot::default(),
             my_basis: 0,
             their_basis: 0,
-            cursors: Cursors::new(turn.site.map.shards()),
+            owned: BySlot::all(false),
+            bookmark,
+            has_redirected: false,
+            feed: Feed::new(turn.site.map.shards()),
+            outbox: Outbox::default(),
+            wants_cut: false,
+            reading: None,
+            last_cut: Stamp::NEVER,
+            no_patches_until_ms: 0,
+            blocked_since_ms: None,
             exchange: None,
-            is_walking: false,
+            walked: None,
+            unclaimed: VecDeque::new(),
+            rewinds: 0,
+            status_ms: None,
+            checked: Stamp::NEVER,
             is_first_meeting: false,
             has_backlog: true,
             wants_beat: true,
@@ -126,6 +182,21 @@ impl Session {
         self.flows.any(|flow| !flow.is_caught_up())
     }
 
+    pub fn is_catching_up(&self) -> bool {
+        self.feed.pace == Pace::CatchingUp
+    }
+
+    pub fn is_sending(&self) -> bool {
+        self.flows.any(|flow| flow.phase != Phase::Off)
+    }
+
+    /// Where the next session with this address can continue.
+    pub fn bookmark(&self) -> Option<Bookmark> {
+        let basis = (self.receiver, self.my_basis, self.their_basis);
+        let own = || Bookmark { basis, flows: self.flows.clone(), walked: self.walked.clone() };
+        self.bookmark.clone().or_else(|| (!self.has_redirected).then(own))
+    }
+
     /// Handles the replies that have arrived. `reached` are the writers that the peer's other sessions send to.
     pub fn read_replies(
         &mut self,
@@ -143,15 +214,30 @@ impl Session {
             let redirected = redirections.len();
             match (pending, reply) {
                 (Pending::Hello, Value::Bulk(status)) => self.begin(peer, check(&status, peer, turn)?, reached, turn),
+                (Pending::Hello, Value::Error(text))
+                    if !self.pipeline.is_old && text == error::common::wrong_arity("site|hello").text() =>
+                {
+                    self.pipeline.is_old = true;
+                    self.hello(peer, turn);
+                }
                 (Pending::Beat { beat, is_complete }, Value::Bulk(status)) => {
                     self.end_beat(peer, &beat, is_complete, check(&status, peer, turn)?, turn)?;
                 }
                 (Pending::Fence(fence), _) => self.reach(peer, fence, turn),
-                (Pending::WalkEnd, _) => {
-                    self.change_phase(Phase::Walking, |flow| Flow { phase: Phase::Walked, ..flow });
-                    (self.is_walking, self.wants_beat) = (false, true);
+                (Pending::Reached(stamp), _) => {
+                    self.flows = self
+                        .flows
+                        .zip(&turn.site.ledger.lock().settled(), |flow, settled| flow.advance(stamp, settled));
                 }
-                (Pending::Preamble | Pending::Merge(_), Value::Null) => {}
+                (Pending::Walked(exchange), _) => self.note_walked(*exchange, turn),
+                (Pending::Preamble | Pending::Merge(_) | Pending::Round(_), Value::Null) | (Pending::Void, _) => {}
+                (Pending::Round(sent), Value::Bulk(reply)) => self.redirect_items(&sent, &reply, redirections)?,
+                (Pending::Round(sent), Value::Error(text)) if text == error::site::PATCH_MISSED.text() => {
+                    self.repeat(sent, turn)
+                }
+                (Pending::Merge(_), Value::Error(text)) if text == error::site::MALFORMED.text() => {
+                    return Err(Down::NeedsUpgrade);
+                }
                 (Pending::Forwarded(slot), reply) => {
                     self.forwarded.pop_front();
                     redirections.extend((reply != Value::Null).then_some(Redirection::Lost(slot)));
@@ -163,8 +249,11 @@ impl Session {
                 _ => return Err(Down::Protocol),
             }
             // A later fence must not count what was just refused.
-            if let Some(Redirection::Lost(slot)) = redirections.get(redirected) {
-                self.stop_slots(&BySlot::only(*slot));
+            for redirection in &redirections[redirected..] {
+                self.has_redirected = true;
+                if let Redirection::Lost(slot) = redirection {
+                    self.stop_slots(&BySlot::only(*slot));
+                }
             }
         }
         match &self.stage {
@@ -172,6 +261,43 @@ impl Session {
             Stage::Up if self.is_duplicate && !reached.contains(&self.receiver) => Err(Down::Connecting),
             _ => Ok(()),
         }
+    }
+
+    fn note_walked(&mut self, exchange: Exchange, turn: &Turn<'_>) {
+        if !exchange.is_done() {
+            self.walked = Some(exchange);
+            return;
+        }
+        if std::mem::take(&mut self.is_first_meeting) && exchange.has_sent {
+            turn.site.full_exchanges.fetch_add(1, Ordering::Relaxed);
+        }
+        self.change_phase(Phase::Walking, |flow| Flow { phase: Phase::Walked, ..flow });
+        (self.exchange, self.walked, self.wants_beat) = (None, None, true);
+    }
+
+    /// Sends everything from a refused round on again, without patches.
+    fn repeat(&mut self, refused: Sent, turn: &Turn<'_>) {
+        let messages = self.pipeline.void(refused).into_iter().chain(self.outbox.take());
+        messages.for_each(|message| self.outbox.push(turn.site, message));
+        self.feed.body = Default::default();
+        self.feed.rewind(self.oldest_base());
+        self.exchange.clone_from(&self.walked);
+        (self.last_beat.1, self.wants_beat, self.has_backlog) = (self.pipeline.has_beat(), true, true);
+        self.no_patches_until_ms = turn.now_ms + NO_PATCHES_MS;
+    }
+
+    fn oldest_base(&self) -> Stamp {
+        self.flows.values().filter(|flow| flow.phase != Phase::Off).map(|flow| flow.base).min().unwrap_or_default()
+    }
+
+    fn redirect_items(&self, sent: &Sent, reply: &[u8], redirections: &mut Vec<Redirection>) -> Result<(), Down> {
+        let items: Vec<_> = round::items(&sent.body).map_while(Result::ok).collect();
+        for (at, error) in Redirected::from_bytes(reply).map_err(|_| Down::Protocol)? {
+            if let Some(request) = Request::of(items.get(at).ok_or(Down::Protocol)?) {
+                redirections.push(self.redirect(request, error.as_bytes())?);
+            }
+        }
+        Ok(())
     }
 
     fn redirect(&self, request: Request, error: &[u8]) -> Result<Redirection, Down> {
@@ -195,12 +321,22 @@ impl Session {
     }
 
     fn begin(&mut self, peer: &str, status: Status, reached: &[Writer], turn: &Turn<'_>) {
-        let (ledger, now) = (turn.site.ledger.lock(), turn.site.clock.tick());
+        let (mut ledger, now) = (turn.site.ledger.lock(), turn.site.clock.tick());
         let both = status.beside(&ledger.standing(peer, u64::MAX));
         self.is_duplicate = reached.contains(&status.writer);
         if !self.is_duplicate {
             self.flows = both.map(|(mine, theirs)| Flow::begin(mine, theirs, turn.writer, now));
         }
+        if let Some(earlier) =
+            self.bookmark.take().filter(|it| it.basis == (status.writer, ledger.generation, status.generation))
+        {
+            self.flows =
+                self.flows.and(&earlier.flows).zip(&both, |(flow, earlier), (mine, _)| flow.resume(earlier, mine));
+            (self.exchange, self.walked) = (earlier.walked.clone(), earlier.walked);
+        }
+        self.feed.seek(self.oldest_base());
+        self.pipeline.is_old = status.extension.0.is_none();
+        self.note_status(peer, &status, &both, &mut ledger, turn);
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);
         (self.receiver, self.my_basis, self.their_basis) = (status.writer, ledger.generation, status.generation);
         self.pipeline.keeps_requests = !status.primaries.is_empty();
@@ -210,102 +346,19 @@ impl Session {
         }
     }
 
-    /// All requests before a fence are acknowledged.
-    fn reach(&mut self, peer: &str, fence: Fence, turn: &Turn<'_>) {
-        let is_complete = fence.is_scanned && !self.is_exchanging();
-        if is_complete {
-            self.delivered = fence.stamp;
-        }
-        if !fence.beats {
-            return;
-        }
-        let ledger = turn.site.ledger.lock();
-        let may_claim = fence.is_scanned && ledger.writer == turn.writer;
-        let (mine, is_settling) = (ledger.standing(peer, self.my_basis), ledger.is_settling);
-        drop(ledger);
-        let beat = Box::new(Beat {
-            dot: Dot { born: fence.stamp, writer: turn.writer },
-            receiver: self.receiver,
-            basis: self.their_basis,
-            claims: self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| may_claim)),
-            is_settling,
-        });
-        let message = beat.to_bytes();
-        self.pipeline
-            .send(&[b"SITE", b"BEAT", turn.site.name.as_bytes(), &message], Pending::Beat { beat, is_complete });
-    }
-
-    fn end_beat(
+    fn note_status(
         &mut self,
         peer: &str,
-        beat: &Beat,
-        is_complete: bool,
-        status: Status,
+        status: &Status,
+        both: &BySlot<(Standing, Standing)>,
+        ledger: &mut Ledger,
         turn: &Turn<'_>,
-    ) -> Result<(), Down> {
-        let mut ledger = turn.site.ledger.lock();
-        if status.writer != self.receiver || ledger.writer != turn.writer {
-            return Err(Down::Connecting);
-        }
-        if !self.is_duplicate {
-            let (both, now) = (status.beside(&ledger.standing(peer, self.my_basis)), turn.site.clock.tick());
-            let claims = self.flows.and(&beat.claims);
-            let outcome = claims.zip(&both, |(flow, claim), both| flow.after_beat(claim, beat.dot.born, both, now));
-            ledger.note_pushed(peer, beat.dot, &outcome.map(|(_, accepted)| accepted));
-            self.flows = outcome.map(|(flow, _)| flow);
-        }
-        (self.my_basis, self.their_basis, self.primaries) = (ledger.generation, status.generation, status.primaries);
-        (self.last_beat.1, self.has_heartbeat) = (false, true);
-        if self.is_exchanging() {
-            (self.delivered, self.confirmed) = (Stamp::NEVER, Stamp::NEVER);
-        } else if is_complete {
-            self.confirmed = beat.dot.born;
-        }
-        Ok(())
-    }
-
-    /// Queues the requests that are due.
-    pub fn send(&mut self, peer: &str, turn: &mut Turn<'_>) -> Progress {
-        if self.stage == Stage::Connected {
-            self.greet(peer, turn);
-        }
-        self.wants_beat |= turn.is_tick || turn.site.awaited.load(Ordering::Acquire) > self.last_beat.0.0;
-        let beats = self.wants_beat && !self.last_beat.1;
-        if !self.is_up() || !(turn.is_batch_due || beats || self.has_backlog || self.is_exchanging()) {
-            return Progress::Done;
-        }
-        let fence = Fence { is_scanned: turn.site.ledger.lock().is_scanned(), stamp: turn.site.clock.tick(), beats };
-        if fence.is_scanned && !self.is_walking && self.flows.any(|flow| flow.phase == Phase::Owed) {
-            self.begin_exchange(fence.stamp, turn);
-        }
-        let mut outlet = Outlet {
-            pipeline: &mut self.pipeline,
-            flows: &self.flows,
-            sender: turn.writer,
-            receiver: self.receiver,
-            limits: turn.keyspace.limits(),
-            buffer: Vec::new(),
-        };
-        let listed = self.cursors.send(fence.stamp, &mut outlet, turn);
-        self.has_backlog = listed != Progress::Done;
-        if !self.has_backlog && (std::mem::take(&mut self.cursors.has_moved) || beats) {
-            outlet.pipeline.mark(Pending::Fence(fence));
-            if beats {
-                (self.last_beat, self.wants_beat) = ((fence.stamp, true), false);
-            }
-        }
-        let walked = self.exchange.as_mut().map_or(Progress::Done, |exchange| exchange.send(&mut outlet, turn));
-        if let Some(exchange) = self.exchange.take_if(|_| walked == Progress::Done) {
-            if std::mem::take(&mut self.is_first_meeting) && exchange.has_sent {
-                turn.site.full_exchanges.fetch_add(1, Ordering::Relaxed);
-            }
-            self.pipeline.mark(Pending::WalkEnd);
-        }
-        match listed.max(walked) {
-            // A reply will cause the next turn.
-            _ if !self.pipeline.has_room() => Progress::Done,
-            _ if self.pipeline.is_at_marker() => Progress::More,
-            progress => progress,
+    ) {
+        (self.owned, self.status_ms) = (status.slots.map(|it| it.role.owns()), Some(turn.now_ms));
+        if status.writer != Writer::NONE && ledger.writer == turn.writer {
+            let has_settled = || status.slots.any(|it| it.settled != Stamp::NEVER);
+            let their_keys = status.extension.0.as_ref().map_or_else(|| has_settled().into(), |it| it.keys);
+            ledger.compare(peer, both, (turn.keyspace.keys(), their_keys), turn.now_ms);
         }
     }
 
@@ -315,24 +368,20 @@ impl Session {
                 std::iter::once(&b"AUTH"[..]).chain(turn.settings.login.iter().map(Vec::as_slice)).collect();
             self.pipeline.send(&words, Pending::Preamble);
         }
-        self.pipeline.send(&[b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes()], Pending::Hello);
+        self.hello(peer, turn);
         self.stage = Stage::Greeting;
     }
 
-    fn begin_exchange(&mut self, now: Stamp, turn: &Turn<'_>) {
-        self.change_phase(Phase::Owed, |flow| Flow { phase: Phase::Walking, base: now, ..flow });
-        self.exchange = Some(Exchange::new(turn, self.flows.map(|flow| flow.phase == Phase::Walking)));
-        self.is_walking = true;
-        if !self.is_first_meeting {
-            turn.site.full_exchanges.fetch_add(1, Ordering::Relaxed);
-        }
+    fn hello(&mut self, peer: &str, turn: &Turn<'_>) {
+        let words: [&[u8]; 5] = [b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes(), &[b'0' + PROTOCOL]];
+        self.pipeline.send(&words[..words.len() - usize::from(self.pipeline.is_old)], Pending::Hello);
     }
 }
 
 /// Decodes a status, and checks that this node may exchange data with its sender.
 fn check(status: &[u8], peer: &str, turn: &Turn<'_>) -> Result<Status, Down> {
     let (status, site) = (Status::from_bytes(status).map_err(|_| Down::Protocol)?, turn.site);
-    if let Some(error) = site.unmergeable.lock().as_ref().map(Unmergeable::error) {
+    if let Some(error) = site.obstacle(&site.ledger.lock()) {
         Err(Down::Unmergeable(Down::printable(&error.text()[error.code().len() + 1..])))
     } else if status.name != peer {
         Err(Down::WrongName)

@@ -184,7 +184,7 @@ pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8
     ctx.changed(key, class::STRING, if is_counter { "incrby" } else { "set" }, 1);
 }
 
-pub(super) fn delete(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
+pub(crate) fn delete(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
     if drop_key(ctx, key) {
         journal(ctx, "del", key, []);
     }

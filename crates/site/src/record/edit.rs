@@ -82,6 +82,9 @@ impl Edit<'_> {
         let (dot, deadline) = (editor.dot, after.and_then(|after| after.deadline).map(|at| at.0));
         match (before, after) {
             (_, None) => editor.cancel_root(),
+            (None, Some(_)) if deadline.is_none() && !editor.site.has_old_peer() => {
+                editor.edit_root().head.create_implicitly(dot, kind);
+            }
             (None, Some(_)) => editor.edit_root().head.create(dot, kind, deadline),
             (Some(before), Some(after)) if before.deadline != after.deadline || matches!(self, Edit::SetDeadline) => {
                 editor.edit_root().head.set_deadline(dot, deadline);

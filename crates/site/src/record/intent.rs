@@ -196,7 +196,7 @@ mod tests {
             command::table::rows().filter(|row| row.has(Flags::WRITE) && commands::find(row.fullname).is_some());
         for row in writes {
             let is_refused = crate::refusal(row, &OwnedArgs::from_slices(&[row.name()]).as_args()).is_some();
-            assert_ne!(super::of(row).is_some(), is_refused, "{}", row.fullname);
+            assert_ne!(super::of(row).is_some() || crate::flush::is_flush(row), is_refused, "{}", row.fullname);
         }
     }
 }
