@@ -63,6 +63,9 @@ pub type Handler = fn(&mut Context<'_, '_>) -> Done;
 pub trait Interceptor: std::fmt::Debug + Send + Sync {
     /// Takes the place of `handler(context)`.
     fn call(&self, handler: Handler, context: &mut Context<'_, '_>) -> Done;
+
+    /// The first sequence number from `least` on that a generated stream ID may have.
+    fn stream_sequence(&self, least: u64) -> Option<u64>;
 }
 
 /// A wait for keys.

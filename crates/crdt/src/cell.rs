@@ -1,16 +1,18 @@
-//! A cell: one string, hash field, set member, sorted set member or list element.
+//! A cell: one string, hash field, set member, sorted set member, list element or part of a stream.
 //!
 //! | Kind | A write holds | Increments |
 //! |---|---|---|
 //! | string, hash, list | the bytes | except in lists |
 //! | set | nothing | no |
 //! | whole value | its `DUMP` payload | no |
+//! | stream | see [`crate::stream`] | no |
 //! | sorted set | the score ([`score_bytes`]) | yes |
 
 use std::borrow::Cow;
 
 use structures::{hyperloglog, varint};
 
+use crate::attributes::Attributes;
 use crate::codec::{self, Codec, Malformed, require};
 use crate::counter::Counter;
 use crate::register::{Content, Register, Write};
@@ -18,6 +20,9 @@ use crate::{Amount, Dot, Kind, Stamp};
 
 /// The size up to which a union of HyperLogLogs stays sparse. It is fixed, because all sites must get the same bytes.
 const SPARSE_UNION: usize = 3000;
+
+/// Begins a cell that has attributes. Any other begins with its number of writes, and as a number this exceeds that of all writers.
+const WITH_ATTRIBUTES: &[u8] = b"\x80\x80\x80\x80\x20";
 
 impl Content for Vec<u8> {
     fn discard(&mut self) {
@@ -41,6 +46,8 @@ pub fn score_of(value: &[u8]) -> Option<f64> {
 pub struct Cell {
     pub(crate) writes: Register<Vec<u8>>,
     pub(crate) counter: Counter,
+    /// Never empty.
+    pub(crate) attributes: Option<Box<Attributes>>,
 }
 
 impl Cell {
@@ -56,7 +63,9 @@ impl Cell {
 
     /// Whether [`Cell::collect`] would change it.
     pub fn has_cancelled(&self) -> bool {
-        self.writes.all().iter().any(|write| write.is_cancelled) || self.counter.has_cancelled()
+        self.writes.all().iter().any(|write| write.is_cancelled)
+            || self.counter.has_cancelled()
+            || self.attributes.as_ref().is_some_and(|it| it.has_cancelled(&self.writes))
     }
 
     /// Whether all that is live is one write. Its value is the one shown, so a shadow does not store it again.
@@ -74,12 +83,13 @@ impl Cell {
 
     /// Cancels all entries, and adds a write.
     pub fn write(&mut self, dot: Dot, value: Vec<u8>) {
-        self.counter.cancel();
+        self.cancel();
         self.writes.write(dot, value);
     }
 
     /// Adds an increment.
     pub fn increment(&mut self, dot: Dot, amount: Amount) {
+        self.keep_deadline(dot);
         self.counter.increment(dot, amount);
     }
 
@@ -87,29 +97,46 @@ impl Cell {
     pub fn cancel(&mut self) {
         self.writes.cancel_if(|_| true);
         self.counter.cancel();
+        self.attributes.iter_mut().for_each(|attributes| attributes.cancel());
     }
 
     /// Cancels the entries before `horizon` that `known` lacks: it once had them, so they were deleted and collected.
     pub fn cancel_unknown(&mut self, known: &Cell, horizon: Stamp) {
         self.writes.cancel_unknown(&known.writes, horizon);
         self.counter.cancel_unknown(&known.counter, horizon);
+        if let Some(attributes) = &mut self.attributes {
+            let none = Attributes::default();
+            let known = known.attributes.as_deref().unwrap_or(&none);
+            attributes.stated.cancel_unknown(&known.stated, horizon);
+            attributes.kept.cancel_unknown(&known.kept, horizon);
+        }
     }
 
     /// Adds what the other cell knows.
     pub fn merge(&mut self, other: &Cell) {
         self.writes.merge(&other.writes);
         self.counter.merge(&other.counter);
+        if let Some(theirs) = &other.attributes {
+            self.attributes.get_or_insert_default().merge(theirs);
+        }
     }
 
     /// Drops the cancelled entries. All sites must have them by then.
     pub fn collect(&mut self) {
         self.writes.retain(|write| !write.is_cancelled);
         self.counter.collect();
+        self.attributes.iter_mut().for_each(|attributes| attributes.collect(&self.writes));
+        self.attributes.take_if(|attributes| attributes.is_empty());
     }
 
     /// The stamp of its latest write.
     pub fn latest(&self) -> Stamp {
         self.writes.all().iter().map(|write| write.dot.born).max().unwrap_or_default()
+    }
+
+    /// Its live writes, and the first increment of each live run.
+    pub fn live_dots(&self) -> impl Iterator<Item = Dot> {
+        self.writes.live().map(|write| write.dot).chain(self.counter.live_dots())
     }
 
     /// The values of its live writes.
@@ -150,16 +177,21 @@ impl Cell {
 
     /// Fails if a key of this kind cannot have this cell.
     pub(crate) fn check(&self, kind: Kind) -> Result<(), Malformed> {
-        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Whole))?;
+        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Whole | Kind::Stream))?;
+        require(self.attributes.as_ref().is_none_or(|attributes| attributes.fits(kind)))?;
         require(self.writes.live().all(|write| match kind {
             Kind::Set => write.content.is_empty(),
             Kind::SortedSet => score_of(&write.content).is_some(),
-            Kind::String | Kind::Hash | Kind::List | Kind::Whole => true,
+            Kind::String | Kind::Hash | Kind::List | Kind::Whole | Kind::Stream => true,
         }))
     }
 
     /// Appends the cell, with or without the values of its live writes.
     pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        if let Some(attributes) = &self.attributes {
+            out.extend_from_slice(WITH_ATTRIBUTES);
+            attributes.encode(out);
+        }
         self.writes.encode(out, |Write { is_cancelled, content, .. }, out| {
             if !is_cancelled {
                 varint::write_bytes(out, if has_values { content } else { &[] });
@@ -175,10 +207,15 @@ impl Codec for Cell {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let mut attributes = None;
+        if let Some(rest) = input.strip_prefix(WITH_ATTRIBUTES) {
+            *input = rest;
+            attributes = Some(Box::new(Attributes::decode(input)?));
+        }
         let writes = Register::decode(input, |is_cancelled, input| match is_cancelled {
             true => Ok(Vec::new()),
             false => codec::bytes(input).map(<[u8]>::to_vec),
         })?;
-        Ok(Cell { writes, counter: Counter::decode(input)? })
+        Ok(Cell { writes, counter: Counter::decode(input)?, attributes })
     }
 }

@@ -132,6 +132,11 @@ impl Counter {
         self.0.iter().any(Run::is_live)
     }
 
+    /// The first increment of each live run.
+    pub fn live_dots(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(|run| run.is_live()).map(|run| run.dot)
+    }
+
     pub fn has_cancelled(&self) -> bool {
         !self.0.iter().all(Run::is_live)
     }

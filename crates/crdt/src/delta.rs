@@ -39,6 +39,9 @@ impl<'a> Delta<'a> {
             require(kind != Kind::Whole || element.is_empty())?;
             require(!cell.is_empty() && elements.last().is_none_or(|(last, _)| *last < name))?;
             cell.check(kind)?;
+            if kind == Kind::Stream {
+                crate::stream::Element::parse(element).ok_or(Malformed)?.check(&cell)?;
+            }
             elements.push((name, cell));
         }
         Ok(Delta { sender, horizon, root, elements })

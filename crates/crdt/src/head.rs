@@ -23,11 +23,15 @@ pub enum Kind {
     List = 4,
     /// A value that is merged as a whole. It has one element, with an empty name, whose value is its `DUMP` payload.
     Whole = 5,
+    /// A stream. See [`crate::stream`].
+    Stream = 6,
 }
 
 impl Kind {
     fn of_byte(byte: u8) -> Option<Kind> {
-        [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::List, Kind::Whole].get(usize::from(byte)).copied()
+        [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::List, Kind::Whole, Kind::Stream]
+            .get(usize::from(byte))
+            .copied()
     }
 
     /// The name of the cell of a field, a member or a list position.

@@ -21,6 +21,7 @@
 //! | Stamps, writers | `stamp.rs` |
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs` |
 //!
@@ -28,6 +29,7 @@
 
 #![forbid(unsafe_code)]
 
+mod attributes;
 mod cell;
 pub mod codec;
 mod counter;
@@ -37,6 +39,7 @@ pub mod position;
 mod register;
 mod stamp;
 mod stored;
+pub mod stream;
 
 pub use cell::{Cell, score_bytes, score_of};
 pub use codec::Malformed;

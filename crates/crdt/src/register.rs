@@ -76,12 +76,14 @@ impl<C: Content> Register<C> {
     }
 
     pub fn merge(&mut self, other: &Self) {
-        for write in &other.0 {
-            match self.find(write.dot.writer) {
-                Ok(at) if *write > self.0[at] => self.0[at] = write.clone(),
-                Ok(_) => {}
-                Err(at) => self.0.insert(at, write.clone()),
-            }
+        other.0.iter().for_each(|write| self.merge_write(write));
+    }
+
+    pub fn merge_write(&mut self, write: &Write<C>) {
+        match self.find(write.dot.writer) {
+            Ok(at) if *write > self.0[at] => self.0[at] = write.clone(),
+            Ok(_) => {}
+            Err(at) => self.0.insert(at, write.clone()),
         }
     }
 

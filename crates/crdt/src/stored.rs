@@ -29,6 +29,7 @@ pub struct Stored<T> {
 /// The dot of a cell that has one live write and nothing else.
 fn only_write(cell: &Cell, listed: Stamp) -> Option<Dot> {
     match cell.writes.all() {
+        _ if cell.has_attributes() => None,
         [write] if !write.is_cancelled && cell.counter.is_empty() && write.dot.born <= listed => Some(write.dot),
         _ => None,
     }
@@ -44,6 +45,17 @@ fn decode_write(input: &mut &[u8]) -> Result<(Dot, Stored<Cell>), Malformed> {
     let mut state = Cell::default();
     state.write(dot, Vec::new());
     Ok((dot, Stored { state, listed: Stamp(dot.born.0.saturating_add(delay)).min(Stamp::END) }))
+}
+
+impl Stored<Cell> {
+    /// Appends the cell that has this name, with its value if the key does not have that.
+    pub fn encode_as(&self, name: &[u8], out: &mut Vec<u8>) {
+        if !crate::stream::is_metadata(name) {
+            return self.encode(out);
+        }
+        (GENERAL, self.listed).encode(out);
+        self.state.encode(out);
+    }
 }
 
 impl Codec for Stored<Cell> {

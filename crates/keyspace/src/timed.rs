@@ -203,6 +203,23 @@ impl Space<'_> {
         shard.dbs[db.index()].timed.note(key, at);
     }
 
+    /// In place of [`Space::expire_fields`]: lists such fields and leaves them due. See [`value::Hash::due_fields`].
+    pub fn due_fields(&mut self, key: &Key<'_>, draw: u64, most: usize) -> Vec<(Vec<u8>, i64)> {
+        let now = self.now.0;
+        let (table, mut observers) = self.change(key);
+        let Some(found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return Vec::new() };
+        let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() else { return Vec::new() };
+        let due = hash.due_fields(now, draw, most);
+        self.retime(key);
+        due.into_iter().collect()
+    }
+
+    /// Keeps the expiry cycle from a hash that has due fields until this time.
+    pub fn postpone_fields(&mut self, key: &Key<'_>, until: UnixMillis) {
+        let db = self.db;
+        self.shard(key).dbs[db.index()].timed.note(key, Some(until.0));
+    }
+
     /// Removes fields of a hash whose time has come, up to about `most`, and the key with the last field.
     pub fn expire_fields(&mut self, key: &Key<'_>, most: usize) -> ExpiredFields {
         let now = self.now.0;

@@ -87,7 +87,7 @@ impl<'e> Editor<'e> {
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
         self.buffer.clear();
-        cell.encode(&mut self.buffer);
+        cell.encode_as(name, &mut self.buffer);
         self.store_buffer(space, name, !cell.state.is_empty());
     }
 
@@ -110,6 +110,21 @@ impl<'e> Editor<'e> {
         let mut cell = shadow::read::<Cell>(space, &self.key, name);
         cell.state.write(self.dot, Vec::new());
         self.change_cell(space, name, cell, Writer::NONE);
+    }
+
+    /// A hash field was written, with the deadline that it has now.
+    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8]) {
+        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        cell.state.write(self.dot, Vec::new());
+        if let Some(at) = visible::field_deadline(space, &self.key, &name[1..]) {
+            cell.state.set_deadline(self.dot, Some(at));
+        }
+        self.change_cell(space, name, cell, Writer::NONE);
+    }
+
+    /// Gives the writes that follow an identity of their own.
+    pub fn renew_dot(&mut self) {
+        self.dot.born = self.site.clock.tick();
     }
 
     /// An element was removed.
@@ -153,7 +168,11 @@ impl<'e> Editor<'e> {
             Kind::String => root.string.write(dot, Vec::new()),
             _ => root.string.cancel(),
         }
-        names.iter().for_each(|name| self.write_element(space, name));
+        let write = if kind == Kind::Hash { Self::write_field } else { Self::write_element };
+        names.iter().for_each(|name| write(self, space, name));
+        if kind == Kind::Stream {
+            crate::stream::record::write_metadata(self, space);
+        }
         if kind == Kind::List {
             let len = visible::list(space, &self.key).map_or(0, |list| list.len());
             (0..len).for_each(|at| self.insert_position(space, at, false));

@@ -5,6 +5,7 @@
 //! so no change circulates for ever.
 
 pub(crate) mod apply;
+pub(crate) mod hash;
 mod list;
 
 use std::borrow::Cow;
@@ -87,11 +88,9 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         shadow::fill(ctx.space, &key, name, &mut mine);
         let mut cell = theirs.clone();
         delta.horizon.into_iter().for_each(|horizon| cell.cancel_unknown(&mine, horizon));
-        cell.merge(&mine);
+        cell.reconcile(&mine);
         match Kind::split_name(name) {
-            Some((its_kind, element)) if its_kind == kind => {
-                difference.add(element, mine.shown(kind), cell.shown(kind))
-            }
+            Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
             _ => cell.cancel(),
         }
         if let Some(origin) = origin(&cell, &mine, theirs, delta.sender) {

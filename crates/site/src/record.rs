@@ -55,7 +55,11 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         ctx.space.on_expired = OnExpired::Delete;
     }
     let (mut notes, expired) = (Notes::new(), ctx.space.expired.len());
-    let keys = ctx.row.keys_of(&ctx.args).unwrap_or_default();
+    let mut keys = ctx.row.keys_of(&ctx.args).unwrap_or_default();
+    // Its key specs say read-only, for the sake of ACLs.
+    if ctx.row.fullname == "xreadgroup" {
+        keys.iter_mut().for_each(|at| at.flags = KeyFlags::RW);
+    }
     let targets = plan(intent, ctx, &keys);
     let expired = record_expired(site, ctx, expired, &mut notes);
     // An expired key that is only read must stay, because a peer may have extended its deadline.

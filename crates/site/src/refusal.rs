@@ -19,13 +19,23 @@ pub fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
     let is_refused = match row.fullname {
         "flushall" | "flushdb" => return Some(error::site::unsupported_flush(row.fullname)),
         "swapdb" | "cluster|flushslot" | "trimslots" => true,
+        "restore" | "restore-asking" => args.get(3).is_some_and(is_unmergeable),
+        _ => !row.value_types().iter().all(|of| whole::is_type(of)),
+    };
+    is_refused.then(|| error::site::unsupported(row.fullname))
+}
+
+/// Whether a write makes a stream or a field deadline, which version 1 of the link protocol cannot carry.
+pub fn needs_upgraded_peers(row: &Row, args: &Args<'_>) -> bool {
+    match row.fullname {
         "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" => true,
         "hsetex" => sets_field_ttl(args, 2),
         "hgetex" => sets_field_ttl(args, 1),
-        "restore" | "restore-asking" => args.get(3).is_some_and(is_unmergeable),
-        _ => row.group == Group::Stream || !row.value_types().iter().all(|of| whole::is_type(of)),
-    };
-    is_refused.then(|| error::site::unsupported(row.fullname))
+        "restore" | "restore-asking" => args.get(3).and_then(<[u8]>::first).is_some_and(|&byte| {
+            Kind(byte).is_stream() || matches!(Kind(byte), Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX)
+        }),
+        _ => row.group == Group::Stream,
+    }
 }
 
 fn sets_field_ttl(args: &Args<'_>, width: usize) -> bool {
@@ -34,12 +44,11 @@ fn sets_field_ttl(args: &Args<'_>, width: usize) -> bool {
     (2..args.len()).any(|at| !fields.contains(&at) && is_ttl(args.at(at)))
 }
 
-/// Whether a `DUMP` payload holds a stream, fields with a TTL, or an extension type that is not merged as a whole.
+/// Whether a `DUMP` payload holds an extension type that is not merged as a whole.
 fn is_unmergeable(payload: &[u8]) -> bool {
     match payload.first().map(|byte| Kind(*byte)) {
         Some(Kind::MODULE_2) => !rdb::dump::module_type(payload).is_some_and(whole::is_type),
-        Some(Kind::ARRAY | Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX) => true,
-        kind => kind.is_some_and(|kind| kind.is_stream()),
+        kind => kind == Some(Kind::ARRAY),
     }
 }
 
@@ -50,7 +59,7 @@ pub struct Unmergeable {
     pub db: DbIndex,
     /// Its name.
     pub key: Vec<u8>,
-    /// What its value is, such as "a stream".
+    /// What its value is, such as "an array".
     pub what: &'static str,
 }
 
@@ -59,7 +68,7 @@ impl Unmergeable {
     pub fn find(shard: &mut Shard) -> Option<Self> {
         let features = RdbFeatures::among(std::iter::once(&mut *shard));
         let mergeable = features.types().filter(|of| whole::is_type(of)).map(RdbFeatures::of_type);
-        if mergeable.fold(features, RdbFeatures::without) == RdbFeatures::NONE {
+        if !mergeable.fold(features, RdbFeatures::without).has(RdbFeatures::EXTENSIONS) {
             return None;
         }
         shard.present().find_map(|(db, keys)| keys.views().find_map(|view| Self::of(db, &view)))
@@ -67,10 +76,8 @@ impl Unmergeable {
 
     pub(crate) fn of(db: DbIndex, view: &View<'_>) -> Option<Self> {
         let what = match view.payload() {
-            Payload::Value(Value::Stream(_)) => "a stream",
             Payload::Value(value) if whole::is_value(value) => return None,
             Payload::Value(Value::Extension(value)) => value.descriptor().singular,
-            Payload::Value(Value::Hash(hash)) if hash.expiring() > 0 => "a hash with expiring fields",
             _ => return None,
         };
         Some(Unmergeable { db, key: view.key().to_vec(), what })

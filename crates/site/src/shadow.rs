@@ -35,7 +35,7 @@ pub(crate) fn cells<'s>(
 
 /// Gives a plain cell its value. If the key lacks the value, it was removed outside of the site, and the cell is cancelled.
 pub(crate) fn fill(space: &Space<'_>, key: &Key<'_>, name: &[u8], cell: &mut Cell) {
-    if !cell.is_plain() {
+    if !cell.is_plain() || crdt::stream::is_metadata(name) {
         return;
     }
     let value = || match Kind::split_name(name).unwrap_or((Kind::String, ROOT)) {

@@ -57,6 +57,10 @@ impl fmt::Debug for Site {
 }
 
 impl Interceptor for Site {
+    fn stream_sequence(&self, least: u64) -> Option<u64> {
+        crate::stream::sequence(self.writer(), least)
+    }
+
     fn call(&self, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
         if !ctx.row.has(Flags::WRITE) {
             return record::read(handler, ctx);

@@ -18,6 +18,8 @@ mod alive;
 
 pub use alive::Alive;
 
+use std::collections::BTreeMap;
+
 use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef};
 use structures::entry::{Entry, Payload};
@@ -325,6 +327,26 @@ impl Hash {
             }
         }
         gone.len()
+    }
+
+    /// Up to `most` fields whose time came before `now`, with their times. The random `draw` says where the search begins.
+    pub fn due_fields(&mut self, now: i64, draw: u64, most: usize) -> BTreeMap<Vec<u8>, i64> {
+        let mut found = BTreeMap::new();
+        let DualMut::Big(big) = self.repr.get_mut() else { return found };
+        for mut cursor in [draw, 0] {
+            while found.len() < most {
+                cursor = big.table.next_flagged(cursor, due(now), 64, |field| {
+                    if let Some(at) = field.expire().filter(|at| *at < now && found.len() < most) {
+                        found.insert(field.key().to_vec(), at);
+                    }
+                    field.expire().map_or(u64::MAX, due)
+                });
+                if cursor == 0 {
+                    break;
+                }
+            }
+        }
+        found
     }
 
     // --- many

@@ -18,7 +18,7 @@ use keyspace::Key;
 use resp::error::{self, Error};
 use resp::reply::Reply;
 use structures::number;
-use value::stream::{Entry, Group, Log, Pending};
+use value::stream::{Entry, Group, Pending};
 use value::{Item, StreamId};
 
 mod references;
@@ -73,22 +73,9 @@ pub(crate) const TABLE: &[Binding] = &[
 
 // --- IDs as clients write them
 
-/// The longest ID that is read at all.
-const LONGEST_ID: usize = 127;
-
 /// An ID, in which a number that is left out counts as `missing`.
 fn id(arg: &[u8], missing: u64) -> Result<StreamId, Error> {
-    parse_id(arg, missing).ok_or(error::stream::INVALID_ID)
-}
-
-fn parse_id(arg: &[u8], missing: u64) -> Option<StreamId> {
-    if arg.len() > LONGEST_ID {
-        return None;
-    }
-    match arg.iter().position(|byte| *byte == b'-') {
-        Some(dash) => Some(StreamId::new(number::parse_u64(&arg[..dash])?, number::parse_u64(&arg[dash + 1..])?)),
-        None => Some(StreamId::new(number::parse_u64(arg)?, missing)),
-    }
+    StreamId::parse(arg, missing).ok_or(error::stream::INVALID_ID)
 }
 
 /// An end of an interval: an ID, `-` or `+`.
@@ -214,15 +201,4 @@ impl Delivery {
         let tail = [&b"TIME"[..], &time, b"RETRYCOUNT", &count, b"FORCE", b"JUSTID", b"LASTID", &last_id];
         ctx.effects.rewrite(ctx.space.db, &[&head[..], &tail].concat());
     }
-}
-
-/// Moves a group on to an entry that it has just read.
-fn advance(log: &Log, group: &mut Group, id: StreamId) {
-    let counts = group.last_id >= log.first_id() && !log.has_gap_from(group.last_id);
-    match group.entries_read {
-        Some(read) if counts => group.entries_read = Some(read.wrapping_add(1)),
-        _ if log.added > 0 => group.entries_read = log.count_up_to(id),
-        _ => {}
-    }
-    group.last_id = id;
 }

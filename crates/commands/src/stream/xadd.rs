@@ -9,7 +9,7 @@
 //!
 //! Redis journals a new message with its name and its ID, and a duplicate with `*`. What it has decided holds here, however late it is read.
 
-use command::context::{Context, Done};
+use command::context::{Context, Done, Env};
 use command::effects::class;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -46,7 +46,7 @@ impl Wish {
     }
 
     /// The ID behind `last` that fulfils it.
-    fn fulfil(self, last: StreamId, now: i64) -> Result<StreamId, Error> {
+    fn fulfil(self, last: StreamId, now: i64, env: &Env) -> Result<StreamId, Error> {
         if last == StreamId::MAX {
             return Err(error::stream::XADD_EXHAUSTED);
         }
@@ -57,6 +57,14 @@ impl Wish {
             Self::Within(ms) if ms == last.ms => last.seq.checked_add(1).map(|seq| StreamId::new(ms, seq)),
             Self::Within(ms) => Some(StreamId::new(ms, 0)),
             Self::This(id) => Some(id),
+        };
+        let id = match (id, &env.interceptor) {
+            (Some(id), Some(interceptor)) if !matches!(self, Self::This(_)) => {
+                let within = |ms, least| Some(StreamId::new(ms, interceptor.stream_sequence(least)?));
+                let next_ms = id.ms.checked_add(1).filter(|_| matches!(self, Self::Auto));
+                within(id.ms, id.seq).or_else(|| within(next_ms?, 0))
+            }
+            _ => id,
         };
         id.filter(|id| *id > last).ok_or(error::stream::XADD_SMALL_ID)
     }
@@ -126,7 +134,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
                 answer_id(ctx.reply, id);
                 return Ok(());
             }
-            let id = wish.fulfil(stream.log.last_id, now)?;
+            let id = wish.fulfil(stream.log.last_id, now, ctx.env)?;
             check_size()?;
             (stream, id)
         }
@@ -135,7 +143,7 @@ pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
             return Ok(());
         }
         None => {
-            let id = wish.fulfil(StreamId::MIN, now)?;
+            let id = wish.fulfil(StreamId::MIN, now, ctx.env)?;
             check_size()?;
             (ctx.space.edit_or_create::<Stream>(&key)?, id)
         }

@@ -9,6 +9,8 @@
 //! is answered with two more numbers, for how long it was pending and how often it had been delivered; both are 0 for new ones. Who
 //! waits is served when something has been pending for that long, too.
 //!
+//! On an active-active site `>` begins with the entries that the group has passed without delivering them ([`UNDELIVERED`]).
+//!
 //! Deliveries are journalled one by one, and how far the group is behind them. Who waits notices that the group or the stream
 //! is gone: the command is run again, and says so.
 
@@ -17,11 +19,11 @@ use command::effects::class;
 use keyspace::{Key, UnixMillis};
 use resp::error::{self, Error};
 use resp::reply::Reply;
-use value::stream::{Consumer, Entry, Group, Log, Parts, Pending};
+use value::stream::{Consumer, Entry, Group, Log, Parts, Pending, UNDELIVERED};
 use value::{Stream, StreamId};
 
 use super::xread::{Answer, Budget, Reading};
-use super::{Delivery, advance, answer_entry, answer_fields, answer_id, id, journal_progress, once_more};
+use super::{Delivery, answer_entry, answer_fields, answer_id, id, journal_progress, once_more};
 
 /// Who waits for what is left pending looks at a group without anything pending after so many milliseconds at the earliest.
 const LOOK_AGAIN: i64 = 100;
@@ -122,7 +124,8 @@ impl Reader<'_, '_> {
         let Parts { log, groups, .. } = &mut **stream;
         let Some(group) = groups.get_mut(self.group) else { return Ok(false) };
         let Some(owner) = group.find(self.consumer) else { return Ok(false) };
-        if reading.claim.is_none() && log.top_id() <= group.last_id {
+        let holder = ctx.env.interceptor.as_ref().and_then(|_| group.find(UNDELIVERED)).filter(|it| *it != owner);
+        if reading.claim.is_none() && holder.is_none() && log.top_id() <= group.last_id {
             return Ok(false);
         }
         let header = ctx.reply.deferred();
@@ -143,7 +146,10 @@ impl Reader<'_, '_> {
             count += 1;
         }
         let (late, from) = (count, group.last_id.next().unwrap_or(StreamId::MAX));
-        for entry in log.range(from, StreamId::MAX).take(most - count) {
+        let passed = holder.into_iter().flat_map(|holder| group.consumer(holder).owned_from(StreamId::MIN));
+        let passed: Vec<_> = passed.filter_map(|id| log.get(id)).take(most - count).collect();
+        let mut acknowledged = Vec::new();
+        for entry in passed.into_iter().chain(log.range(from, StreamId::MAX)).take(most - count) {
             let write = |reply: &mut Reply| match reading.claim {
                 Some(_) => answer_claimed(reply, &entry, (0, 0)),
                 None => answer_entry(reply, &entry),
@@ -151,7 +157,12 @@ impl Reader<'_, '_> {
             if !self.budget.answer(ctx.reply, write) {
                 break;
             }
-            advance(log, group, entry.id);
+            if entry.id >= from {
+                group.advance(log, entry.id);
+            } else if reading.no_ack {
+                group.forget(entry.id);
+                acknowledged.push(entry.id);
+            }
             if !reading.no_ack {
                 let pending = Pending::new(entry.id, now, 1, owner);
                 group.assign(pending);
@@ -172,6 +183,9 @@ impl Reader<'_, '_> {
         let (last_id, read) = (group.last_id, group.entries_read);
         ctx.changed_quietly(&self.key, u64::from(count > 0 || !deliveries.is_empty()));
         deliveries.iter().for_each(|delivery| delivery.journal(ctx, &self.key, self.group));
+        for id in acknowledged {
+            ctx.effects.rewrite(ctx.space.db, &[b"XACK", self.key.bytes, self.group, &id.text()]);
+        }
         if count > late {
             journal_progress(ctx, &self.key, self.group, last_id, read);
         }

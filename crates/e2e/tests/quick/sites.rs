@@ -112,7 +112,9 @@ fn replies_are_those_of_a_plain_server() {
     // The last digit of a float counter may differ.
     let is_float = |text: &str| ["FLOAT", "ZINCRBY", "INCR]", "INCR "].iter().any(|word| text.contains(word));
     let mut workload = Workload::strict(40, |_| true)
-        .only(|form| form.comparison == Comparison::Exact && !form.blocks() && !is_float(form.text));
+        .only(|form| form.comparison == Comparison::Exact && !form.blocks() && !is_float(form.text))
+        // A site generates other stream IDs.
+        .only(|form| !form.text.contains("0-*"));
     let commands: Vec<_> = foundation().into_iter().chain((0..2000).map(|_| workload.any().words)).collect();
     let answered = commands.iter().zip(at_site.pipeline(&commands).unwrap());
     let (commands, replies): (Vec<_>, Vec<_>) = answered

@@ -14,19 +14,12 @@ fn what_cannot_be_merged_is_refused_by_name() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let (server, plain) = (&sites.servers[0], Server::start(&[]));
     server.run("HSET h f v");
-    for line in [
-        "XADD s * f v",
-        "ARSET a 0 v",
-        "VADD v VALUES 1 1 e",
-        "HEXPIRE h 9 FIELDS 1 f",
-        "HSETEX h EX 9 FIELDS 1 f v",
-        "SWAPDB 0 1",
-    ] {
+    for line in ["ARSET a 0 v", "VADD v VALUES 1 1 e", "SWAPDB 0 1"] {
         let name = line.split(' ').next().unwrap().to_lowercase();
         server.connect().expect(line, &format!("(error) ERR '{name}' {UNSUPPORTED}"));
     }
     server.connect().expect("FLUSHALL", &format!("(error) ERR 'flushall' {UNSUPPORTED}; use SITE FLUSH"));
-    plain.run("XADD s * f v");
+    plain.run("ARSET s 0 v");
     let payload = plain.run("DUMP s");
     let restored = server.connect().call(&[&b"RESTORE"[..], b"s", b"0", payload.bytes().unwrap()]).unwrap();
     for reply in [
@@ -91,13 +84,13 @@ fn a_link_to_a_site_with_a_wrong_clock_stays_down() {
 }
 
 #[test]
-fn a_replica_with_a_stream_is_not_promoted_to_a_site() {
+fn a_replica_with_an_array_is_not_promoted_to_a_site() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let (site, plain) = (&sites.servers[0], Server::start(&["--repl-diskless-sync-delay", "0"]));
-    plain.run("XADD events * f v");
+    plain.run("ARSET events 0 v");
     site.run(&format!("REPLICAOF 127.0.0.1 {}", plain.port()));
     site.wait_for_info("master_link_status", "up");
-    site.connect().expect("REPLICAOF NO ONE", &format!("(error) ERR Key 'events' {UNSUPPORTED}: it is a stream"));
+    site.connect().expect("REPLICAOF NO ONE", &format!("(error) ERR Key 'events' {UNSUPPORTED}: it is an array"));
 }
 
 #[test]
@@ -123,7 +116,7 @@ fn a_start_is_refused_with_its_reason() {
         return e2e::absent("active-active replication");
     }
     let mut server = Server::start(&[]);
-    server.run("XADD events * f v");
+    server.run("ARSET events 0 v");
     server.shut_down("SAVE");
     server.add_arguments(&["--site-name", "eu"]);
     server.spawn();

@@ -14,7 +14,7 @@
 
 pub mod ttl_sampling;
 
-use command::context::Random;
+use command::context::{Env, Random};
 use engine::background::Background;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Taken};
@@ -192,7 +192,7 @@ impl Sweep {
                         _ = operation.call(&call, &mut Reply::new(Proto::Resp2));
                     }
                 },
-                What::Fields => more |= operation.expire_fields(&key, &control.env, &mut left),
+                What::Fields => more |= expire_fields(server, &mut operation, &key, &control.env, &mut left),
             }
         }
         if !control.config.lazyfree.lazy_expire {
@@ -204,6 +204,20 @@ impl Sweep {
         }
         more || self.at.cursor != 0
     }
+}
+
+/// See [`Operation::expire_fields`]. A site chooses the fields, and records their deletion like a client's.
+fn expire_fields(server: &Server, operation: &mut Operation<'_>, key: &Key<'_>, env: &Env, left: &mut usize) -> bool {
+    let Some(site) = &server.site else { return operation.expire_fields(key, env, left) };
+    let fields = site.due_fields(&mut operation.space, key, *left);
+    if let Some(hdel) = server.registry.by_fullname(b"hdel").filter(|_| !fields.is_empty()) {
+        let words: Vec<&[u8]> = [b"HDEL", key.bytes].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
+        let args = OwnedArgs::from_slices(&words);
+        let call = Call { row: server.registry.row(hdel), handler: site::expire_fields, args: args.as_args(), env };
+        _ = operation.call(&call, &mut Reply::new(Proto::Resp2));
+    }
+    *left -= fields.len();
+    *left == 0
 }
 
 /// The cycle of the control thread.

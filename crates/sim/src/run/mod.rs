@@ -14,6 +14,7 @@ mod maintenance;
 mod neighbor;
 mod operator;
 mod proxy;
+mod site_values;
 mod sites;
 mod watch;
 

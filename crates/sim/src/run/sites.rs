@@ -211,6 +211,7 @@ impl World<'_> {
         let server = self.processes[pid.index()].server_mut().ok_or(format!("server {} is down", pid.0))?;
         server.ask(&["PING"], &mut self.u);
         let (engine, mut keys, mut sizes) = (&server.server.engine, Vec::new(), [BTreeMap::new(), BTreeMap::new()]);
+        let (mut details, mut fault) = (BTreeMap::new(), Ok(()));
         for id in (0..engine.map.shards() as u16).map(ShardId) {
             engine.shards.glance(id, |shard| {
                 let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
@@ -220,14 +221,23 @@ impl World<'_> {
                         sizes[0].insert(name(view.key()), 0);
                         continue;
                     };
-                    sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { value.len() });
+                    match super::site_values::describe(shard, view.key(), value) {
+                        Ok((cells, text)) => {
+                            sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { cells });
+                            details.insert(name(view.key()), text);
+                        }
+                        Err(why) => fault = Err(format!("{} at server {}: {why}", name(view.key()), pid.0)),
+                    }
                 }
                 let shadows = shard.db(shadows_of(DbIndex(0))).views();
                 sizes[1].extend(shadows.map(|view| (name(view.key()), Shadow(view.payload()).elements().count())));
             });
         }
+        fault?;
         same(&sizes[1], &sizes[0], &format!("the number of cells at server {}", pid.0))?;
-        let mut digest = |key: &str| server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u);
+        let mut digest = |key: &str| {
+            server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u) + details.get(key).map_or("", String::as_str)
+        };
         Ok(keys.into_iter().map(|(key, deadline)| (key.clone(), (deadline, digest(&key)))).collect())
     }
 

@@ -1,17 +1,15 @@
 //! Changes keys as a merge has decided. The journal gets ordinary commands, and subscribers the events of those.
 
-use std::borrow::Cow;
-
 use command::context::Context;
 use command::effects::class;
-use crdt::{Kind, score_of};
+use crdt::{Cell, Kind, score_of};
 use keyspace::{Expiry, Key, UnixMillis};
 use structures::entry::Payload;
 use structures::number;
 use value::{Hash, Set, Value, Zset};
 
-use super::list;
-use crate::whole;
+use super::{hash, list};
+use crate::{field_expiry, stream, visible, whole};
 
 const KIND_FITS: &str = "a key of another kind is deleted first";
 
@@ -20,10 +18,20 @@ const KIND_FITS: &str = "a key of another kind is deleted first";
 pub(super) struct Difference<'d> {
     written: Vec<(&'d [u8], Vec<u8>)>,
     removed: Vec<&'d [u8]>,
+    /// Of the fields that have or had one.
+    deadlines: Vec<(&'d [u8], Option<i64>)>,
+    stream: stream::merge::Difference<'d>,
 }
 
 impl<'d> Difference<'d> {
-    pub fn add(&mut self, element: &'d [u8], old: Option<Cow<'_, [u8]>>, new: Option<Cow<'_, [u8]>>) {
+    pub fn add(&mut self, kind: Kind, element: &'d [u8], old: &Cell, new: &Cell) {
+        if kind == Kind::Stream {
+            return self.stream.add(element, old, new);
+        }
+        if new.has_attributes() {
+            self.deadlines.push((element, new.deadline()));
+        }
+        let (old, new) = (old.shown(kind), new.shown(kind));
         match new {
             _ if new == old => {}
             Some(value) => self.written.push((element, value.into_owned())),
@@ -33,13 +41,19 @@ impl<'d> Difference<'d> {
 
     /// Writes come first, so that the key does not lose its deadline by being empty in between.
     pub fn apply(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind) {
-        let Difference { written, removed } = self;
+        let Difference { written, removed, deadlines, mut stream } = self;
         let (class, write_event, remove_event) = match kind {
             Kind::String => return,
             Kind::Hash => (class::HASH, "hset", "hdel"),
             Kind::Set => (class::SET, "sadd", "srem"),
             Kind::SortedSet => (class::ZSET, "zadd", "zrem"),
             Kind::List => return list::apply(ctx, key, written, removed),
+            Kind::Stream => {
+                if stream.remove(ctx, key) {
+                    delete(ctx, key);
+                }
+                return stream.write(ctx, key);
+            }
             Kind::Whole if !removed.is_empty() => return delete(ctx, key),
             Kind::Whole => return written.iter().for_each(|(_, payload)| restore(ctx, key, payload)),
         };
@@ -51,16 +65,27 @@ impl<'d> Difference<'d> {
             }
         }
         if !removed.is_empty() {
+            let is_due =
+                |it: &&[u8]| visible::field_deadline(ctx.space, key, it).is_some_and(|at| ctx.now().is_past(at));
+            let have_expired = !deadlines.is_empty() && removed.iter().all(is_due);
             let is_empty = remove(ctx, key, kind, &removed);
             journal(ctx, remove_event, key, removed.iter().copied());
-            ctx.changed(key, class, remove_event, removed.len() as u64);
-            if kind == Kind::Hash {
-                ctx.name_fields(&removed);
+            if have_expired {
+                field_expiry::report(ctx, key, removed.len() as u64, removed.iter().copied());
+            } else {
+                ctx.changed(key, class, remove_event, removed.len() as u64);
+                if kind == Kind::Hash {
+                    ctx.name_fields(&removed);
+                }
             }
             if is_empty {
+                if !deadlines.is_empty() {
+                    ctx.space.untimed(key);
+                }
                 drop_key(ctx, key);
             }
         }
+        hash::set_deadlines(ctx, key, &deadlines);
     }
 }
 
@@ -143,6 +168,7 @@ pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: 
             journal(ctx, "zadd", key, words.iter().flat_map(|(score, member)| [score.as_bytes(), member]));
         }
         Kind::List => unreachable!("list elements have positions"),
+        Kind::Stream => unreachable!("a stream has its own difference"),
         Kind::Whole => unreachable!("a whole value is restored"),
     }
 }

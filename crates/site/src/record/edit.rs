@@ -11,7 +11,8 @@ use structures::number;
 
 use super::list::ListEdit;
 use crate::editor::Editor;
-use crate::merge::apply;
+use crate::merge::{apply, hash};
+use crate::stream::record::StreamEdit;
 use crate::{shadow, visible};
 
 /// How far the sum of a float counter may be from the command's result, relative to the result or to 1.
@@ -45,7 +46,12 @@ pub(super) enum Edit<'a> {
     Remove(Names<'a>),
     /// The same for the strings in its reply.
     RemoveReplied,
+    /// It writes these fields with their deadlines, or removes them.
+    WriteFields(Names<'a>),
+    /// It changes the deadlines of some of these fields, or removes them.
+    SetFieldDeadlines(Names<'a>),
     List(ListEdit),
+    Stream(StreamEdit<'a>),
 }
 
 /// A key that existed before the command.
@@ -63,7 +69,13 @@ impl Before {
 
 impl Edit<'_> {
     pub fn needs_reply(&self) -> bool {
-        matches!(self, Edit::WriteReplied | Edit::RemoveReplied | Edit::List(ListEdit::Rotate(..)))
+        matches!(
+            self,
+            Edit::WriteReplied
+                | Edit::RemoveReplied
+                | Edit::List(ListEdit::Rotate(..))
+                | Edit::Stream(StreamEdit::AcknowledgeReplied(_))
+        )
     }
 
     /// Records the edit. The command has run without an error.
@@ -107,6 +119,9 @@ impl Edit<'_> {
             }
             Edit::Remove(names) => names.iter().for_each(|name| remove(editor, ctx.space, kind, name)),
             Edit::RemoveReplied => for_each_string(reply, &mut |name| remove(editor, ctx.space, kind, name)),
+            Edit::WriteFields(fields) => fields.iter().for_each(|field| write_field(editor, ctx.space, field)),
+            Edit::SetFieldDeadlines(fields) => fields.iter().for_each(|it| set_field_deadline(editor, ctx.space, it)),
+            Edit::Stream(edit) => edit.record(editor, ctx, reply),
             // A pop from several keys ends at the first list, so a later key may be anything.
             Edit::List(_) if kind != Kind::List => {}
             Edit::List(edit) => edit.record(editor, ctx.space, before.is_some(), reply),
@@ -125,8 +140,24 @@ fn write(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[
 }
 
 fn remove(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[u8]) {
-    if !matches!(kind, Kind::String | Kind::List) && !exists(editor, space, element) {
+    if !matches!(kind, Kind::String | Kind::List | Kind::Stream) && !exists(editor, space, element) {
         editor.cancel_element(space, &kind.cell_name(element));
+    }
+}
+
+fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+    let name = Kind::Hash.cell_name(field);
+    if exists(editor, space, field) { editor.write_field(space, &name) } else { editor.cancel_element(space, &name) }
+}
+
+fn set_field_deadline(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+    let (name, deadline) = (Kind::Hash.cell_name(field), visible::field_deadline(space, &editor.key, field));
+    let mut cell = shadow::read::<Cell>(space, &editor.key, &name);
+    if !cell.state.is_live() || !exists(editor, space, field) {
+        write_field(editor, space, field);
+    } else if cell.state.deadline() != deadline {
+        cell.state.set_deadline(editor.dot, deadline);
+        editor.change_cell(space, &name, cell, Writer::NONE);
     }
 }
 
@@ -141,10 +172,10 @@ fn for_each_string(reply: &Value, f: &mut dyn FnMut(&[u8])) {
 fn increment(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, kind: Kind, element: &[u8], old: Option<Vec<u8>>) {
     let (key, dot) = (editor.key, editor.dot);
     let Some(new) = ctx.space.stored(&key).and_then(|view| visible::value(&view, kind, element)) else { return };
-    let amount = Amount::between(kind, old.as_deref(), &new);
-    let count = |ctx: &mut Context<'_, '_>, cell: &mut Cell| {
+    let count = |ctx: &mut Context<'_, '_>, cell: &mut Cell, old: Option<Vec<u8>>| {
+        let amount = Amount::between(kind, old.as_deref(), &new);
         if cell.is_plain() {
-            cell.fill(old.clone().unwrap_or_default());
+            cell.fill(old.unwrap_or_default());
         }
         amount.into_iter().for_each(|amount| cell.increment(dot, amount));
         match cell.shown(kind).filter(|_| amount.is_some()) {
@@ -156,11 +187,24 @@ fn increment(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, kind: Kind, ele
         }
     };
     if kind == Kind::String {
-        return count(ctx, &mut editor.edit_root().string);
+        return count(ctx, &mut editor.edit_root().string, old);
     }
     let name = kind.cell_name(element);
     let mut cell = shadow::read::<Cell>(ctx.space, &key, &name);
-    count(ctx, &mut cell.state);
+    let deadline = cell.state.deadline();
+    // The command has taken an expired field for absent.
+    let has_expired = deadline.is_some_and(|at| at < ctx.space.moment());
+    if has_expired {
+        cell.state.cancel();
+    }
+    count(ctx, &mut cell.state, old.filter(|_| !has_expired));
+    // Storing a float again, in the key or in the cell, has dropped the deadline there.
+    if deadline.is_some() && !has_expired {
+        hash::set_deadlines(ctx, &key, &[(element, deadline)]);
+        if cell.state.deadline() != deadline {
+            cell.state.set_deadline(dot, deadline);
+        }
+    }
     editor.change_cell(ctx.space, &name, cell, Writer::NONE);
 }
 

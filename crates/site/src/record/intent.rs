@@ -11,10 +11,11 @@ use crdt::Kind;
 use keyspace::View;
 use resp::args::Args;
 use structures::{extended, number};
-use value::{End, LexBound, List, ScoreBound, Zset};
+use value::{End, LexBound, List, ScoreBound, Stream, Zset};
 
 use super::edit::{Edit, Names};
 use super::list::ListEdit;
+use crate::stream::record::{StreamEdit, ids};
 use crate::{visible, whole};
 
 /// A command, and one of its keys before it runs.
@@ -38,13 +39,16 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
             |_| Edit::Replace
         }
         "zrangestore" | "geosearchstore" | "georadius" | "georadiusbymember" => |_| Edit::Replace,
-        "del" | "unlink" | "getdel" | "delex" | "delifeq" | "hgetex" | "hpersist" => |_| Edit::Nothing,
+        "del" | "unlink" | "getdel" | "delex" | "delifeq" => |_| Edit::Nothing,
         "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex" => |_| Edit::SetDeadline,
         "append" | "setrange" | "setbit" | "bitfield" | "pfadd" | "pfmerge" | "pfdebug" => |_| Edit::WriteString,
         "incr" | "decr" | "incrby" | "decrby" | "incrbyfloat" | "increx" => |it| it.increment(Kind::String, b""),
 
         "hset" | "hmset" | "hsetnx" => |it| Edit::Write(it.names(2..it.args.len(), 2)),
-        "hsetex" => |it| Edit::Write(it.names(split_fields(&it.args, 2), 2)),
+        "hsetex" => |it| Edit::WriteFields(it.names(split_fields(&it.args, 2), 2)),
+        "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist" | "hgetex" => {
+            |it| Edit::SetFieldDeadlines(it.names(split_fields(&it.args, 1), 1))
+        }
         "hincrby" | "hincrbyfloat" => |it| it.increment(Kind::Hash, it.args.at(2)),
         "hdel" | "hgetdel" | "srem" | "zrem" => |it| Edit::Remove(it.names(2..it.args.len(), 1)),
 
@@ -80,6 +84,17 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
             it.edit_list(|list| Some(ListEdit::Insert(*it.find(list, 1).first()? + usize::from(it.is(2, "after")))))
         },
         "lrem" => |it| it.edit_list(|list| Some(ListEdit::Remove(it.find(list, it.number(2)?)))),
+
+        "xadd" | "xtrim" => |it| Edit::Stream(StreamEdit::add_or_trim(it.args, it.stream())),
+        "xdel" | "xdelex" => |it| Edit::Stream(StreamEdit::Delete(ids(it.args.from(2)))),
+        "xack" | "xackdel" => |it| Edit::Stream(StreamEdit::Acknowledge(it.args.at(2), ids(it.args.from(3)))),
+        "xreadgroup" => |it| Edit::Stream(StreamEdit::read(it.args)),
+        "xgroup|create" | "xgroup|setid" | "xgroup|destroy" => |it| Edit::Stream(StreamEdit::Group(it.args.at(3))),
+        "xgroup|delconsumer" => |it| Edit::Stream(StreamEdit::delete_consumer(it.args, it.stream())),
+        "xsetid" => |_| Edit::Stream(StreamEdit::SetLastId),
+        "xclaim" | "xautoclaim" | "xnack" | "xgroup|createconsumer" | "xcfgset" | "xidmprecord" => {
+            |_| Edit::Stream(StreamEdit::Local)
+        }
 
         _ if whole::is_command(row) => |_| Edit::Write(Names::from_iter([Cow::Borrowed(whole::ELEMENT)])),
         _ => return None,
@@ -125,6 +140,10 @@ impl<'a> Request<'a, '_> {
 
     fn value(&self, kind: Kind, element: &[u8]) -> Option<Vec<u8>> {
         visible::value(self.view?, kind, element)
+    }
+
+    fn stream(&self) -> Option<&Stream> {
+        self.view?.collection().ok()
     }
 
     fn increment(&self, kind: Kind, element: &'a [u8]) -> Edit<'a> {

@@ -19,7 +19,7 @@ use structures::footprint::arc_size;
 use structures::runs::{Keyed, Runs};
 use structures::undo::{LogSlot, Meter, Record};
 
-use super::{StreamId, map_memory};
+use super::{Log, StreamId, map_memory};
 
 /// Deliveries of one run.
 const RUN: usize = 128;
@@ -208,6 +208,18 @@ impl Group {
     /// A group that goes on behind `last_id`.
     pub fn new(last_id: StreamId, entries_read: Option<u64>) -> Self {
         Self { last_id, entries_read, ..Self::default() }
+    }
+
+    /// Moves on to the next entry, which has this ID.
+    #[inline]
+    pub fn advance(&mut self, log: &Log, id: StreamId) {
+        let counts = self.last_id >= log.first_id() && !log.has_gap_from(self.last_id);
+        match self.entries_read {
+            Some(read) if counts => self.entries_read = Some(read.wrapping_add(1)),
+            _ if log.added > 0 => self.entries_read = log.count_up_to(id),
+            _ => {}
+        }
+        self.last_id = id;
     }
 
     /// The bytes allocated. O(1).

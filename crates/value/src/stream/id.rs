@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use structures::number;
+
 /// An entry's ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId {
@@ -58,6 +60,18 @@ impl StreamId {
         Self { ms, seq }
     }
 
+    /// Reads `ms-seq`, or `ms` with the sequence number `missing`.
+    pub fn parse(text: &[u8], missing: u64) -> Option<Self> {
+        const LONGEST_READ: usize = 127;
+        if text.len() > LONGEST_READ {
+            return None;
+        }
+        match text.iter().position(|byte| *byte == b'-') {
+            Some(dash) => Some(Self::new(number::parse_u64(&text[..dash])?, number::parse_u64(&text[dash + 1..])?)),
+            None => Some(Self::new(number::parse_u64(text)?, missing)),
+        }
+    }
+
     /// The ID behind this one; `None` behind the highest.
     pub fn next(self) -> Option<Self> {
         match self.seq.checked_add(1) {
@@ -85,12 +99,23 @@ impl StreamId {
 
     /// The 16 bytes that files have: both parts from the highest byte on.
     pub fn to_bytes(self) -> [u8; 16] {
-        (u128::from(self.ms) << 64 | u128::from(self.seq)).to_be_bytes()
+        u128::from(self).to_be_bytes()
     }
 
     /// The ID that such bytes are.
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
-        let both = u128::from_be_bytes(bytes);
+        u128::from_be_bytes(bytes).into()
+    }
+}
+
+impl From<StreamId> for u128 {
+    fn from(id: StreamId) -> Self {
+        u128::from(id.ms) << 64 | u128::from(id.seq)
+    }
+}
+
+impl From<u128> for StreamId {
+    fn from(both: u128) -> Self {
         Self { ms: (both >> 64) as u64, seq: both as u64 }
     }
 }

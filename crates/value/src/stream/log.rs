@@ -35,6 +35,17 @@ pub(super) struct Shelf {
     block: Arc<Block>,
 }
 
+impl Shelf {
+    /// Whether the block has no room for such an entry.
+    #[inline]
+    fn is_full(&self, pairs: &[Pair<'_>], limits: &Limits) -> bool {
+        let most = if limits.stream_node_bytes == 0 { MOST_BYTES } else { limits.stream_node_bytes.min(MOST_BYTES) };
+        let size: usize = pairs.iter().map(|(field, value)| field.len() + value.len()).sum();
+        self.block.packed() + size >= most
+            || limits.stream_node_entries > 0 && self.block.ever() >= limits.stream_node_entries
+    }
+}
+
 impl Keyed for Shelf {
     type Key = StreamId;
 
@@ -153,14 +164,32 @@ impl Log {
 
     /// Adds an entry as the newest. Its ID is above [`Log::last_id`].
     pub fn append(&mut self, id: StreamId, pairs: &[Pair<'_>], limits: &Limits) {
-        let most = if limits.stream_node_bytes == 0 { MOST_BYTES } else { limits.stream_node_bytes.min(MOST_BYTES) };
-        let size: usize = pairs.iter().map(|(field, value)| field.len() + value.len()).sum();
-        let is_full = self.blocks.last().is_none_or(|shelf| {
-            shelf.block.packed() + size >= most
-                || limits.stream_node_entries > 0 && shelf.block.ever() >= limits.stream_node_entries
-        });
+        let is_full = self.blocks.last().is_none_or(|shelf| shelf.is_full(pairs, limits));
         self.push(id, pairs, is_full);
         (self.last_id, self.added) = (id, self.added.saturating_add(1));
+    }
+
+    /// Adds or replaces an entry whose ID is at most [`Log::last_id`], and returns whether it is new. Its block is rewritten, as
+    /// two halves if it is full.
+    pub(super) fn insert(&mut self, id: StreamId, pairs: &[Pair<'_>], limits: &Limits) -> bool {
+        let base = self.blocks.at_or_before(id).or(self.blocks.first()).map(|shelf| shelf.base);
+        let old = base.and_then(|base| self.blocks.remove(base));
+        let half = old.as_ref().filter(|old| old.is_full(pairs, limits)).map(|old| old.block.live().div_ceil(2));
+        let entries = || old.iter().flat_map(|shelf| shelf.block.entries());
+        let (mut new, mut copied) = (Log::default(), Vec::new());
+        let (before, after) = (entries().take_while(|it| it.id < id), entries().skip_while(|it| it.id <= id));
+        for entry in before.map(Some).chain([None]).chain(after.map(Some)) {
+            copied.clear();
+            copied.extend(entry.iter().flat_map(Entry::pairs));
+            let (id, pairs) = entry.map_or((id, pairs), |entry| (entry.id, &copied[..]));
+            new.push(id, pairs, Some(new.len) == half);
+        }
+        new.seal();
+        new.blocks.iter().for_each(|shelf| _ = self.blocks.insert(shelf.clone()));
+        let is_new = new.len > old.as_ref().map_or(0, |shelf| shelf.block.live());
+        self.len += usize::from(is_new);
+        self.added = self.added.saturating_add(is_new.into());
+        is_new
     }
 
     /// Adds an entry behind the last one, in a block of its own if `fresh`. Nothing else is noted.

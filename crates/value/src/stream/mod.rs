@@ -1,4 +1,4 @@
-//! Streams: entries of fields and values that are only ever added at the end, and groups that read them together.
+//! Streams: entries of fields and values that commands add at the end, and groups that read them together.
 //!
 //! ```text
 //!   Stream (one word) ─► log     blocks of entries by ID                  `log.rs`, `block.rs`
@@ -15,6 +15,7 @@ mod block;
 mod group;
 mod groups;
 mod id;
+mod late;
 mod log;
 mod producers;
 
@@ -30,6 +31,7 @@ pub use self::block::{Entry, Pair};
 pub use self::group::{Consumer, Group, Owner, Pending};
 pub use self::groups::Groups;
 pub use self::id::{IdText, StreamId};
+pub use self::late::{INSERTION, UNDELIVERED, decode_pairs};
 pub use self::log::{Keep, Log, Range, RangeBack, Trim};
 pub use self::producers::{Producers, Told};
 use crate::Item;

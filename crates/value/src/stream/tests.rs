@@ -180,3 +180,27 @@ fn the_index_has_the_nodes_of_the_peers() {
     }
     assert_eq!((log.blocks(), log.index_nodes()), (3000, 6174));
 }
+
+proptest! {
+    #[test]
+    fn entries_are_inserted_in_any_order(
+        steps in prop::collection::vec((1..40u64, 0..3u64, any::<u8>(), any::<i64>()), 1..80),
+        stream_node_entries in 1..9usize,
+    ) {
+        let (mut stream, mut model) = (Stream::new(), Model::default());
+        let limits = Limits { stream_node_entries, ..Limits::default() };
+        for (ms, seq, kind, value) in steps {
+            let (id, fields) = (StreamId::new(ms, seq), fields(kind, value));
+            if kind > 200 {
+                prop_assert_eq!(stream.log.remove(id), model.0.remove(&id).is_some());
+            } else {
+                let mut source = Log::default();
+                append(&mut source, id, &fields, &limits);
+                stream.insert(id, &decode_pairs(&source.get(id).unwrap().encode_pairs()).unwrap(), &limits);
+                model.0.insert(id, fields);
+            }
+            check(&stream.log, &model, id, StreamId::new(ms + 9, 0));
+            prop_assert!(stream.log.nodes().all(|node| node.len() <= stream_node_entries));
+        }
+    }
+}

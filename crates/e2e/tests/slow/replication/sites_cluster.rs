@@ -172,11 +172,11 @@ fn the_keys_of_a_slot_that_is_taken_away_come_from_the_peer() {
 }
 
 #[test]
-fn a_stream_of_a_plain_node_is_not_imported_and_keeps_the_links_down_after_a_failover() {
+fn an_array_of_a_plain_node_is_not_imported_and_keeps_the_links_down_after_a_failover() {
     let Some(sites) = Deployment::start(["", "eu"], &[]) else { return };
     let ([plain, site], us) = (&sites.eu, &sites.us);
     join(plain, site);
-    run(plain, "XADD {k}one * f v; XADD {k}two * f v; SET {k}mine v");
+    run(plain, "ARSET {k}one 0 v; ARSET {k}two 0 v; SET {k}mine v");
     begin(plain, site);
     assert!(outcome(plain).is_err());
     assert!(outcome(site).is_err_and(|message| message.contains(UNSUPPORTED)));
@@ -187,11 +187,11 @@ fn a_stream_of_a_plain_node_is_not_imported_and_keeps_the_links_down_after_a_fai
     wait::until("the last slot", || site.run("CLUSTER INFO").text().contains("cluster_state:ok"));
     run(us, "SET {k}one theirs");
     run(site, "CLUSTER FAILOVER TAKEOVER");
-    let reason = format!("{UNSUPPORTED}: it is a stream");
+    let reason = format!("{UNSUPPORTED}: it is an array");
     wait::until(|| site.info("site_peer_us"), || site.info("site_peer_us").contains(&reason));
     assert!(site.run("SITE HELLO us eu").to_string().contains(&reason));
     run(site, "DEL {k}two");
-    assert_eq!([words(site, "SITE WAIT 1200"), words(site, "TYPE {k}one"), words(us, "DBSIZE")], ["0", "stream", "1"]);
+    assert_eq!([words(site, "SITE WAIT 1200"), words(site, "TYPE {k}one"), words(us, "DBSIZE")], ["0", "array", "1"]);
     run(site, "DEL {k}one");
     assert_eq!([site, us].map(|server| words(server, "SITE WAIT 0")), ["1", "1"]);
     assert_eq!([site, us].map(|server| words(server, "MGET {k}one {k}mine")), ["theirs v"; 2]);
