@@ -25,7 +25,7 @@ use crate::patches::EditLog;
 use crate::receipts::Receipts;
 use crate::report::LinkState;
 use crate::shadow::{self, Exporter};
-use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, refusal, visible};
+use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
 
 /// One node of an active-active site.
 pub struct Site {
@@ -79,6 +79,10 @@ impl fmt::Debug for Site {
 }
 
 impl Interceptor for Site {
+    fn stream_sequence(&self, least: u64) -> Option<u64> {
+        crate::stream::sequence(self.writer(), least)
+    }
+
     fn call(&self, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
         if !ctx.row.has(Flags::WRITE) {
             return record::read(handler, ctx);
@@ -92,7 +96,7 @@ impl Interceptor for Site {
         if flush::is_flush(ctx.row) {
             return flush::flush(self, ctx);
         }
-        match refusal(ctx.row, &ctx.args) {
+        match self.refusal(ctx.row, &ctx.args) {
             Some(error) => Err(error.into()),
             None => record::write(self, handler, ctx),
         }
