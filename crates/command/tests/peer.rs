@@ -210,11 +210,13 @@ const OWN: &[&str] = &[
     "durability|witness",
     "site",
     "site|beat",
+    "site|check",
     "site|flush",
     "site|hello",
     "site|help",
     "site|merge",
     "site|resync",
+    "site|round",
     "site|wait",
 ];
 

@@ -67,7 +67,7 @@ impl History {
         let (root, dot) = (&mut self.sites[site], Dot { born: Stamp(time as u64), writer: self.writers[site] });
         let exists = root.string.is_live();
         if !exists && matches!(op, Op::Increment(_) | Op::IncrementFloat(_)) {
-            root.head.create(dot, Kind::String, None);
+            root.head.create_implicitly(dot, Kind::String);
         }
         match *op {
             Op::Set(value, deadline) => {

@@ -39,12 +39,12 @@ proptest! {
         for root in History::of(&steps).states.into_iter().filter(|root| root.head.kind().is_some()) {
             let name = Kind::Hash.cell_name(b"field");
             let mut bytes = Vec::new();
-            let mut writer = DeltaWriter::new(&mut bytes, Writer(9), None, &root);
+            let mut writer = DeltaWriter::new(&mut bytes, &Default::default(), &root);
             let elements = Vec::from_iter((!root.string.is_empty()).then(|| (&name[..], root.string.clone())));
             for (name, cell) in &elements {
                 writer.add(name, cell);
             }
-            prop_assert_eq!(Delta::parse(&bytes), Ok(Delta { sender: Writer(9), horizon: None, root: root.clone(), elements }));
+            prop_assert_eq!(Delta::parse(&bytes), Ok(Delta { header: Default::default(), root: root.clone(), elements }));
 
             let stored = Stored { state: root, listed: Stamp(listed) };
             let mut read = Stored::<Root>::from_bytes(&stored.to_bytes()).unwrap();
@@ -59,7 +59,7 @@ proptest! {
     fn a_damaged_message_is_refused_or_can_be_shown(steps in steps(any_op()), at: Index, byte: u8) {
         let root = History::of(&steps).states.into_iter().reduce(|all, next| merged(&all, &next)).unwrap();
         let mut bytes = Vec::new();
-        DeltaWriter::new(&mut bytes, Writer(9), None, &root);
+        DeltaWriter::new(&mut bytes, &Default::default(), &root);
         prop_assert!(Delta::parse(&bytes[..at.index(bytes.len())]).is_err());
         *at.get_mut(&mut bytes) = byte;
         if let Ok(delta) = Delta::parse(&bytes) {

@@ -4,5 +4,7 @@ mod fields;
 mod history;
 mod laws;
 mod oracle;
+mod outages;
+mod patches;
 mod positions;
 mod streams;

@@ -58,8 +58,10 @@ impl Site {
 
     fn deadline(&self, ops: &[(usize, Op)]) -> Option<i64> {
         let deadline = |op: &Op| if let Op::Set(_, at) | Op::Expire(at) = *op { at } else { None };
-        let longest = self.deadline.live(ops).map(deadline).max_by_key(|at| at.unwrap_or(i64::MAX));
-        longest.unwrap_or_else(|| self.deadline.known.last().and_then(|time| deadline(&ops[*time].1)))
+        let stated = self.deadline.live(ops).filter(|op| !matches!(op, Op::Increment(_)));
+        let unstated = self.deadline.live(ops).next().map(|_| None);
+        let longest = stated.map(deadline).max_by_key(|at| at.unwrap_or(i64::MAX));
+        longest.or(unstated).unwrap_or_else(|| self.deadline.known.last().and_then(|time| deadline(&ops[*time].1)))
     }
 }
 

@@ -132,7 +132,7 @@ fn a_message_with_an_invalid_part_of_a_stream_is_refused() {
         let (mut root, mut cell, mut bytes) = (Root::default(), Cell::default(), Vec::new());
         root.head.create(dot(0, 1), Kind::Stream, None);
         cell.write(dot(0, 1), value.to_vec());
-        DeltaWriter::new(&mut bytes, Writer(9), None, &root).add(&name, &cell);
+        DeltaWriter::new(&mut bytes, &Default::default(), &root).add(&name, &cell);
         Delta::parse(&bytes).is_ok()
     };
     assert!(is_accepted(Element::Entry(1).cell_name(), &pairs(0)));

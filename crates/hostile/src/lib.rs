@@ -16,6 +16,7 @@ mod manager;
 mod scripts;
 mod sentinels;
 mod server;
+mod site_link;
 mod texts;
 mod wire;
 
@@ -79,6 +80,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
     Target { name: "site_merge", run: server::site_merge },
+    Target { name: "site_round", run: server::site_round },
+    Target { name: "site_reply", run: site_link::replies },
     Target { name: "vector_filter", run: data::vector_filter },
 ];
 

@@ -11,6 +11,7 @@ use crate::{first_line, lines_of_words};
 /// What a command may be asked to allocate, and how long a script may run.
 const BOUNDS: &str =
     "proto-max-bulk-len 1mb\nclient-output-buffer-limit normal 1mb 0 0\nlua-memory-limit 2mb\nlua-kill-after 5\n";
+const SITE: &str = "site-name eu\nsite-peers us=127.0.0.1:1\nsite-serve-stale-data yes\n";
 /// Lines of one input.
 const MOST_LINES: usize = 48;
 
@@ -35,7 +36,17 @@ pub fn debugger(bytes: &[u8]) {
 /// Commands for an active-active site, as for [`clients`]. Among them are the messages of its peer `us`.
 pub fn site_merge(bytes: &[u8]) {
     let Some((&choice, text)) = bytes.split_first() else { return };
-    converse(choice & 1, "site-name eu\nsite-peers us=127.0.0.1:1\n", lines_of_words(text));
+    converse(choice & 1, SITE, lines_of_words(text));
+}
+
+/// The bodies of rounds from site `us`, each a word of a line. They are compressed here, so that mutations reach their items.
+pub fn site_round(bytes: &[u8]) {
+    let hello = ["SITE", "HELLO", "us", "eu", "2"].map(|word| word.as_bytes().to_vec()).to_vec();
+    let rounds = lines_of_words(bytes).flatten().flat_map(|body| {
+        let words = ["SITE", "ROUND", "0", "0"].map(|word| word.as_bytes().to_vec());
+        [hello.clone(), words.into_iter().chain([lz4_flex::block::compress_prepend_size(&body)]).collect()]
+    });
+    converse(1, SITE, rounds);
 }
 
 fn converse(choice: u8, directives: &str, lines: impl Iterator<Item = Vec<Vec<u8>>>) {

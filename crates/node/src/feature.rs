@@ -8,11 +8,14 @@ use std::any::Any;
 use std::sync::Arc;
 
 use ::cluster::SlotSet;
+use authority::Verdict;
+use command::context::Handler;
 use command::row::Row;
-use keyspace::shadow::Note;
-use keyspace::{Shard, Space, UnixMillis};
+use keyspace::shadow::{DueScan, Note};
+use keyspace::{Key, Shard, Space};
 use resp::args::Args;
 use resp::error::Error;
+use resp::reply::Reply;
 use value::Limits;
 
 use crate::control::Control;
@@ -53,9 +56,6 @@ pub trait Feature: Any + Send + Sync {
     }
 }
 
-/// The time by which a key's deadline is judged.
-pub type ExpiryClock = Box<dyn Fn(&[u8]) -> UnixMillis>;
-
 /// The owner of the keyspace's shadows: metadata beside each key, which snapshots and the journal carry and the core does not interpret.
 pub trait ShadowOwner: Send + Sync {
     /// The error for a command whose effect shadows cannot describe.
@@ -66,10 +66,24 @@ pub trait ShadowOwner: Send + Sync {
     fn restore(&self, state: Option<&[u8]>);
     /// Applies a journal record.
     fn apply(&self, space: &mut Space<'_>, note: &Note<'_>, limits: &Limits);
-    /// The clock of active expiry, and the latest time that it returns.
-    fn expiry_clock(&self, now: UnixMillis) -> (UnixMillis, ExpiryClock);
+    /// The primary has sent a write that has no records about shadows.
+    fn note_plain_write(&self);
+    /// A step of active expiry: adds the keys that may be deleted, and returns the next cursor.
+    fn due_keys(&self, scan: DueScan<'_>, keys: &mut Vec<Box<[u8]>>) -> u64;
+    /// Up to `most` fields of a hash that may be deleted, and the handler for their `HDEL`.
+    fn due_fields(&self, space: &mut Space<'_>, key: &Key<'_>, most: usize) -> (Vec<Vec<u8>>, Handler);
+    /// The verdict on commands on data, and whether the server is ready.
+    fn serving(&self) -> (Verdict, bool);
+    /// The part of the keyspace's memory that [`Feature::counted_memory`] accounts for.
+    fn tombstone_bytes(&self) -> u64;
+    /// Says on each tick whether memory is close to `maxmemory`.
+    fn set_memory_short(&self, is_short: bool);
+    /// A client has published a message.
+    fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool);
     /// How many peers have the writes up to `stamp`, and how many peers there are.
     fn acknowledged(&self, stamp: u64) -> (usize, usize);
+    /// Replies with the result of a comparison with the peers, unless it is still running.
+    fn answer_check(&self, id: u64, out: &mut Reply) -> bool;
 }
 
 /// The features of a server. They are attached before it is shared.

@@ -49,6 +49,11 @@ impl<'s> Handle<'s> {
         Background::new(&self.engine.gate, &self.engine.shards, ExecutorId(me as u16), EXECUTOR_TICKETS + me as u64)
     }
 
+    /// Admits the commands that are held again.
+    pub fn recheck(&self) {
+        self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(session::Message::Recheck));
+    }
+
     /// Counts changes of executor `me` towards the save points.
     pub fn count_changes(&self, me: usize, changes: u64) {
         stats::add(&self.counters[me].changes, changes);

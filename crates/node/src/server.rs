@@ -280,7 +280,7 @@ impl Server {
 
     /// Tells every thread that what its clients wait for may have come.
     pub fn recheck(&self) {
-        self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Recheck));
+        self.handle().recheck();
     }
 
     /// `CONFIG RESETSTAT`.

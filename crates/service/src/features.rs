@@ -19,11 +19,22 @@ pub(crate) fn attach(
 ) -> Server {
     let mut features = Features::default();
     site_driver::attach(&mut features, &mut control, shards, platform);
-    let server = build(control);
+    let mut server = build(control);
+    if features.shadows.is_some() {
+        flush_in_steps(&mut server);
+    }
     if server.startup_config.archive.url.is_some() && !server.is_sentinel() {
         features.attach(Arc::new(Archive::new(server.journal.clone(), platform.clone())));
     }
     Server { features, ..server }
+}
+
+/// Outside of transactions, a site runs `FLUSHDB` and `FLUSHALL` like `SITE FLUSH`.
+fn flush_in_steps(Server { registry, handlers, .. }: &mut Server) {
+    let Some(site_flush) = registry.by_fullname(b"site|flush") else { return };
+    for id in ["flushdb", "flushall"].into_iter().filter_map(|name| registry.by_fullname(name.as_bytes())) {
+        handlers.alone[id.index()] = handlers.alone[site_flush.index()];
+    }
 }
 
 /// A data command, by its full name.

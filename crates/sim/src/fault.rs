@@ -46,6 +46,8 @@ pub enum Name {
     RollBack,
     /// The same, but another replica of its group gets that disk.
     Clone,
+    /// A process is isolated for 8 to 16 seconds.
+    Outage,
     /// A replica is replaced with an empty server. In a cluster that is a new node.
     ReplaceReplica,
     /// A Sentinel is replaced with one that has a new ID.
@@ -81,6 +83,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Partition, "partition"),
     (Name::OneWay, "one-way"),
     (Name::Isolate, "isolate"),
+    (Name::Outage, "outage"),
     (Name::Slow, "slow"),
     (Name::Reset, "reset"),
     (Name::Clock, "clock"),
@@ -168,6 +171,7 @@ pub fn plan(scenario: &Scenario, targets: u64, random: &mut Random) -> Vec<Fault
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
+                _ if *name == Name::Outage => random.between(8_000_000, 16_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),
                 _ => random.between(1_500_000, 6_000_000),

@@ -12,6 +12,8 @@
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
+//!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
+//!   max-backlog 20000        bytes of unsettled changes that a site may have
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
@@ -109,6 +111,10 @@ pub struct Scenario {
     pub patient: bool,
     /// No choice of a primary may lose anything that was answered, whether replicas were waited for or not.
     pub nothing_lost: bool,
+    /// No deleted or expired data may return at a site.
+    pub deletes_are_final: bool,
+    /// The most bytes in the backlog of a site.
+    pub max_backlog: usize,
     /// The history of the clients must be linearizable.
     pub linearizable: bool,
     /// A rule of the durability protocol that the servers run without.
@@ -168,6 +174,8 @@ impl Scenario {
             sentinels: one(0),
             patient: false,
             nothing_lost: false,
+            deletes_are_final: false,
+            max_backlog: usize::MAX,
             linearizable: false,
             weakened: None,
             second_deployment: false,
@@ -216,6 +224,8 @@ impl Scenario {
             "sentinels" => self.sentinels = Span::parse(value)?,
             "operator" if value == "patient" => self.patient = true,
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
+            "deletes" if value == "final" => self.deletes_are_final = true,
+            "max-backlog" => self.max_backlog = value.parse().ok()?,
             "history" if value == "linearizable" => self.linearizable = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,

@@ -59,6 +59,8 @@ scenarios! {
     sites_cluster: "sites-cluster.txt",
     sites_cluster_failover: "sites-cluster-failover.txt",
     sites_durable: "sites-durable.txt",
+    sites_outage: "sites-outage.txt",
+    sites_outage_restore: "sites-outage-restore.txt",
     sites_restore: "sites-restore.txt",
     sites_sentinel: "sites-sentinel.txt",
     threads: "threads.txt",

@@ -6,19 +6,25 @@ mod settings;
 
 use std::sync::Arc;
 
+use authority::{Reason, Verdict};
+use command::context::Handler;
 use command::row::Row;
-use keyspace::shadow::Note;
-use keyspace::{Space, UnixMillis};
+use keyspace::shadow::{DueScan, Note};
+use keyspace::{Key, Space};
 use node::control::Control;
-use node::feature::{Event, ExpiryClock, Feature, Features, ShadowOwner};
+use node::feature::{Event, Feature, Features, ShadowOwner};
 use node::handle::Handle;
 use platform::Platform;
 use resp::args::Args;
 use resp::error::Error;
-use site::{Site, Unmergeable};
+use resp::reply::Reply;
+use site::{Comparison, Serving, Site, Unmergeable};
 use value::Limits;
 
-pub use self::links::{Network, SiteLinks};
+pub use self::links::{Network, SiteLinks, key_count};
+
+/// How many of the slots that differ `SITE CHECK` names.
+const LISTED_SLOTS: usize = 100;
 
 struct SiteDriver(Arc<Site>);
 
@@ -56,13 +62,13 @@ impl Feature for SiteDriver {
     }
 
     fn counted_memory(&self) -> usize {
-        self.0.change_list_bytes()
+        self.0.counted_bytes()
     }
 }
 
 impl ShadowOwner for SiteDriver {
     fn refusal(&self, row: &Row, args: &Args<'_>) -> Option<Error> {
-        site::refusal(row, args)
+        self.0.refusal(row, args)
     }
 
     fn save(&self) -> Vec<u8> {
@@ -77,13 +83,67 @@ impl ShadowOwner for SiteDriver {
         self.0.apply_note(space, note, limits);
     }
 
-    fn expiry_clock(&self, now: UnixMillis) -> (UnixMillis, ExpiryClock) {
-        let limits = self.0.expiry_limits(now);
-        let latest = limits.values().max().unwrap_or(now);
-        (latest, Box::new(move |key| limits.of_key(key)))
+    fn note_plain_write(&self) {
+        self.0.note_plain_write();
+    }
+
+    fn due_keys(&self, scan: DueScan<'_>, keys: &mut Vec<Box<[u8]>>) -> u64 {
+        self.0.due(scan, keys)
+    }
+
+    fn due_fields(&self, space: &mut Space<'_>, key: &Key<'_>, most: usize) -> (Vec<Vec<u8>>, Handler) {
+        (self.0.due_fields(space, key, most), site::expire_fields)
+    }
+
+    fn serving(&self) -> (Verdict, bool) {
+        match self.0.serving() {
+            Serving::Open => (Verdict::Open, true),
+            Serving::Unconfirmed => (Verdict::Open, false),
+            Serving::Waiting => (Verdict::Hold(Reason::SiteRefilling), false),
+            Serving::Refilling => (Verdict::Refuse(Reason::SiteRefilling), false),
+        }
+    }
+
+    fn tombstone_bytes(&self) -> u64 {
+        self.0.tombstone_bytes() as u64
+    }
+
+    fn set_memory_short(&self, is_short: bool) {
+        self.0.set_memory_short(is_short);
+    }
+
+    fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool) {
+        self.0.publish(channel, message, is_sharded);
+    }
+
+    fn answer_check(&self, id: u64, out: &mut Reply) -> bool {
+        match self.0.comparisons(id) {
+            None => return false,
+            Some(Err(error)) => out.error(&error),
+            Some(Ok(all)) => {
+                out.array(all.len());
+                all.iter().for_each(|comparison| reply_with(comparison, out));
+            }
+        }
+        true
     }
 
     fn acknowledged(&self, stamp: u64) -> (usize, usize) {
         self.0.acknowledged(stamp)
     }
+}
+
+fn reply_with(it: &Comparison, out: &mut Reply) {
+    out.map(7);
+    ["peer", &it.peer, "status", it.status()].iter().for_each(|word| out.bulk(word.as_bytes()));
+    let different = it.different.len();
+    for (name, slots) in
+        [("equal", it.equal), ("changing", it.changing), ("different", different), ("unchecked", it.unchecked)]
+    {
+        out.bulk(name.as_bytes());
+        out.length(slots);
+    }
+    out.bulk(b"slots");
+    out.array(different.min(LISTED_SLOTS));
+    it.different.iter().take(LISTED_SLOTS).for_each(|slot| out.integer(slot.number().into()));
 }

@@ -1,10 +1,15 @@
 //! Runs the links of an active-active site on a server. The thread that owns the sockets drives [`SiteLinks`].
 
-use engine::background::Background;
+use std::sync::Arc;
+
+use engine::Engine;
+use engine::background::{Background, Sleeper};
+use engine::id::ExecutorId;
+use engine::lease::{Attempt, Lease, Taken};
 use keyspace::shadow::Note;
 use keyspace::{DbIndex, OnExpired, Shard, ShardId, Space};
 use node::feature::Features;
-use node::handle::Handle;
+use node::handle::{EXECUTOR_TICKETS, Handle};
 use platform::LogLevel;
 use site::{Action, Address, Keyspace, LinkId, Links, Notes};
 use smallvec::smallvec;
@@ -36,7 +41,9 @@ impl<'s> SiteLinks<'s> {
         wake: impl Fn() + Send + Sync + 'static,
     ) -> Option<Self> {
         let (links, background) = (Links::new(crate::site(features)?.clone(), wake), server.background(me));
-        Some(SiteLinks { links, shards: Shards { server, me, background } })
+        let sleeper = Sleeper::new();
+        let lease = Lease::new(server.engine, ExecutorId(me as u16), sleeper.clone());
+        Some(SiteLinks { links, shards: Shards { server, me, background, lease, sleeper } })
     }
 
     /// Does what is due. It sleeps for locks.
@@ -50,6 +57,7 @@ impl<'s> SiteLinks<'s> {
                 Action::Log(line) => server.host.log(LogLevel::Notice, &line),
                 Action::Warn(line) => server.host.log(LogLevel::Warning, &line),
                 Action::Acknowledged => server.clients.acknowledged(),
+                Action::Recheck => server.recheck(),
             }
         }
     }
@@ -59,6 +67,14 @@ struct Shards<'s> {
     server: Handle<'s>,
     me: usize,
     background: Background<'s, Shard>,
+    /// Takes all shards.
+    lease: Lease<'s>,
+    sleeper: Arc<Sleeper>,
+}
+
+/// The keys in all databases.
+pub fn key_count(engine: &Engine) -> u64 {
+    engine.counts().values().map(|tally| tally.keys as u64).sum()
 }
 
 impl Keyspace for Shards<'_> {
@@ -70,6 +86,28 @@ impl Keyspace for Shards<'_> {
         if !space.garbage.is_empty() {
             self.server.host.free(std::mem::take(&mut space.garbage));
         }
+    }
+
+    fn read_all(&mut self, work: &mut dyn FnMut(&mut Space<'_>)) {
+        let all: Vec<_> = (0..self.server.engine.map.shards() as u16).map(ShardId).collect();
+        let mut attempt = Attempt::new(EXECUTOR_TICKETS + self.me as u64);
+        loop {
+            let entered = self.lease.enter(&mut attempt);
+            match if entered == Taken::Yes { self.lease.take(&all, &mut attempt) } else { entered } {
+                Taken::Yes => break,
+                Taken::Parked => self.sleeper.sleep(),
+                Taken::Again => {}
+            }
+        }
+        let mut space = self.lease.space(DbIndex(0));
+        space.on_expired = OnExpired::Obey;
+        work(&mut space);
+        drop(space);
+        self.lease.release();
+    }
+
+    fn keys(&self) -> u64 {
+        key_count(self.server.engine)
     }
 
     fn write(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool {

@@ -9,7 +9,7 @@ use site::{Address, BySlot, Layout, Role, Settings, Site};
 
 /// `control` is about to replace `before`, under the global lock.
 pub(crate) fn follow(site: &Site, before: Option<&Control>, control: &Control) {
-    if before.is_none_or(|before| before.config.site != control.config.site) {
+    if before.is_none_or(|before| !Arc::ptr_eq(&before.config, &control.config)) {
         site.configure(settings(&control.config));
     }
     let leads = |control: &Control| !control.is_replica() && !control.loading;
@@ -18,18 +18,27 @@ pub(crate) fn follow(site: &Site, before: Option<&Control>, control: &Control) {
         let layout = |view: &View| layout(view, control.config.tls.replication);
         site.set_layout(leads(control).then(|| control.cluster.as_deref().map_or_else(Layout::standalone, layout)));
     }
+    if leads(control) && before.is_none_or(|before| before.loading && !before.is_replica()) {
+        site.start();
+    }
+    if before.is_some_and(|before| before.role != control.role || before.loading != control.loading) {
+        site.change_primary();
+    }
 }
 
 fn address(host: &[u8], port: u16) -> Address {
     Address { host: String::from_utf8_lossy(host).into_owned(), port }
 }
 
-fn settings(Config { site, .. }: &Config) -> Settings {
+fn settings(Config { site, memory, .. }: &Config) -> Settings {
+    let share = if memory.maxmemory == 0 { u64::MAX } else { memory.maxmemory / 10 };
     let addresses = |all: &[Endpoint]| all.iter().map(|it| address(&it.host, it.port)).collect();
     Settings {
         peers: site.peers.iter().map(|peer| (peer.name.clone(), addresses(&peer.addresses))).collect(),
         login: site.auth.iter().flat_map(|password| site.user.iter().chain([password])).cloned().collect(),
         settle_ms: u64::from(site.settle_time) * 1000,
+        backlog_bytes: site.backlog_size.min(share).try_into().unwrap_or(usize::MAX),
+        serves_stale_data: site.serve_stale_data,
     }
 }
 
@@ -50,5 +59,6 @@ fn layout(view: &View, tls: bool) -> Layout {
     }
     let primaries = view.nodes().iter().filter(|node| node.is_primary && node.has_address());
     let primaries = primaries.map(|node| address(view.endpoint(node, false), node.port_for(tls)));
-    Layout { roles, primaries: primaries.filter(|it| !matches!(&*it.host, "" | "?")).collect() }
+    let unassigned = BySlot::of_ranges(view.ranges().into_iter().map(|(first, last, _)| (first, last, false)), true);
+    Layout { roles, unassigned, primaries: primaries.filter(|it| !matches!(&*it.host, "" | "?")).collect() }
 }

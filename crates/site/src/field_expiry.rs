@@ -21,12 +21,12 @@ impl Site {
         let draw = self.clock.tick().0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 1;
         let mut due = space.due_fields(key, draw, PER_STEP);
         let (found, expiry) = (due.len(), self.expiry(space.now));
+        // The HDEL would delete an expired key, which has its own rule.
+        let is_hidden = space.is_expired(key);
         let born = |field: &[u8]| {
             let cell = shadow::read::<Cell>(space, key, &Kind::Hash.cell_name(field)).state;
             cell.live_dots().min().unwrap_or_default().born
         };
-        // The HDEL would delete an expired key, which has its own rule.
-        let is_hidden = space.is_expired(key);
         due.retain(|(field, at)| !is_hidden && expiry.limit(key.bytes, born(field)).is_past(*at));
         if found > 0 && due.is_empty() {
             space.postpone_fields(key, UnixMillis(space.now.0 + RETRY_MS));

@@ -78,8 +78,6 @@ impl Inbound {
                 Some(Refusal::Ask(_) | Refusal::Moved(_) | Refusal::TryAgain) => {
                     redirected.push((at, error.to_string()))
                 }
-                // The sender would repeat the messages that have been published.
-                _ if error.text() == PATCH_MISSED.text() => return Err(OUT_OF_SEQUENCE),
                 _ => return Err(error),
             }
         }

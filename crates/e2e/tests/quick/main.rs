@@ -43,6 +43,8 @@ mod sentinel_process;
 mod sites;
 mod sites_bad_input;
 mod sites_links;
+mod sites_outages;
+mod sites_rounds;
 mod sites_streams;
 mod sketches;
 mod slot_migration;

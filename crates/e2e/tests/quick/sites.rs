@@ -37,6 +37,7 @@ const CONFLICTS: &[Conflict] = &[
     ("SET k v", "EXPIREAT k 4000000050", "EXPIREAT k 4000000010", "EXPIRETIME k = 4000000050"),
     ("SET k v EX 900", "PERSIST k", "EXPIRE k 9000", "TTL k = -1"),
     ("SET k 1 EXAT 4000000000", "DEL k", "INCR k", "GET k = 1; EXPIRETIME k = 4000000000"),
+    ("DEL k", "HSET k f 1; EXPIREAT k 4000000000", "HINCRBY k g 1", "HLEN k = 2; EXPIRETIME k = 4000000000"),
     ("DEL k", "SADD k x", "HSET k f 1", "HGETALL k = f 1"),
     ("SADD k x", "RENAME k j", "SADD k y", "SMEMBERS j = x; SMEMBERS k = y"),
     ("SADD k x; SADD j old", "COPY k j REPLACE", "SADD j y", "SORT j ALPHA = x y"),
@@ -166,13 +167,13 @@ fn merges_wake_blocked_clients_and_a_flush_reaches_all_sites() {
 }
 
 #[test]
-fn merges_raise_events_and_invalidate_caches_while_messages_and_functions_stay_local() {
+fn merges_raise_events_and_invalidate_caches_while_functions_stay_local() {
     let Some(sites) = Sites::start(2, &["--notify-keyspace-events", "KA"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
     let (mut subscriber, mut reader) = (us.connect(), us.connect());
     subscriber.run("PSUBSCRIBE *");
     ["HELLO 3", "CLIENT TRACKING ON", "HGET h f"].iter().for_each(|line| drop(reader.run(line)));
-    eu.run("PUBLISH news local");
+    eu.run("PUBLISH __keyspace@0__:k local");
     let library = "#!lua name=l\nredis.register_function('f', function() end)";
     assert_eq!(eu.connect().call(&["FUNCTION", "LOAD", library]).unwrap().text(), "l");
     for (line, event) in [("HSET h f v", "hset"), ("EXPIRE h 900", "expire"), ("SET s v", "set"), ("DEL s", "del")] {
@@ -200,7 +201,9 @@ fn reading_an_expired_key_in_a_write_does_not_delete_it() {
         us.run(&format!("EXPIRE {key} 900"));
     }
     wait::until("hidden keys", || words(eu, "EXISTS old:1 old:set old:hll") == "0");
-    run("COPY old:1 copy; SUNIONSTORE union old:set set; ZUNIONSTORE scored 2 old:set set; BITOP OR or old:1 bits");
+    run(
+        "GETEX old:1 EX 5; COPY old:1 copy; SUNIONSTORE union old:set set; ZUNIONSTORE scored 2 old:set set; BITOP OR or old:1 bits",
+    );
     run(
         "SINTERSTORE emptied old:set; PFMERGE hll old:hll other; SORT ids GET old:*; SORT ids GET old:* GET # STORE sorted",
     );

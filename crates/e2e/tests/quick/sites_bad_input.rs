@@ -18,15 +18,11 @@ fn what_cannot_be_merged_is_refused_by_name() {
         let name = line.split(' ').next().unwrap().to_lowercase();
         server.connect().expect(line, &format!("(error) ERR '{name}' {UNSUPPORTED}"));
     }
-    server.connect().expect("FLUSHALL", &format!("(error) ERR 'flushall' {UNSUPPORTED}; use SITE FLUSH"));
+    server.connect().expect("FLUSHALL NOW", "(error) ERR syntax error");
     plain.run("ARSET s 0 v");
     let payload = plain.run("DUMP s");
     let restored = server.connect().call(&[&b"RESTORE"[..], b"s", b"0", payload.bytes().unwrap()]).unwrap();
-    for reply in [
-        restored,
-        server.run("EVAL \"redis.call('FLUSHDB')\" 0"),
-        server.run("CONFIG SET maxmemory-policy allkeys-lru"),
-    ] {
+    for reply in [restored, server.run("EVAL \"redis.call('SWAPDB', 0, 1)\" 0")] {
         assert!(format!("{reply}").contains(UNSUPPORTED), "{reply}");
     }
     for line in ["SITE MERGE k 0 garbage", "SITE MERGE k 0 \"\"", "SITE BEAT s1 garbage"] {
@@ -123,7 +119,7 @@ fn a_start_is_refused_with_its_reason() {
     assert_eq!(server.wait_for_end().code(), Some(1));
     server.wait_for_log(&format!("'events' {UNSUPPORTED}"));
     for (directive, value, reason) in
-        [("--site-peers", "eu=a:1", "duplicate site name"), ("--maxmemory-policy", "allkeys-lru", UNSUPPORTED)]
+        [("--site-peers", "eu=a:1", "duplicate site name"), ("--databases", "20000", UNSUPPORTED)]
     {
         let mut server = Server::prepare(&Program::ours(), &["--site-name", "eu", directive, value]);
         server.spawn();

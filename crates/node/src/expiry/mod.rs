@@ -18,6 +18,7 @@ use command::context::{Env, Random};
 use engine::background::Background;
 use engine::lease::{Attempt, Taken};
 use engine::operation::{Call, Operation, Scratch};
+use keyspace::shadow::DueScan;
 use keyspace::{DbIndex, Key, OnExpired, Shard, ShardId, Space};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
@@ -156,10 +157,11 @@ impl Sweep {
         let Position { table: (db, what), cursor, .. } = self.at;
         let (id, db, now) = (ShardId(self.at.shard as u16), DbIndex(db), server.engine.now());
         let mut due = Vec::new();
-        let clock = server.features.shadows.as_ref().map(|owner| owner.expiry_clock(now));
-        self.at.cursor = match (what, clock) {
+        self.at.cursor = match (what, &server.features.shadows) {
             (What::Keys, None) => shard.due(db, now, cursor, PER_HOLD, &mut due),
-            (What::Keys, Some(clock)) => shard.due_by(db, clock, cursor, PER_HOLD, &mut due),
+            (What::Keys, Some(owner)) => {
+                owner.due_keys(DueScan { shard, id, db, now, cursor, budget: PER_HOLD }, &mut due)
+            }
             (What::Fields, _) => shard.due_hashes(db, now, cursor, PER_HOLD, &mut due),
         };
         if due.is_empty() {
@@ -208,12 +210,12 @@ impl Sweep {
 
 /// See [`Operation::expire_fields`]. A site chooses the fields, and records their deletion like a client's.
 fn expire_fields(server: &Server, operation: &mut Operation<'_>, key: &Key<'_>, env: &Env, left: &mut usize) -> bool {
-    let Some(site) = &server.site else { return operation.expire_fields(key, env, left) };
-    let fields = site.due_fields(&mut operation.space, key, *left);
+    let Some(owner) = &server.features.shadows else { return operation.expire_fields(key, env, left) };
+    let (fields, handler) = owner.due_fields(&mut operation.space, key, *left);
     if let Some(hdel) = server.registry.by_fullname(b"hdel").filter(|_| !fields.is_empty()) {
         let words: Vec<&[u8]> = [b"HDEL", key.bytes].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
         let args = OwnedArgs::from_slices(&words);
-        let call = Call { row: server.registry.row(hdel), handler: site::expire_fields, args: args.as_args(), env };
+        let call = Call { row: server.registry.row(hdel), handler, args: args.as_args(), env };
         _ = operation.call(&call, &mut Reply::new(Proto::Resp2));
     }
     *left -= fields.len();

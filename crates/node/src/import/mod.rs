@@ -172,6 +172,20 @@ impl<'a> Resolved<'a> {
         }
     }
 
+    /// Whether a primary changes keys without their shadows, in a way that a node of a site would not.
+    fn is_plain_write(&self, server: &Server) -> bool {
+        use command::row::{Flags, Group};
+        let is_shared = |id: &RowId| match server.registry.row(*id) {
+            row if row.group == Group::Stream => matches!(row.fullname, "xadd" | "xdel"),
+            row => {
+                row.has(Flags::WRITE) && (row.has_keys() || matches!(row.fullname, "flushall" | "flushdb" | "swapdb"))
+            }
+        };
+        self.source == Source::Primary
+            && !self.steps.iter().any(|(step, _)| matches!(step, Step::Shadow(_)))
+            && self.steps.iter().any(|(step, _)| matches!(step, Step::Run(id) if is_shared(id)))
+    }
+
     fn follows_links(&self, server: &Server) -> bool {
         let follows = |id: &RowId| server.registry.row(*id).is(command::traits::Traits::FOLLOWS_LINKS);
         self.steps.iter().any(|(step, _)| matches!(step, Step::Run(id) if follows(id)))
@@ -194,6 +208,11 @@ impl<'a> Resolved<'a> {
 
     /// Starts the operation under its locks, for [`Resolved::run_part`].
     pub fn begin(&self, executor: &mut Executor<'_>) {
+        if let Some(owner) = &executor.server.features.shadows
+            && self.is_plain_write(executor.server)
+        {
+            owner.note_plain_write();
+        }
         executor.begin(match self.source {
             Source::Primary => Purpose::Stream,
             Source::File => Purpose::Replay,

@@ -33,6 +33,14 @@ pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) ->
                 client.out.integer(there);
             }
         }
+        Waiting::Sites { stamp, is_check: true, .. } => {
+            if !server.features.shadows.as_ref().is_some_and(|owner| owner.answer_check(stamp, &mut client.out)) {
+                if !timed_out {
+                    return false;
+                }
+                client.out.null_array();
+            }
+        }
         Waiting::Sites { stamp, .. } => {
             let (reached, peers) = server.features.shadows.as_ref().map_or((0, 0), |owner| owner.acknowledged(stamp));
             if reached < peers && !timed_out {

@@ -16,6 +16,7 @@ use session::{Client, Flag};
 use super::write_check::{Refusal, check_disk, check_write, error_for};
 use crate::cluster::route;
 use crate::control::{Control, PRODUCT, Pause, PauseReason, Role};
+use crate::feature::ShadowOwner;
 use crate::server::Server;
 use crate::watched;
 
@@ -129,6 +130,7 @@ pub fn judge(
     }
     if !control.users.is_free(client.user)
         && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
+        && !is_round_of_link(client, row)
     {
         return Admission::Deny(denied);
     }
@@ -160,9 +162,9 @@ pub fn judge(
         return Refuse(error::common::OOM);
     }
     if let Some(owner) = &server.features.shadows
-        && let Some(error) = owner.refusal(row, &args)
+        && let Some(admission) = judge_on_site(&**owner, server, client, row, &args)
     {
-        return Refuse(error);
+        return admission;
     }
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
@@ -232,6 +234,31 @@ pub fn judge(
             Admission::ReadCommitted(reason)
         }
         Verdict::Refuse(reason) => Refuse(error_for(reason)),
+    }
+}
+
+/// `SITE ROUND` needs no permission of its own: each merge in it is checked. So the users of links keep working after an upgrade.
+fn is_round_of_link(client: &Client, row: &Row) -> bool {
+    client.peer_link.is_some() && row.fullname == "site|round"
+}
+
+#[inline(never)]
+fn judge_on_site(
+    owner: &dyn ShadowOwner,
+    server: &Server,
+    client: &Client,
+    row: &Row,
+    args: &Args<'_>,
+) -> Option<Admission> {
+    // A refill ends only when merges have arrived and no slot is open.
+    let is_exempt =
+        || matches!(row.fullname, "site|merge" | "site|round" | "migrate") || row.parent() == Some("cluster");
+    match owner.serving().0 {
+        Verdict::Hold(_) if is_on_data(server, client, row) && !is_exempt() => Some(Admission::Pause),
+        Verdict::Refuse(reason) if is_on_data(server, client, row) && !is_exempt() => {
+            Some(Admission::Refuse(error_for(reason)))
+        }
+        _ => owner.refusal(row, args).map(Admission::Refuse),
     }
 }
 

@@ -287,6 +287,9 @@ impl Executor<'_> {
             return outcome;
         }
         self.perform(client, control, ready, meanwhile);
+        if let Some(taken) = self.op.interruption.take() {
+            return (taken == Taken::Parked).then_some(Outcome::Parked);
+        }
         if std::mem::take(&mut self.scripts.begins_again) { self.restart(client) } else { Some(Outcome::Done) }
     }
 

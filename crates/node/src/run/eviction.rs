@@ -23,14 +23,17 @@
 //! when the policy allows no key to go. A locked shard, a key that a script has locked and a
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
-use command::context::Random;
+use command::context::{Context, Done, Random};
+use command::effects::class;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use config::directives::memory::MaxmemoryPolicy;
 use engine::id::ShardId;
 use engine::lease::Taken;
-use engine::operation::{Hooks, Operation};
-use keyspace::{AccessClock, Among, DbIndex, Key, UnixMillis, View};
+use engine::operation::{Call, Hooks, Operation};
+use keyspace::{AccessClock, Among, DbIndex, Deletion, Key, UnixMillis, View};
+use resp::args::OwnedArgs;
+use resp::reply::{Proto, Reply};
 use session::Client;
 use value::Value;
 
@@ -166,8 +169,8 @@ impl Executor<'_> {
         let (memory, pressure) = (&control.config.memory, &server.pressure);
         let limit = memory.maxmemory;
         let note = |exceeds| server.pressure.note_exceeded(exceeds, || server.engine.now().0);
-        if limit == 0 || control.loading || control.is_replica() && control.config.replication.replica_ignore_maxmemory
-        {
+        let only_copies = || control.config.replication.replica_ignore_maxmemory || server.features.shadows.is_some();
+        if limit == 0 || control.loading || control.is_replica() && only_copies() {
             pressure.set_ceiling(u64::MAX);
             note(false);
             return Room::Enough;
@@ -291,8 +294,7 @@ impl Executor<'_> {
                 continue;
             }
             let mut operation = Operation::begin(space, sink, &mut self.scratch, &mut self.random);
-            operation.unframed();
-            let evicted = operation.evict(&key, &control.env, control.config.lazyfree.lazy_eviction);
+            let evicted = evict_key(self.server, control, &mut operation, &key);
             if !evicted && operation.space.stats.expired == 0 {
                 // It is gone, and perhaps another one is there in its place.
                 continue;
@@ -356,7 +358,7 @@ impl Executor<'_> {
             let clock = self.server.engine.access_clock(self.lease.now());
             let Some(shard) = self.lease.shard_mut(id) else { continue };
             let (random, candidates, before) = (&mut self.random, &mut self.candidates, seen);
-            for (db, keys) in shard.present() {
+            for (db, keys) in shard.present().take_while(|(db, _)| db.index() < shard.databases()) {
                 let (mut luck, seed) = (random.draw(), random.draw());
                 let sample = |visit: &mut dyn FnMut(View<'_>)| {
                     let mut coin = Random::new(seed);
@@ -377,6 +379,29 @@ impl Executor<'_> {
         }
         busy
     }
+}
+
+/// Returns false if there is no such key. A site records the eviction like a client's delete, which reaches all sites.
+fn evict_key(server: &Server, control: &Control, operation: &mut Operation<'_>, key: &Key<'_>) -> bool {
+    let is_lazy = control.config.lazyfree.lazy_eviction;
+    let verb: &[u8] = if is_lazy { b"unlink" } else { b"del" };
+    let Some(id) = server.features.shadows.as_ref().and_then(|_| server.registry.by_fullname(verb)) else {
+        operation.unframed();
+        return operation.evict(key, &control.env, is_lazy);
+    };
+    let exists = operation.space.stored(key).is_some_and(|view| !view.is_expired(operation.space.now));
+    let args = OwnedArgs::from_slices(&[verb, key.bytes]);
+    let call = Call { row: server.registry.row(id), handler: remove_evicted, args: args.as_args(), env: &control.env };
+    _ = operation.call(&call, &mut Reply::new(Proto::Resp2));
+    exists
+}
+
+fn remove_evicted(ctx: &mut Context<'_, '_>) -> Done {
+    let key = ctx.key(1);
+    if ctx.space.remove(&key, if ctx.row.fullname == "unlink" { Deletion::Lazy } else { Deletion::Sync }) {
+        ctx.changed(&key, class::EVICTED, "evicted", 1);
+    }
+    Ok(())
 }
 
 /// How long one command may evict, in nanoseconds; `None` without end.

@@ -153,6 +153,7 @@ fn is_ordinary(client: &Client) -> bool {
         user: _,
         known: _,
         watch: _,
+        peer_link: _,
         subscriptions: _,
         waiting: _,
         retry_at: _,

@@ -18,6 +18,7 @@
 //! | the keys of the blocked clients that it may serve | `reach.rs` |
 //! | when it waits for a long script or for eviction | `conflicts.rs` |
 //! | what others get while an operation runs for long | `busy.rs` |
+//! | the commands that a control command carries, as one operation | `batch.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
 //! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
@@ -46,6 +47,7 @@ use crate::server::Server;
 mod accounts;
 pub mod admission;
 pub(crate) mod ahead;
+mod batch;
 mod blocking;
 pub mod busy;
 pub mod call;
@@ -207,7 +209,7 @@ impl<'s> Executor<'s> {
                 }
                 let mark = client.out.mark();
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
-                if client.rerun.is_some() && self.scripts.begins_again {
+                if self.op.interruption.is_some() || client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
                     return false;
                 }

@@ -54,7 +54,10 @@ impl Publication<'_> {
             if executor.scratch.message_bytes() > MOST_QUEUED {
                 send_queued(executor);
             }
-        } else if server.cluster.is_some() || channel == authority::hello::HELLO_CHANNEL {
+        } else if server.cluster.is_some()
+            || server.features.shadows.is_some()
+            || channel == authority::hello::HELLO_CHANNEL
+        {
             executor.scripts.unsent.push(owned());
         }
         self.audience(server)
@@ -65,6 +68,9 @@ impl Publication<'_> {
         if self.channel == authority::hello::HELLO_CHANNEL && !self.is_sharded {
             let (server, control) = (executor.server, executor.control());
             server.watched.hear(&*server.host, &control, server.sentinel_time(), &from.info, self.message);
+        }
+        if let Some(owner) = executor.server.features.shadows.as_ref().filter(|_| from.peer_link.is_none()) {
+            owner.publish(self.channel, self.message, self.is_sharded);
         }
         self.tell_cluster(executor, from);
     }

@@ -55,6 +55,7 @@ pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refu
 pub(crate) fn error_for(reason: Reason) -> Error {
     match reason {
         Reason::Loading => error::common::loading(PRODUCT),
+        Reason::SiteRefilling => error::site::REFILLING,
         Reason::RestartGuard | Reason::AwaitingSentinels | Reason::StaleData => error::replication::GUARDED,
         Reason::ClusterRecovering | Reason::ClusterDown | Reason::LeaseExpired => error::cluster::DOWN,
         Reason::CannotCommit(_) => error::replication::cannot_commit(reason.text()),

@@ -32,8 +32,9 @@ pub(crate) fn base(server: &Server) -> u64 {
 
 /// What counts apart from clients.
 fn stored(server: &Server) -> u64 {
+    let tombstones = server.features.shadows.as_ref().map_or(0, |owner| owner.tombstone_bytes());
     base(server)
-        + server.engine.ledger.bytes(Account::Keyspace)
+        + server.engine.ledger.bytes(Account::Keyspace).saturating_sub(tombstones)
         + server.scripts.source_bytes()
         + server.pressure.sampled()
 }
@@ -66,6 +67,10 @@ pub fn sample(server: &Server) {
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
     server.pressure.set_sampled(backlog + (functions + features) as u64);
+    if let Some(owner) = &server.features.shadows {
+        let limit = server.control.load().config.memory.maxmemory;
+        owner.set_memory_short(limit > 0 && counted(server) > limit / 5 * 4);
+    }
 }
 
 /// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.

@@ -51,7 +51,10 @@ impl Server {
 
     /// What the authority does with a write now.
     pub fn verdict(&self, control: &Control) -> Verdict {
-        control.authority.verdict(self.lease_has_expired(control))
+        match (control.authority.verdict(self.lease_has_expired(control)), &self.features.shadows) {
+            (Verdict::Open, Some(owner)) => owner.serving().0,
+            (verdict, _) => verdict,
+        }
     }
 
     /// The answer to `/readyz`.
@@ -66,6 +69,9 @@ impl Server {
         }
         match control.role {
             _ if self.is_over() => Unready("shutting down"),
+            _ if self.features.shadows.as_ref().is_some_and(|owner| !owner.serving().1) => {
+                Unready(Reason::SiteRefilling.text())
+            }
             Role::Replica { online: false, .. } => {
                 Unready("the link to the primary is down, or a full sync is in progress")
             }

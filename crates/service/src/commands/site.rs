@@ -1,23 +1,28 @@
 //! SITE: active-active replication. `SITE MERGE` is a data command, which crate `site` has.
 
-use ::site::Site;
+use ::site::{Inbound, Round, Site};
 use engine::operation::Call as OperationCall;
 use keyspace::DbIndex;
 use node::handlers::Bound;
 use node::replication::wait::is_over;
+use node::run::admission::asked;
+use node::run::denials;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
-use session::Waiting;
+use session::{Flag, Waiting};
+use site_driver::key_count;
 
 use super::{Call, ControlBinding, Done, free, global};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("site|beat", beat),
+    free("site|check", check),
     global("site|flush", flush),
     free("site|hello", hello),
     free("site|help", super::help::help),
     free("site|resync", resync),
+    free("site|round", round),
     free("site|wait", wait),
 ];
 
@@ -34,15 +39,56 @@ fn primary<'s>(call: &mut Call<'_, 's>) -> Result<&'s Site, Error> {
 }
 
 fn hello(call: &mut Call<'_, '_>) -> Done {
-    let status = site(call)?.hello(call.args.at(2), call.args.at(3))?;
+    let (status, inbound) = site(call)?.hello(&call.args, key_count(&call.executor.server.engine))?;
+    call.client.peer_link = Some(Box::new(inbound));
+    call.client.info.set(Flag::NoEvict, true);
     call.client.out.bulk(&status);
     Ok(())
 }
 
 fn beat(call: &mut Call<'_, '_>) -> Done {
-    let status = site(call)?.beat(call.args.at(2), call.args.at(3))?;
+    let status = site(call)?.beat(call.args.at(2), call.args.at(3), key_count(&call.executor.server.engine))?;
     call.client.out.bulk(&status);
     Ok(())
+}
+
+fn inbound<'c>(call: &'c mut Call<'_, '_>) -> Result<&'c mut Inbound, Error> {
+    call.client.peer_link.as_mut().and_then(|link| link.downcast_mut()).ok_or(error::site::OUT_OF_SEQUENCE)
+}
+
+fn round(call: &mut Call<'_, '_>) -> Done {
+    let (site, args, mut reply) = (primary(call)?, call.args, None);
+    if let Some(round) = inbound(call)?.receive(site, &args)? {
+        let Some(failures) = call.run_batch(&round.commands, Round::check)? else {
+            inbound(call)?.postpone(round);
+            return Ok(());
+        };
+        reply = inbound(call)?.finish(site, &round, failures)?;
+    }
+    match reply {
+        Some(redirections) => call.client.out.bulk(&redirections),
+        None => call.client.out.ok(),
+    }
+    Ok(())
+}
+
+fn check(call: &mut Call<'_, '_>) -> Done {
+    if call.args.len() > 3 {
+        return Err(error::common::wrong_arity(call.row.fullname));
+    }
+    let stamp = primary(call)?.begin_check(call.args.get(2))?;
+    call.client.waiting = Waiting::Sites { stamp, is_check: true, deadline: None };
+    is_over(call.executor, call.client, false);
+    Ok(())
+}
+
+/// `SITE FLUSH` is no way around an ACL that denies `FLUSHALL`.
+fn check_may_flush_all(call: &mut Call<'_, '_>) -> Done {
+    let (registry, control) = (&call.executor.server.registry, call.executor.control());
+    let Some(id) = registry.by_fullname(b"flushall") else { return Ok(()) };
+    let (row, args) = (registry.row(id), OwnedArgs::from_slices(&[b"FLUSHALL"]));
+    let verdict = control.users.check(call.client.user, &asked(&control, call.client, id, row, args.as_args()));
+    verdict.map_err(|denied| denials::note(call.executor, call.client, row, &args.as_args(), denied))
 }
 
 fn resync(call: &mut Call<'_, '_>) -> Done {
@@ -53,14 +99,19 @@ fn resync(call: &mut Call<'_, '_>) -> Done {
 
 fn wait(call: &mut Call<'_, '_>) -> Done {
     let (site, deadline) = (primary(call)?, super::replication::deadline(call, 2)?);
-    call.client.waiting = Waiting::Sites { stamp: site.request_beat(), deadline };
+    call.client.waiting = Waiting::Sites { stamp: site.request_beat(), is_check: false, deadline };
     is_over(call.executor, call.client, call.executor.in_exec());
     Ok(())
 }
 
-/// Deletes key by key, because a slot migration cannot forward a `DEL` of several slots.
+/// Also `FLUSHDB` and `FLUSHALL`. Deletes key by key, because a slot migration cannot forward a `DEL` of several slots.
 fn flush(call: &mut Call<'_, '_>) -> Done {
     primary(call)?;
+    match call.row.fullname {
+        "site|flush" => check_may_flush_all(call)?,
+        _ => ::site::check_flush(&call.args)?,
+    }
+    let only = (call.row.fullname == "flushdb").then_some(call.client.db);
     let (server, control) = (call.executor.server, call.executor.control());
     let del =
         server.registry.by_fullname(b"del").map(|id| (server.registry.row(id), server.handlers.bound[id.index()]));
@@ -68,7 +119,7 @@ fn flush(call: &mut Call<'_, '_>) -> Done {
     if let Some(archive) = server.features.get::<archive_driver::Archive>() {
         archive.note_site_flush();
     }
-    for db in server.engine.counts().into_keys() {
+    for db in server.engine.counts().into_keys().filter(|db| only.is_none_or(|only| only == *db)) {
         let mut names: Vec<Box<[u8]>> = Vec::new();
         for shard in call.executor.lease.all_shards() {
             names.extend(shard.db(db).visible(None).map(|view| view.key().into()));

@@ -194,6 +194,22 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("site_unsettled", "site_unsettled", Gauge, Same, "Changes that an active-active site keeps for sending again."),
     ("site_tombstones", "site_tombstones", Gauge, Same, "Deleted keys and elements that are not collected yet."),
     ("site_memory", "site_memory_bytes", Gauge, Same, "Memory of a site's metadata."),
+    ("site_backlog_bytes", "site_backlog_bytes", Gauge, Same, "Memory of unsettled changes and their tombstones."),
+    (
+        "site_backlog_limit",
+        "site_backlog_limit_bytes",
+        Gauge,
+        Same,
+        "Backlog beyond which a peer needs a full exchange.",
+    ),
+    ("site_sent_bytes", "site_sent_bytes_total", Counter, Same, "Bytes sent to other sites."),
+    (
+        "site_dropped_messages",
+        "site_dropped_messages_total",
+        Counter,
+        Same,
+        "Pub/Sub messages not sent to another site.",
+    ),
     ("site_full_exchanges", "site_full_exchanges_total", Counter, Same, "Full exchanges sent to other sites."),
 ];
 

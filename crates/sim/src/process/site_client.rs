@@ -15,12 +15,16 @@ pub const TOTAL: &str = "{0}total";
 /// See [`TOTAL`].
 pub const LOG: &str = "{1}log";
 
+/// A set whose members are added only once, and the prefix of such keys.
+pub const ONCE: &str = "{0}once";
+
 const PATIENCE: Micros = 500_000;
 
 /// `K` is a key of the command's usual type or, now and then, of any; `J` is another of that slot; `N` is a small number.
 #[rustfmt::skip]
 const COMMANDS: &[(char, &[&str])] = &[
     ('s', &["SET K N", "SET K text PX N00", "APPEND K N", "INCRBY K N", "INCRBY K -N", "INCRBYFLOAT K 0.N", "GETDEL K"]),
+    ('b', &["SETRANGE K 6N0 N", "SETBIT K 50NN 1", "APPEND K N", "BITFIELD K INCRBY u9 #N N"]),
     ('p', &["PFADD K N N", "PFCOUNT K"]),
     ('h', &["HSET K N N N text", "HINCRBY K N N", "HDEL K N N"]),
     ('h', &["HSETEX K PX N00 FIELDS 1 N N", "HPEXPIRE K N00 FIELDS 2 N N", "HEXPIRE K N000 FIELDS 1 N", "HPERSIST K FIELDS 1 N"]),
@@ -42,6 +46,8 @@ pub struct Tally {
     pub acknowledged: [usize; 2],
     /// Those and the ones without an answer.
     pub possible: [usize; 2],
+    /// How many names with [`ONCE`] have been used.
+    names: u64,
     /// The clients are to stop.
     pub is_quiet: bool,
 }
@@ -73,6 +79,7 @@ impl SiteClient {
             let line = match counted {
                 Some(0) => format!("INCR {TOTAL}"),
                 Some(_) => format!("RPUSH {LOG} {}", hand.now()),
+                None if self.random.chance(300) => self.command_on_unique_name(),
                 None => self.command(),
             };
             counted.into_iter().for_each(|at| self.tally.borrow_mut().possible[at] += 1);
@@ -83,6 +90,19 @@ impl SiteClient {
                 (Some(at), Some(false)) => self.tally.borrow_mut().possible[at] -= 1,
                 _ => {}
             }
+        }
+    }
+
+    fn command_on_unique_name(&mut self) -> String {
+        let names = &mut self.tally.borrow_mut().names;
+        let (choice, old) = (self.random.below(6), names.saturating_sub(self.random.below(20)));
+        *names += u64::from(choice < 3);
+        match choice {
+            0 => format!("SADD {ONCE} {names}"),
+            1 => format!("INCR {ONCE}{names}"),
+            2 => format!("SET {ONCE}{names} v PX {}", self.random.between(100, 4000)),
+            3 => format!("SPOP {ONCE}"),
+            _ => format!("DEL {ONCE}{old} {ONCE}{}", old / 2),
         }
     }
 

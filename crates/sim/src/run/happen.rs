@@ -72,7 +72,7 @@ impl World<'_> {
                     self.u.net.cut(a, b, begins);
                 }
             }
-            Name::Isolate => {
+            Name::Isolate | Name::Outage => {
                 for (a, b) in pairs(&all).filter(|(a, b)| *a == who || *b == who) {
                     self.u.net.cut(a, b, begins);
                 }

@@ -15,6 +15,7 @@ mod neighbor;
 mod operator;
 mod proxy;
 mod site_values;
+mod site_watch;
 mod sites;
 mod watch;
 

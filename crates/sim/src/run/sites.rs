@@ -52,9 +52,11 @@ impl World<'_> {
             let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
             self.start_script(|hand| client.work(hand));
         }
+        let mut watch = super::site_watch::Watch::default();
         while self.u.now < scenario.run_ms * 1000 {
             self.pass((self.u.now + LOOK).min(scenario.run_ms * 1000))?;
             self.check_nothing_is_cancelled()?;
+            self.watch_sites(&mut watch)?;
         }
         self.heal()?;
         // A server that was paused has missed the end of its fault.
@@ -67,6 +69,7 @@ impl World<'_> {
         loop {
             self.pass(self.u.now + LOOK)?;
             self.check_nothing_is_cancelled()?;
+            self.watch_sites(&mut watch)?;
             let is_repaired = benches.iter().all(|bench| bench.borrow().clean);
             let Err(why) = (if is_repaired { self.compare(&sites) } else { Err("a cluster needs repair".to_owned()) })
             else {
@@ -203,7 +206,11 @@ impl World<'_> {
             Some((_, is_online)) => is_online,
             None => report.unsettled == 0 && report.peers.iter().all(|peer| peer.down.is_none() && peer.pending == 0),
         };
-        if is_quiet { Ok(()) } else { Err(format!("server {} is not quiet: {report:?}", pid.0)) }
+        if is_quiet && report.serving == site::Serving::Open {
+            Ok(())
+        } else {
+            Err(format!("server {} is not quiet: {report:?}", pid.0))
+        }
     }
 
     /// The data of a server, if it has exactly one cell for each element and no shadow without a key.

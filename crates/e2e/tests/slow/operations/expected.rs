@@ -1,8 +1,6 @@
 //! Known faults of the product. A finding that matches one is printed, but does not fail the run. Delete an entry with its fault.
 
-use super::features::Feature::{self, *};
-use super::features::Topology;
-use super::features::{ANY, Setup};
+use super::features::{Feature, Setup, Topology};
 use super::finding::{Check, Finding};
 use super::steps::Step;
 
@@ -18,14 +16,7 @@ struct Expected {
     texts: &'static [&'static str],
 }
 
-const EXPECTED: &[Expected] = &[Expected {
-    fault: "a site that has not received its data yet serves clients and is ready",
-    topologies: ANY,
-    features: &[Sites],
-    steps: &["rebuild-site"],
-    checks: &[Check::Status],
-    texts: &["Remote", "is ready, but answers (nil)"],
-}];
+const EXPECTED: &[Expected] = &[];
 
 /// The known fault that explains a finding in the last of `steps`.
 pub fn fault(setup: &Setup, steps: &[&str], finding: &Finding) -> Option<&'static str> {

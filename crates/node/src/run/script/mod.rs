@@ -399,7 +399,8 @@ impl Host for Calls<'_, '_> {
     }
 
     fn log_effects(&mut self, wanted: bool) {
-        self.is_logged = wanted;
+        // The other sites get every write, so the replicas and the AOF of this one must too.
+        self.is_logged = wanted || self.executor.server.features.shadows.is_some();
     }
 
     fn clock(&mut self) -> f64 {

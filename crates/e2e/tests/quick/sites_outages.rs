@@ -1,0 +1,105 @@
+//! Active-active sites while a peer is away, and when it returns.
+
+use e2e::{Server, ports, wait};
+
+use crate::support::http;
+use crate::support::sites::{Sites, words};
+
+fn for_each(server: &Server, count: usize, line: impl Fn(usize) -> String) {
+    let commands: Vec<Vec<String>> = (0..count).map(|n| line(n).split(' ').map(str::to_owned).collect()).collect();
+    server.connect().pipeline(&commands).unwrap().iter().for_each(|reply| assert!(!reply.is_error(), "{reply}"));
+}
+
+#[test]
+fn both_sides_of_a_partition_bound_their_backlogs_and_revive_nothing() {
+    let Some(sites) = Sites::start(2, &["--site-backlog-size", "4kb"]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    for_each(eu, 400, |n| format!("SET k{n} v"));
+    us.run("INCRBY counter 10");
+    sites.sync();
+    sites.cut();
+    eu.run("DEL counter");
+    us.run("INCRBY counter 5");
+    for (at, server) in sites.servers.iter().enumerate() {
+        for_each(server, 100, |n| format!("SET new{at}:{n} v"));
+        for_each(server, 200, |n| format!("DEL k{}", 2 * n + at));
+    }
+    wait::until("collected tombstones", || {
+        [eu, us].iter().all(|it| it.info("site_tombstones").parse::<u32>().unwrap() < 50)
+    });
+    sites.heal();
+    assert_eq!(["KEYS k*", "GET counter", "DBSIZE"].map(|line| words(eu, line)), ["", "5", "201"]);
+}
+
+#[test]
+fn keys_that_an_absent_peer_never_had_expire_and_others_do_not_join_a_new_key() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    eu.run("SADD tokens shared");
+    sites.sync();
+    sites.cut();
+    ["SADD tokens old", "PEXPIRE tokens 1"].iter().for_each(|line| drop(eu.run(line)));
+    eu.run("SET session v PX 2");
+    wait::until("a freed key", || words(eu, "DBSIZE") == "1");
+    ["DEL tokens", "SADD tokens new", "EXPIRE tokens 900"].iter().for_each(|line| drop(us.run(line)));
+    sites.heal();
+    assert_eq!(words(eu, "SMEMBERS tokens"), "new");
+}
+
+#[test]
+fn a_peer_that_was_removed_brings_nothing_back() {
+    let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
+    let eu = &sites.servers[0];
+    sites.servers.iter().enumerate().for_each(|(at, server)| drop(server.run(&format!("SET k{at} v"))));
+    sites.sync();
+    ["CONFIG SET site-peers \"\"", "DEL k0 k1"].iter().for_each(|line| drop(eu.run(line)));
+    eu.wait_for_info("site_unsettled", "0");
+    sites.heal();
+    assert_eq!(words(eu, "DBSIZE"), "0");
+}
+
+#[test]
+fn an_emptied_site_is_not_ready_until_it_has_its_data() {
+    let Some(mut sites) = Sites::start(2, &[]) else { return };
+    let port = ports::claim();
+    sites.servers[0].run("SET owner first");
+    sites.servers[0].run("CONFIG SET site-peers \"\"");
+    sites.servers[1].add_arguments(&["--metrics-port", &port.to_string()]);
+    sites.servers[1].kill_and_restart();
+    let (us, is_ready) = (&sites.servers[1], || !http::get(port, "/readyz").contains("has not received its data"));
+    us.wait_for_info("site_state", "unconfirmed");
+    assert!(!is_ready());
+    sites.route(0, |_| true);
+    us.wait_for_info("site_state", "refilling");
+    assert!(us.run("SETNX owner second").to_string().contains("LOADING") && !is_ready());
+    us.run("CONFIG SET site-serve-stale-data yes");
+    assert_eq!(words(us, "DBSIZE"), "0");
+    us.run("CONFIG SET site-serve-stale-data no");
+    sites.heal();
+    assert_eq!((words(us, "GET owner"), is_ready()), ("first".into(), true));
+}
+
+#[test]
+fn the_lag_of_a_hot_key_grows() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    sites.cut();
+    wait::until("a lag of half a second", || {
+        for_each(&sites.servers[0], 100, |_| "INCR hot".into());
+        let link = sites.servers[0].info("site_peer_s1");
+        link.split(',').find_map(|part| part.strip_prefix("lag_ms=")).unwrap().parse::<u32>().unwrap() > 500
+    });
+}
+
+#[test]
+fn the_links_stay_down_after_writes_of_a_primary_without_the_site_name() {
+    let Some(sites) = Sites::start(2, &["--repl-diskless-sync-delay", "0"]) else { return };
+    let eu = &sites.servers[0];
+    let plain = Server::start(&["--replicaof", "127.0.0.1", &eu.port().to_string()]);
+    wait::until("an online replica", || words(eu, "INFO replication").contains("state=online"));
+    eu.connect().expect("FAILOVER", "OK");
+    plain.wait_for_info("role", "master");
+    plain.run("SET k v");
+    wait::until("the write", || words(eu, "EXISTS k") == "1" && eu.info("master_failover_state") == "no-failover");
+    eu.connect().expect("REPLICAOF NO ONE", "OK");
+    wait::until("the reason", || eu.info("site_peer_s1").contains("primary without site-name"));
+}
