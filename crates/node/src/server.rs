@@ -20,7 +20,6 @@ use pubsub::PubSub;
 use replication::Replication;
 use replication::durability::Durability;
 use script::{Product, Scripts};
-use session::Message;
 
 use self::files::{AofSync, Files};
 use self::replicas::NoLog;
