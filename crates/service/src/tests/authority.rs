@@ -130,6 +130,10 @@ fn bring_about(node: &mut Node<'_>, reason: Reason) {
             let admin = node.connect();
             assert_eq!(node.say(admin, "CLUSTER DELSLOTS 1"), "+OK\r\n");
         }
+        Reason::SiteRefilling => {
+            let admin = node.connect();
+            assert_eq!(node.say(admin, "CONFIG SET site-peers us=127.0.0.1:1"), "+OK\r\n");
+        }
         Reason::LeaseExpired => node.pass_idle(501),
         Reason::AwaitingWitnesses => observe(node, Evidence::Roster(Standing::TakingOver)),
         Reason::CannotCommit(why) => observe(node, Evidence::Roster(Standing::Stalled(why))),
@@ -151,6 +155,7 @@ fn every_reason_of_the_authority_stops_every_way_to_write_and_is_reported() {
         (Reason::RestartGuard, "", Refused(&["sentinel-guard-ms"])),
         (Reason::AwaitingSentinels, "", Held),
         (Reason::StaleData, "", Held),
+        (Reason::SiteRefilling, "site-name eu", Held),
         (Reason::ClusterRecovering, CLUSTER, DOWN),
         (Reason::ClusterDown, CLUSTER, DOWN),
         (Reason::LeaseExpired, CLUSTER, DOWN),
