@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdt::stream::{Element, Group};
-use crdt::{Cell, Delta, DeltaWriter, Kind, Root, Writer};
+use crdt::{Cell, Delta, DeltaWriter, Kind, Root};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
