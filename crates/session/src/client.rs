@@ -65,6 +65,8 @@ pub enum Waiting {
     Sites {
         /// The stamp.
         stamp: u64,
+        /// It is SITE CHECK instead, and the stamp names the comparison.
+        is_check: bool,
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
@@ -206,6 +208,8 @@ pub struct Client {
     pub soft_limit_since: Option<UnixMillis>,
     /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
     pub fieldsets: Option<Box<Fieldsets>>,
+    /// The state of the link, if this is a node of another active-active site. Limits on its input do not apply.
+    pub peer_link: Option<Box<dyn std::any::Any + Send>>,
 }
 
 /// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.
@@ -274,6 +278,7 @@ impl Client {
             write_offset: 0,
             soft_limit_since: None,
             fieldsets: None,
+            peer_link: None,
         }
     }
 

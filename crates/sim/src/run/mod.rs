@@ -14,6 +14,8 @@ mod maintenance;
 mod neighbor;
 mod operator;
 mod proxy;
+mod site_values;
+mod site_watch;
 mod sites;
 mod watch;
 
