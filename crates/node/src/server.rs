@@ -20,7 +20,6 @@ use pubsub::PubSub;
 use replication::Replication;
 use replication::durability::Durability;
 use script::{Product, Scripts};
-use session::Message;
 
 use self::files::{AofSync, Files};
 use self::replicas::NoLog;
@@ -280,7 +279,7 @@ impl Server {
 
     /// Tells every thread that what its clients wait for may have come.
     pub fn recheck(&self) {
-        self.clients.mailboxes.iter().for_each(|mailbox| mailbox.post(Message::Recheck));
+        self.handle().recheck();
     }
 
     /// `CONFIG RESETSTAT`.
