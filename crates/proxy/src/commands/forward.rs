@@ -1,6 +1,6 @@
 //! Requests that go to one node unchanged. This is the hot path.
 
-use command::{Flags, Row};
+use command::{Flags, Group, Row};
 use resp::Args;
 use resp::error::proxy as errors;
 
@@ -56,6 +56,13 @@ pub fn place<'a>(router: &Router, row: &Row, args: Args<'a>) -> Result<Option<Pl
 
 #[inline]
 pub fn command(router: &mut Router, client: &mut Client, row: &Row, args: Args<'_>, writes: bool, form: Form) -> Flow {
+    if matches!(row.group, Group::Family(_)) && !row.has_keys() && client.via() == Via::Shared {
+        // A query may take long or wait for other shards, which would delay the other clients of a shared link.
+        if !client.queue.is_empty() {
+            return Flow::Wait;
+        }
+        client.dedicate();
+    }
     match place(router, row, args) {
         Ok(place) => {
             let is_keyed_read = form == Form::Command && row.has(Flags::READONLY) && row.has_keys();
