@@ -31,6 +31,9 @@ const COMMANDS: &[(char, &[&str])] = &[
     ('e', &["XADD K * f N", "XADD K maxlen 1N * f N", "XADD K N-* f N", "XADD K N-N f N", "XDEL K N-N N-N", "XTRIM K maxlen N", "XGROUP CREATE K N 0 MKSTREAM"]),
     ('e', &["XGROUP CREATE K N $", "XGROUP SETID K N N", "XGROUP DESTROY K N", "XGROUP delconsumer K N a", "XACK K N N-N N-N", "XTRIM K maxlen 1 ACKED",
             "XREADGROUP GROUP N a count 1 STREAMS K >", "XREADGROUP GROUP N b count N noack STREAMS K >", "XREADGROUP GROUP N b noack STREAMS K >"]),
+    // No client deletes this stream, so its group lives long enough to meet late entries and acknowledgements.
+    ('e', &["XADD {0}jobs * f N", "XADD {0}jobs maxlen 2N * f N", "XGROUP CREATE {0}jobs g 0 MKSTREAM"]),
+    ('e', &["XREADGROUP GROUP g a count 1 STREAMS {0}jobs >", "XREADGROUP GROUP g b count 1 noack STREAMS {0}jobs >", "XGROUP delconsumer {0}jobs g a"]),
     ('m', &["SADD K N N", "SREM K N N", "SPOP K", "SMOVE K J N", "SUNIONSTORE J K J"]),
     ('z', &["ZADD K N N N N", "ZINCRBY K N.5 N", "ZREM K N", "ZPOPMIN K", "ZREMRANGEBYSCORE K N 9"]),
     ('l', &["RPUSH K N N", "LPUSH K N N", "LPOP K", "RPOP K N", "LINSERT K AFTER N N", "LSET K 1 N", "LREM K 0 N", "LMOVE K J LEFT RIGHT"]),
