@@ -172,9 +172,10 @@ impl Counter {
         self.0.iter().filter(|run| !run.is_live()).map(|run| Cancelled::Increments(run.dot))
     }
 
-    /// Cancels the runs whose first increments were `seen`, and whose writers `known` does not have.
+    /// Cancels the runs whose first increments were `seen`, and that `known` lacks.
     pub fn cancel_unknown(&mut self, known: &Counter, seen: &dyn Fn(Dot) -> bool) {
-        let is_unknown = |run: &&mut Run| known.find(run.dot.writer).is_err() && seen(run.dot);
+        let is_unknown =
+            |run: &&mut Run| !known.find(run.dot.writer).is_ok_and(|at| known.0[at].dot >= run.dot) && seen(run.dot);
         self.0.iter_mut().filter(is_unknown).for_each(Run::cancel);
     }
 

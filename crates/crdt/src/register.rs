@@ -70,9 +70,9 @@ impl<C: Content> Register<C> {
         self.0.iter_mut().filter(|write| condition(write)).for_each(Write::cancel);
     }
 
-    /// Cancels the writes that were `seen`, and whose writers `known` does not have.
+    /// Cancels the writes that were `seen`, and that `known` lacks.
     pub fn cancel_unknown(&mut self, known: &Self, seen: &dyn Fn(Dot) -> bool) {
-        self.cancel_if(|write| !write.is_cancelled && known.find(write.dot.writer).is_err() && seen(write.dot));
+        self.cancel_if(|write| !write.is_cancelled && !known.knows(write.dot) && seen(write.dot));
     }
 
     /// Whether it has this write, or one that has replaced it.

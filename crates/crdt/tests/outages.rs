@@ -95,3 +95,12 @@ fn a_deadline_that_has_passed_elsewhere_spares_a_key_that_never_had_it() {
     let merged = meet(&counter(1, 1, 100, Some(5)), &counter(2, 2, 1, None), 50);
     assert_eq!((merged.string.shown(Kind::String).as_deref(), merged.head.deadline()), (Some(&b"1"[..]), None));
 }
+
+#[test]
+fn an_older_tombstone_does_not_let_a_deleted_entry_of_its_writer_return() {
+    let (mut known, mut late) = (counter(1, 1, 1, None), counter(1, 2, 1, None));
+    known.head.cancel();
+    known.string.cancel();
+    late.cancel_unknown(&known, &|_| true);
+    assert!(!late.head.is_live() && !late.string.is_live());
+}

@@ -58,7 +58,9 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
     // An expired key is merged like any other: the message may extend its deadline.
     let policy = std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey);
     let mut editor = Editor::open(site, ctx.space, ctx.key(2), &ctx.env.limits);
-    editor.is_direct = delta.header.direct.is_some_and(|sent| sent < editor.dot.born);
+    // Receipts say nothing about a message that was delayed on an earlier connection.
+    let is_late = |born| site.ledger.lock().vector.covers(ctx.args.at(2), Dot { born, writer: delta.header.sender });
+    editor.is_direct = delta.header.direct.is_some_and(|sent| sent < editor.dot.born && !is_late(sent));
     editor.adopt(ctx.space);
     merge_key(&mut editor, ctx, &delta);
     let mut notes = Notes::new();
